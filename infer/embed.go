@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/transformers"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/predict"
 )
 
 // An Encoder computes text embeddings: vectors that are close to each other for texts of similar meaning.
@@ -27,8 +27,8 @@ type Encoder struct {
 // For a dlnode run, the error matches [ErrIncompatible]. To use a fine-tuned encoder, export it (dlnode export RUN DIR/) and load that
 // directory.
 func LoadEncoder(model string) (*Encoder, error) {
-	dir, err := locate.Encoder(context.Background(), model, dataset.Env{})
-	if errors.Is(err, locate.ErrRun) {
+	dir, err := predict.Encoder(context.Background(), model, dataset.Env{})
+	if errors.Is(err, predict.ErrRun) {
 		return nil, inference.Incompatible(err)
 	}
 	if err != nil {

@@ -5,9 +5,7 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/evaluation"
-	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/predict"
 )
 
 // An Evaluation holds the loss and the metrics of a model on labeled data.
@@ -31,35 +29,20 @@ func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) 
 	if _, err := os.Stat(path); err != nil {
 		return nil, err
 	}
-	external, err := evaluation.New(m.snap, m.Checkpoint, "test", "")
+	data, err := m.run.OpenOther(ctx, predict.Other{Path: path, Split: "test"}, dataset.Env{})
 	if err != nil {
 		return nil, err
 	}
-	if err := external.SetPath(path); err != nil {
-		return nil, err
-	}
-	data, notes, err := external.Open(ctx, dataset.Env{})
+	defer dataset.Close(data.Data) // only read
+	scores, err := m.run.Evaluate(ctx, data)
 	if err != nil {
 		return nil, err
 	}
-	defer dataset.Close(data) // only read
-	t, err := step.NewTask(external.Job, data, nil)
-	if err != nil {
-		return nil, inference.Incompatible(err)
+	e := &Evaluation{Samples: data.Data.Len(), Metrics: map[string]float64{}, Confusion: scores.Confusion}
+	for _, v := range scores.Values {
+		e.Metrics[v.Name] = float64(v.Value)
 	}
-	params, err := t.LoadModel(m.snap)
-	if err != nil {
-		return nil, inference.Incompatible(err)
-	}
-	scores, err := t.Evaluate(ctx, params, t.Train)
-	if err != nil {
-		return nil, err
-	}
-	e := &Evaluation{Samples: t.Train.Len(), Metrics: map[string]float64{}, Confusion: scores.Confusion}
-	for i, name := range t.Scalars() {
-		e.Metrics[name] = scores.Scalars[i]
-	}
-	for _, n := range notes {
+	for _, n := range data.Notes {
 		if n.Warning {
 			e.Warnings = append(e.Warnings, n.Text)
 		}

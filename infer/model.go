@@ -31,6 +31,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -50,9 +51,9 @@ type Model struct {
 	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt, and the unused tensors of a published model.
 	Warnings []string
 
-	snap *checkpoint.Snapshot // without optimizer state
-	job  *job.Maths
-	pre  *dataset.Preprocessing // nil if the checkpoint has none
+	run *predict.Run // without optimizer state
+	job *job.Maths
+	pre *dataset.Preprocessing // nil if the checkpoint has none
 
 	options Options
 	plain   *Model // the model without options, if this is a result of With
@@ -86,38 +87,18 @@ func Load(path string) (*Model, error) { return LoadContext(context.Background()
 
 // LoadContext is like [Load], but stops a download when ctx is done.
 func LoadContext(ctx context.Context, path string) (*Model, error) {
-	if !locate.IsPublished(path) {
-		return loadCheckpoint(path)
-	}
-	p, err := locate.LoadPublished(ctx, path, dataset.Env{})
-	if err != nil {
-		return nil, err
-	}
-	m, err := FromSnapshot(p.Snapshot, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	m.Warnings = p.Warnings
-	return m, nil
-}
-
-func loadCheckpoint(path string) (*Model, error) {
-	found, err := locate.Find(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := found.SelectRun(); err != nil {
-		return nil, err
-	}
 	var warnings []string
-	var causes []error
-	snap, at, err := found.LoadNewest(func(path string, err error) {
-		warnings, causes = append(warnings, "skipped a corrupt checkpoint: "+locate.Corruption(path, err)), append(causes, err)
-	})
+	var skipped []error
+	run, err := predict.Opener{Find: locate.FindRun, Notify: func(n dataset.Note, cause error) {
+		warnings, skipped = append(warnings, n.Text), append(skipped, cause)
+	}}.Model(ctx, path)
 	if err != nil {
-		return nil, errors.Join(append([]error{err}, causes...)...)
+		if skipped != nil {
+			err = errors.Join(append([]error{err}, skipped...)...)
+		}
+		return nil, err
 	}
-	m, err := FromSnapshot(snap, at)
+	m, err := FromSnapshot(run.Snapshot, run.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -129,12 +110,13 @@ func loadCheckpoint(path string) (*Model, error) {
 // the weights with snap, so they must not be modified afterwards. path says where the checkpoint came from, and may be empty.
 func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
 	var err error
-	m := &Model{Checkpoint: path, Step: snap.Step, snap: &checkpoint.Snapshot{Job: snap.Job, Data: snap.Data, Model: snap.Model}}
-	if m.pre, err = dataset.DecodePreprocessing(snap.Data); err != nil {
-		return nil, fmt.Errorf("%s: data.json: %w", cmp.Or(path, "checkpoint"), err)
+	m := &Model{Checkpoint: path, Step: snap.Step}
+	m.run = &predict.Run{Path: path, Snapshot: &checkpoint.Snapshot{Job: snap.Job, Data: snap.Data, Model: snap.Model}}
+	if m.pre, err = m.run.Preprocessing(); err != nil {
+		return nil, err
 	}
-	if m.job, err = job.Restore(snap.Job); err != nil {
-		return nil, fmt.Errorf("%s: %w", cmp.Or(path, "checkpoint"), err)
+	if m.job, err = m.run.Maths(); err != nil {
+		return nil, err
 	}
 	if m.pre != nil {
 		m.ClassNames = m.pre.ClassNames
@@ -162,7 +144,7 @@ func (m *Model) With(o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	snap := *cmp.Or(m.plain, m).snap
+	snap := *cmp.Or(m.plain, m).run.Snapshot
 	if o.Pair != [2]string{} {
 		pre, err := cmp.Or(m.plain, m).pre.OfColumns(o.Pair[:], 0)
 		if err != nil {
@@ -207,7 +189,7 @@ func (m *Model) networkFor(shape []int) (*inference.Predictor, error) {
 		return m.networks[i].Predictor, nil
 	}
 	shape = slices.Clone(shape)
-	p, err := inference.NewPredictor(m.snap, shape)
+	p, err := inference.NewPredictor(m.run.Snapshot, shape)
 	if err != nil {
 		return nil, inference.Incompatible(err)
 	}

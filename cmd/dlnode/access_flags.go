@@ -1,14 +1,21 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
+	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/train"
 )
 
 // accessFlags are the flags of a command that calls nodes.
@@ -29,8 +36,8 @@ func (m *Main) clientConfig(f accessFlags) (rpc.ClientConfig, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if cfg.TLS, err = f.certs.config(nil); cfg.TLS == nil && err == nil {
-		cfg.TLS, err = secretTLS(secrets)
+	if cfg.TLS, err = f.certs.config(nil); cfg.TLS == nil && err == nil && len(secrets) > 0 {
+		cfg.TLS, err = mutualtls.Config(secrets...)
 	}
 	return cfg, err
 }
@@ -68,4 +75,37 @@ func (f certFlags) config(log *slog.Logger) (*tls.Config, error) {
 		return nil, usage("--tls-cert: %w", err)
 	}
 	return config, nil
+}
+
+// A nodeClient calls nodes.
+type nodeClient struct{ *rpc.Client }
+
+// nodeClient returns a client with the given credentials. The caller closes it.
+func (m *Main) nodeClient(f accessFlags) (nodeClient, error) {
+	config, err := m.clientConfig(f)
+	if err != nil {
+		return nodeClient{}, err
+	}
+	return nodeClient{rpc.NewClient(config)}, nil
+}
+
+// status returns the status of the node at an address.
+func (c nodeClient) status(ctx context.Context, addr string) (*train.Status, error) {
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		return nil, usage("%q is not a node address: expected host:port, such as %s (a node logs it as grpc=)", addr, net.JoinHostPort(strings.Trim(addr, "[]"), "7947"))
+	}
+	b, err := c.Status(ctx, addr)
+	switch {
+	case wire.KindOf(err) == rpc.Refused:
+		return nil, exit(codeForeign, fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err))
+	case wire.KindOf(err) == wire.Unreachable:
+		return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not the --bind port)", err)
+	case err != nil:
+		return nil, err
+	}
+	s := &train.Status{}
+	if err := json.Unmarshal(b, s); err != nil {
+		return nil, fmt.Errorf("cannot read the status of %s: %w", addr, err)
+	}
+	return s, nil
 }

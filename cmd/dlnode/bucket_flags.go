@@ -10,7 +10,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/mirror"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/startup"
@@ -76,7 +75,7 @@ type uploads struct {
 }
 
 // openUploads checks that a bucket is writable, and starts uploading the checkpoints in dir to it.
-func (m *Main) openUploads(ctx context.Context, address, dir string, keep int, log *slog.Logger) (c uploads, err error) {
+func openUploads(ctx context.Context, address, dir string, keep int, log *slog.Logger) (c uploads, err error) {
 	if address == "" {
 		return c, nil
 	}
@@ -100,7 +99,7 @@ func bucketError(err error) error {
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrInvalid) {
 		return exit(codeUsage, err)
 	}
-	return err
+	return exit(codeFailed, err)
 }
 
 // bucketStore is like mirror.Store, but the errors of failed have their exit codes.
@@ -121,10 +120,4 @@ func (c uploads) close(ctx context.Context, finished bool, log *slog.Logger) err
 		return nil
 	}
 	return err
-}
-
-// openSource opens packed data in a bucket.
-func (m *Main) openSource(address string) (dataset.Source, error) {
-	b, err := bucket.Open(address)
-	return bucket.Source{Bucket: b}, err
 }

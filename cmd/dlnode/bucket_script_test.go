@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -16,10 +15,7 @@ import (
 
 // bucket NAME [DIR] starts an object storage with a bucket, which has the files of a directory, and sets the variables by which
 // programs find it. While the file "full" exists, the bucket rejects checkpoints.
-func startBucket(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 1 || len(args) > 2 {
-		ts.Fatalf("usage: bucket NAME [DIR]")
-	}
+func startBucket(ts *testscript.TestScript, args []string) {
 	service := &fakes3.Server{Bucket: args[0]}
 	if len(args) == 2 {
 		dir := os.DirFS(ts.MkAbs(args[1]))
@@ -57,14 +53,6 @@ func rejectUploads(ts *testscript.TestScript, service *fakes3.Server) {
 }
 
 // await FILE waits until a file exists.
-func await(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: await FILE")
-	}
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if _, err := os.Stat(ts.MkAbs(args[0])); err == nil {
-			return
-		}
-	}
-	ts.Fatalf("%s does not appear", args[0])
+func await(ts *testscript.TestScript, args []string) {
+	poll(ts, args[0], func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil })
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,16 +14,16 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
-// auditFlags are the flags of dlnode audit.
-type auditFlags struct {
-	recomputeFlags
+// auditCommand is dlnode audit.
+type auditCommand struct {
+	recompute
 	sample    int
 	seed      uint64
 	fromStart bool
 }
 
-func (m *Main) newAuditCommand() *cobra.Command {
-	var f auditFlags
+func newAuditCommand(m *Main) *cobra.Command {
+	r := &auditCommand{recompute: recompute{Main: m}}
 	c := &cobra.Command{
 		Use:   "audit RUN",
 		Short: "Recompute random steps and compare them with the journals",
@@ -33,54 +32,46 @@ func (m *Main) newAuditCommand() *cobra.Command {
 			"if a step differs.\n\n" +
 			runHelp,
 		Args: takes("RUN"),
-		RunE: func(c *cobra.Command, args []string) error {
-			f.run = args[0]
-			return m.audit(c.Context(), f)
-		},
+		RunE: untilCtrlC(r.run),
 	}
 	fl := c.Flags()
-	fl.IntVar(&f.sample, "sample", 20, "`number` of steps to check, 0 for all")
-	fl.Uint64Var(&f.seed, "seed", 0, "random `seed` for choosing the steps (default random)")
-	fl.BoolVar(&f.fromStart, "from-start", false, "choose among all steps; recomputes the run from its start")
-	fl.StringVar(&f.checkpoints, "checkpoint", "", "`directory` with the run's checkpoints (default RUN)")
-	f.add(c)
+	fl.IntVar(&r.sample, "sample", 20, "`number` of steps to check, 0 for all")
+	fl.Uint64Var(&r.seed, "seed", 0, "random `seed` for choosing the steps (default random)")
+	fl.BoolVar(&r.fromStart, "from-start", false, "choose among all steps; recomputes the run from its start")
+	fl.StringVar(&r.checkpoints, "checkpoint", "", "`directory` with the run's checkpoints (default RUN)")
+	r.add(c)
 	return c
 }
 
-func (m *Main) audit(ctx context.Context, f auditFlags) error {
-	if f.sample < 0 {
-		return usage("--sample: %d is not allowed (want at least 1, or 0 for all steps)", f.sample)
+func (r *auditCommand) run(ctx context.Context, args []string) error {
+	if r.sample < 0 {
+		return usage("--sample: %d is not allowed (want at least 1, or 0 for all steps)", r.sample)
 	}
-	f.checkpoints = cmp.Or(f.checkpoints, f.run)
-	for f.seed == 0 {
-		f.seed = uint64(rand.Uint32())
+	r.dir, r.checkpoints = args[0], cmp.Or(r.checkpoints, args[0])
+	for r.seed == 0 {
+		r.seed = uint64(rand.Uint32())
 	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	r, err := m.openRecompute(ctx, f.recomputeFlags)
+	if err := r.open(ctx); err != nil {
+		return err
+	}
+	steps, err := r.auditableSteps()
 	if err != nil {
 		return err
 	}
-	steps, err := r.auditableSteps(f.fromStart)
-	if err != nil {
-		return err
-	}
-	chosen := chooseSteps(steps, f.sample, f.seed)
-	a := auditResult{Seed: f.seed, Recorded: len(steps), Chosen: len(chosen), Agreed: []uint64{}, Differences: []auditDifference{}, Flawed: len(r.log.Flaws)}
-	if !f.json {
-		fmt.Fprintf(m.Stdout, "checking %d of %d steps (%s), chosen with --seed %d\n", a.Chosen, a.Recorded, stepRange(steps), f.seed)
+	chosen := chooseSteps(steps, r.sample, r.seed)
+	a := auditResult{Seed: r.seed, Recorded: len(steps), Chosen: len(chosen), Agreed: []uint64{}, Differences: []auditDifference{}, Flawed: len(r.log.Flaws)}
+	if !r.json {
+		r.stdout.printf("checking %d of %d steps (%s), chosen with --seed %d\n", a.Chosen, a.Recorded, stepRange(steps), r.seed)
 	}
 	if err := r.audit(ctx, chosen, &a); err != nil {
 		return err
 	}
-	if f.json {
-		if err := json.NewEncoder(m.Stdout).Encode(a); err != nil {
-			return err
-		}
+	if r.json {
+		r.stdout.jsonLine(a)
 	} else {
-		fmt.Fprintf(m.Stdout, "%d of %d steps agree; recomputed %s\n", len(a.Agreed), a.Chosen, ui.Plural(a.Recomputed, "state change"))
+		r.stdout.printf("%d of %d steps agree; recomputed %s\n", len(a.Agreed), a.Chosen, ui.Plural(a.Recomputed, "state change"))
 		if a.Identical > 0 {
-			fmt.Fprintf(m.Stdout, "%s also compared: identical\n", ui.Plural(a.Identical, "checkpoint"))
+			r.stdout.printf("%s also compared: identical\n", ui.Plural(a.Identical, "checkpoint"))
 		}
 	}
 	if n := len(a.Differences); n > 0 { // the last one has the lowest step
@@ -108,16 +99,16 @@ type auditDifference struct {
 }
 
 // auditableSteps returns the recorded steps after the oldest checkpoint, or all of them.
-func (r *recompute) auditableSteps(fromStart bool) ([]uint64, error) {
+func (r *auditCommand) auditableSteps() ([]uint64, error) {
 	all := r.log.Steps()
 	if len(all) == 0 {
 		return nil, exit(codeData, fmt.Errorf("the journals in %s have no steps", r.log.Dir))
 	}
-	if fromStart {
+	if r.fromStart {
 		return all, nil
 	}
 	oldest := ^uint64(0)
-	for _, e := range r.checkpoints.Entries {
+	for _, e := range r.found.Entries {
 		if e.Err == nil {
 			oldest = min(oldest, e.Manifest.Step)
 		}
@@ -142,7 +133,7 @@ func chooseSteps(steps []uint64, n int, seed uint64) []uint64 {
 
 // audit checks steps. It recomputes those that start from the same checkpoint together, beginning
 // with the last ones.
-func (r *recompute) audit(ctx context.Context, steps []uint64, a *auditResult) error {
+func (r *auditCommand) audit(ctx context.Context, steps []uint64, a *auditResult) error {
 	for len(steps) > 0 {
 		last := steps[len(steps)-1]
 		b, err := r.baseOf(last)
@@ -163,14 +154,14 @@ func (r *recompute) audit(ctx context.Context, steps []uint64, a *auditResult) e
 			a.Differences = append(a.Differences, auditDifference{b.step, b.path, diff})
 		}
 		a.Agreed = slices.Concat(group, a.Agreed)
-		if r.f.json {
+		if r.json {
 			continue
 		}
 		if len(group) > 0 {
-			fmt.Fprintf(r.m.Stdout, "from %s: %s agree\n", b, stepList(group))
+			r.stdout.printf("from %s: %s agree\n", b, stepList(group))
 		}
 		if diff != nil {
-			fmt.Fprintf(r.m.Stdout, "from %s: %s\n", b, strings.Join(diff.Lines, "\n"))
+			r.stdout.printf("from %s: %s\n", b, strings.Join(diff.Lines, "\n"))
 		}
 	}
 	return nil

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"runtime"
@@ -21,110 +21,93 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 )
 
-func (m *Main) newBenchCommand() *cobra.Command {
+func newBenchCommand(m *Main) *cobra.Command {
 	return group("bench", "Benchmark the network and the training steps of a job",
-		m.newBenchAllreduceCommand(), m.newBenchLinkCommand(), m.newBenchStepCommand(), m.newBenchWorkerCommand())
+		newBenchAllreduceCommand(m), newBenchLinkCommand(m), newBenchStepCommand(m), newBenchWorkerCommand(m))
 }
 
-// workerFlags say which processes are measured.
-type workerFlags struct {
+// conductCommand has the flags that bench allreduce and bench link share. They say which processes are measured.
+type conductCommand struct {
+	*Main
 	workers    []string
 	secretFile string
 	threads    int
 	json       string
+	time       time.Duration
 }
 
-func (f *workerFlags) add(c *cobra.Command) {
+func (cmd *conductCommand) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringSliceVar(&f.workers, "workers", nil, "`host:port` of each 'dlnode bench worker' to measure, comma-separated (default new local processes)")
-	fl.StringVar(&f.secretFile, "secret-file", "", "`file` with the secret of the workers (default the environment variable DLNODE_SECRET)")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads per local process (default its share of the CPUs)")
-	fl.StringVar(&f.json, "json", "", jsonFileUsage)
+	fl.StringSliceVar(&cmd.workers, "workers", nil, "`host:port` of each 'dlnode bench worker' to measure, comma-separated (default new local processes)")
+	fl.StringVar(&cmd.secretFile, "secret-file", "", "`file` with the secret of the workers (default the environment variable DLNODE_SECRET)")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of threads per local process (default its share of the CPUs)")
+	fl.StringVar(&cmd.json, "json", "", jsonFileUsage)
 }
 
-func (f *workerFlags) check() error {
+func (cmd *conductCommand) check() error {
 	switch {
-	case f.threads < 0:
-		return usage("--threads: %d is not allowed (want at least 1, or 0 for a share of the CPUs)", f.threads)
-	case f.threads > 0 && len(f.workers) > 0:
+	case cmd.threads > 0 && len(cmd.workers) > 0:
 		return usage("--threads is not allowed with --workers: set it where the workers are started")
-	case len(f.workers) == 1:
+	case len(cmd.workers) == 1:
 		return usage("--workers: at least 2 are required")
 	}
-	return nil
+	return invalid(checkCount("--threads", cmd.threads, "a share of the CPUs"), checkTime(cmd.time))
 }
 
-// withWorkers calls do with the workers of --workers, or with n new processes of this machine.
-func (m *Main) withWorkers(ctx context.Context, f workerFlags, n int, do func(context.Context, *bench.Conductor) error) error {
-	var protection *tls.Config
-	with := func(ctx context.Context, workers []bench.Worker) error {
-		c, err := bench.Conduct(ctx, workers, protection)
+// conduct calls do with the workers of --workers, or with n new processes of this machine.
+func (cmd *conductCommand) conduct(ctx context.Context, n int, do func(context.Context, *bench.Conductor) error) error {
+	if len(cmd.workers) == 0 {
+		program, err := os.Executable()
 		if err != nil {
-			return err
+			return fmt.Errorf("cannot locate the dlnode executable to start workers: %w", err)
 		}
-		defer c.Close()
-		return do(ctx, c)
+		threads := cmp.Or(cmd.threads, max(1, supervise.Processors()/n))
+		return bench.Local(ctx, bench.LocalConfig{Program: program, Env: append(slices.Clip(cmd.env), "DLNODE_SECRET="), Workers: n, Threads: threads}, do)
 	}
-	if len(f.workers) > 0 {
-		secrets, err := m.secrets(f.secretFile)
-		if err != nil {
-			return err
-		}
-		if protection, err = secretTLS(secrets); err != nil {
-			return err
-		}
-		var workers []bench.Worker
-		for _, addr := range f.workers {
-			workers = append(workers, bench.Worker{Name: addr, Addr: addr})
-		}
-		return with(ctx, workers)
-	}
-	program, err := os.Executable()
+	config, err := cmd.clientConfig(accessFlags{secretFile: cmd.secretFile})
 	if err != nil {
-		return fmt.Errorf("cannot locate the dlnode executable to start workers: %w", err)
+		return err
 	}
-	if f.threads == 0 {
-		f.threads = max(1, supervise.Processors()/n)
+	var workers []bench.Worker
+	for _, addr := range cmd.workers {
+		workers = append(workers, bench.Worker{Name: addr, Addr: addr})
 	}
-	return bench.Local(ctx, bench.LocalConfig{Program: program, Env: append(slices.Clip(m.Env), "DLNODE_SECRET="), Workers: n, Threads: f.threads}, with)
+	return bench.Conduct(ctx, workers, config.TLS, do)
 }
+
+// progress prints what is being measured.
+func (cmd *conductCommand) progress(text string) { cmd.stderr.lines(text) }
 
 const jsonFileUsage = "`file` for the results as JSON"
 
-// benchProgress prints what is being measured.
-func (m *Main) benchProgress(text string) { fmt.Fprintln(m.Stderr, text) }
-
-// benchReport is the result of a measurement.
-type benchReport interface{ WriteTable(io.Writer) error }
-
-// writeReport prints a report. Without an error of the measurement it also writes it to the file of
-// --json.
-func (m *Main) writeReport(r benchReport, file string, failed error) error {
-	err := errors.Join(failed, r.WriteTable(m.Stdout))
-	if file == "" || failed != nil {
-		return err
+// printReport prints a report. Unless the measurement has failed, it also writes it to the file of --json.
+func printReport(out *printer, r interface{ Table() [][]any }, file string, failed error) error {
+	if out.numbers(r.Table()); file == "" || failed != nil {
+		return failed
 	}
 	b, err := json.MarshalIndent(r, "", "  ")
-	if err == nil {
-		err = makeFolderOf(file)
-	}
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, append(b, '\n'), 0o644)
+	return writeInPlace(file, append(b, '\n'))
+}
+
+// checkTime checks the flag --time.
+func checkTime(d time.Duration) error {
+	return field.Check(d > 0 && d <= time.Hour, "--time", d, "more than 0, at most 1h")
 }
 
 // --- allreduce ---
 
-type benchAllreduceFlags struct {
-	workerFlags
+type benchAllreduceCommand struct {
+	conductCommand
 	nodes  []int
 	sizes  []string
 	kinds  []string
-	time   time.Duration
 	rounds int
 	tls    bool
 	rate   string
@@ -134,8 +117,8 @@ type benchAllreduceFlags struct {
 // transports are the values of --transport.
 var transports = map[string]rpc.Transport{"memory": rpc.SharedMemory, "unix": rpc.UnixSocket, "tcp": rpc.TCP}
 
-func (m *Main) newBenchAllreduceCommand() *cobra.Command {
-	var f benchAllreduceFlags
+func newBenchAllreduceCommand(m *Main) *cobra.Command {
+	cmd := &benchAllreduceCommand{conductCommand: conductCommand{Main: m}}
 	c := &cobra.Command{
 		Use:   "allreduce",
 		Short: "Benchmark the all-reduce by gradient size and number of nodes",
@@ -149,44 +132,40 @@ func (m *Main) newBenchAllreduceCommand() *cobra.Command {
 			"Sizes count 4 bytes per element. algbw is size/mean, busbw is algbw·2(n-1)/n, as in nccl-tests.\n" +
 			"CPU seconds are the sum over all nodes.",
 		Args: takes(),
-		RunE: func(c *cobra.Command, _ []string) error { return m.benchAllreduce(c.Context(), f) },
+		RunE: untilCtrlC(cmd.run),
 	}
-	f.add(c)
+	cmd.add(c)
 	fl := c.Flags()
-	fl.IntSliceVarP(&f.nodes, "nodes", "n", nil, "`numbers` of nodes to measure, comma-separated (default 2,4, or all workers)")
-	fl.StringSliceVar(&f.sizes, "sizes", []string{"4KiB", "64KiB", "1MiB", "4MiB", "16MiB", "64MiB"}, "`sizes` of the gradient, comma-separated")
-	fl.StringSliceVar(&f.kinds, "kinds", []string{"train", "bare", "tcp"}, "`kinds` to measure, comma-separated: train, bare, tcp, unix")
-	fl.DurationVar(&f.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
-	fl.IntVar(&f.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
-	fl.BoolVar(&f.tls, "tls", false, "encrypt the connections of train and bare")
-	fl.StringVar(&f.local, "transport", "memory", "fastest `transport` allowed between processes of one machine, for train and bare: memory, unix or tcp")
-	fl.StringVar(&f.rate, "rate", "", "link speed in `bits` per second, such as 10G, to report link utilization")
+	fl.IntSliceVarP(&cmd.nodes, "nodes", "n", nil, "`numbers` of nodes to measure, comma-separated (default 2,4, or all workers)")
+	fl.StringSliceVar(&cmd.sizes, "sizes", []string{"4KiB", "64KiB", "1MiB", "4MiB", "16MiB", "64MiB"}, "`sizes` of the gradient, comma-separated")
+	fl.StringSliceVar(&cmd.kinds, "kinds", []string{"train", "bare", "tcp"}, "`kinds` to measure, comma-separated: train, bare, tcp, unix")
+	fl.DurationVar(&cmd.time, "time", time.Second, "how long to measure each kind and size; at least 5 operations")
+	fl.IntVar(&cmd.rounds, "rounds", 3, "`number` of interleaved rounds into which --time is divided")
+	fl.BoolVar(&cmd.tls, "tls", false, "encrypt the connections of train and bare")
+	fl.StringVar(&cmd.local, "transport", "memory", "fastest `transport` allowed between processes of one machine, for train and bare: memory, unix or tcp")
+	fl.StringVar(&cmd.rate, "rate", "", "link speed in `bits` per second, such as 10G, to report link utilization")
 	return c
 }
 
-// sweep returns the measurements that the flags ask for.
-func (m *Main) sweep(f benchAllreduceFlags) (s bench.Sweep, err error) {
-	local, known := transports[f.local]
-	s = bench.Sweep{Worlds: f.nodes, Time: f.time, Rounds: f.rounds, TLS: f.tls, Local: local, Progress: m.benchProgress}
-	switch {
-	case f.time <= 0 || f.time > time.Hour:
-		return s, usage("--time: %v is not allowed (want more than 0, at most 1h)", f.time)
-	case !known:
-		return s, usage("--transport: %q is not allowed (want memory, unix or tcp)", f.local)
-	case f.rounds < 1:
-		return s, usage("--rounds: %d is not allowed (want at least 1)", f.rounds)
+// sweep returns the measurements that the flags ask for, and fills in the default of --nodes.
+func (cmd *benchAllreduceCommand) sweep() (s bench.Sweep, err error) {
+	local, known := transports[cmd.local]
+	s = bench.Sweep{Time: cmd.time, Rounds: cmd.rounds, TLS: cmd.tls, Local: local, Progress: cmd.progress}
+	checks := []error{cmd.check(), field.Check(known, "--transport", cmd.local, "memory, unix or tcp"), field.AtLeast("--rounds", cmd.rounds, 1)}
+	most, want, usual := math.MaxInt, "at least 2", []int{2, 4}
+	if n := len(cmd.workers); n > 0 {
+		most, want, usual = n, fmt.Sprintf("at least 2, at most the %d workers", n), []int{n}
 	}
-	if len(s.Worlds) == 0 {
-		if s.Worlds = []int{2, 4}; len(f.workers) > 0 {
-			s.Worlds = []int{len(f.workers)}
-		}
+	if len(cmd.nodes) == 0 {
+		cmd.nodes = usual
 	}
-	for _, n := range s.Worlds {
-		if most := len(f.workers); n < 2 || most > 0 && n > most {
-			return s, usage("--nodes: %d is not allowed (want at least 2%s)", n, atMost(most))
-		}
+	for _, n := range cmd.nodes {
+		checks = append(checks, field.Check(n >= 2 && n <= most, "--nodes", n, "%s", want))
 	}
-	for _, text := range f.sizes {
+	if err := invalid(checks...); err != nil {
+		return s, err
+	}
+	for _, text := range cmd.sizes {
 		n, err := bench.ParseSize(text)
 		if err == nil && (n%4 != 0 || n > 512<<20) {
 			err = fmt.Errorf("%s is not allowed (want a multiple of 4, at most 512MiB)", text)
@@ -196,7 +175,7 @@ func (m *Main) sweep(f benchAllreduceFlags) (s bench.Sweep, err error) {
 		}
 		s.Sizes = append(s.Sizes, n)
 	}
-	for _, text := range f.kinds {
+	for _, text := range cmd.kinds {
 		if !slices.Contains(bench.Kinds, bench.Kind(text)) {
 			return s, usage("--kinds: %q is not allowed (want some of train, bare, tcp, unix)", text)
 		}
@@ -205,16 +184,8 @@ func (m *Main) sweep(f benchAllreduceFlags) (s bench.Sweep, err error) {
 	if len(s.Sizes) == 0 || len(s.Kinds) == 0 {
 		return s, usage("--sizes and --kinds must not be empty")
 	}
-	s.Rate, err = bitRate(f.rate)
+	s.Rate, err = bitRate(cmd.rate)
 	return s, err
-}
-
-// atMost returns the end of a sentence about the number of workers, "" without workers.
-func atMost(workers int) string {
-	if workers == 0 {
-		return ""
-	}
-	return fmt.Sprintf(", at most the %d workers", workers)
 }
 
 // bitRate parses a rate such as 10G; "" is 0.
@@ -235,48 +206,26 @@ func bitRate(text string) (float64, error) {
 	return x * factor, nil
 }
 
-func (m *Main) benchAllreduce(ctx context.Context, f benchAllreduceFlags) error {
-	if err := f.check(); err != nil {
-		return err
-	}
-	s, err := m.sweep(f)
+func (cmd *benchAllreduceCommand) run(ctx context.Context, _ []string) error {
+	s, err := cmd.sweep()
 	if err != nil {
 		return err
 	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	var all *bench.Report
-	for _, world := range s.Worlds { // each with new processes, which share the CPUs
-		s := s
-		s.Worlds = []int{world}
-		var r *bench.Report
-		err = m.withWorkers(ctx, f.workerFlags, world, func(ctx context.Context, c *bench.Conductor) (err error) {
-			r, err = c.Run(ctx, s)
-			return err
-		})
-		switch {
-		case r == nil:
-		case all == nil:
-			all = r
-		default:
-			all.Workers, all.Rows = r.Workers, append(all.Rows, r.Rows...)
-		}
-		if err != nil {
-			break
-		}
+	r := &bench.Report{When: time.Now()}
+	for i := 0; i < len(cmd.nodes) && err == nil; i++ { // each with new processes, which share the CPUs
+		err = cmd.conduct(ctx, cmd.nodes[i], func(ctx context.Context, c *bench.Conductor) error { return c.Run(ctx, s, cmd.nodes[i], r) })
 	}
-	if all == nil {
+	if r.Workers == nil {
 		return err
 	}
-	return m.writeReport(all, f.json, err)
+	return printReport(cmd.stdout, r, cmd.json, err)
 }
 
 // --- link ---
 
-func (m *Main) newBenchLinkCommand() *cobra.Command {
-	var f workerFlags
+func newBenchLinkCommand(m *Main) *cobra.Command {
+	cmd := &conductCommand{Main: m}
 	var nodes int
-	var during time.Duration
 	c := &cobra.Command{
 		Use:   "link",
 		Short: "Measure latency and throughput between nodes",
@@ -284,42 +233,33 @@ func (m *Main) newBenchLinkCommand() *cobra.Command {
 			"and with gRPC as nodes use it. Up to 4 workers are measured in all pairs, more workers only\n" +
 			"between neighbors. Start 'dlnode bench worker' on each machine first.",
 		Args: takes(),
-		RunE: func(c *cobra.Command, _ []string) error { return m.benchLink(c.Context(), f, nodes, during) },
+		RunE: untilCtrlC(func(ctx context.Context, _ []string) error {
+			if err := invalid(cmd.check(), field.AtLeast("--nodes", nodes, 2)); err != nil {
+				return err
+			}
+			return cmd.conduct(ctx, nodes, func(ctx context.Context, c *bench.Conductor) error {
+				r, err := c.Links(ctx, cmd.time, cmd.progress)
+				return printReport(m.stdout, r, cmd.json, err)
+			})
+		}),
 	}
-	f.add(c)
+	cmd.add(c)
 	c.Flags().IntVarP(&nodes, "nodes", "n", 2, "`number` of new processes, without --workers")
-	c.Flags().DurationVar(&during, "time", 4*time.Second, "how long to measure each direction of a link")
+	c.Flags().DurationVar(&cmd.time, "time", 4*time.Second, "how long to measure each direction of a link")
 	return c
-}
-
-func (m *Main) benchLink(ctx context.Context, f workerFlags, nodes int, during time.Duration) error {
-	if err := f.check(); err != nil {
-		return err
-	}
-	switch {
-	case nodes < 2:
-		return usage("--nodes: %d is not allowed (want at least 2)", nodes)
-	case during <= 0 || during > time.Hour:
-		return usage("--time: %v is not allowed (want more than 0, at most 1h)", during)
-	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	return m.withWorkers(ctx, f, nodes, func(ctx context.Context, c *bench.Conductor) error {
-		r, err := c.Links(ctx, during, m.benchProgress)
-		return m.writeReport(r, f.json, err)
-	})
 }
 
 // --- worker ---
 
-type benchWorkerFlags struct {
+type benchWorkerCommand struct {
+	*Main
 	bind, profile, secretFile string
 	threads                   int
 	insecure, supervised      bool
 }
 
-func (m *Main) newBenchWorkerCommand() *cobra.Command {
-	var f benchWorkerFlags
+func newBenchWorkerCommand(m *Main) *cobra.Command {
+	cmd := &benchWorkerCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "worker",
 		Short: "Serve benchmarks started from another machine",
@@ -327,66 +267,53 @@ func (m *Main) newBenchWorkerCommand() *cobra.Command {
 			"until interrupted. Measurements use additional free ports on the same address. With a secret, only\n" +
 			"callers with the same secret can start measurements, and the all-reduce is encrypted as in training.",
 		Args: takes(),
-		RunE: func(c *cobra.Command, _ []string) error { return m.benchWorker(c.Context(), f) },
+		RunE: does(cmd.run),
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.bind, "bind", "127.0.0.1:7950", "`host:port` at which other machines reach this one")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of threads of an all-reduce (default the number of CPUs)")
-	fl.StringVar(&f.secretFile, "secret-file", "", "`file` with the secret that callers must have (default the environment variable DLNODE_SECRET)")
-	fl.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.BoolVar(&f.supervised, "supervised", false, "exit when standard input is closed")
-	fl.StringVar(&f.profile, "profile", "", "`file` to write a CPU profile to")
+	fl.StringVar(&cmd.bind, "bind", "127.0.0.1:7950", "`host:port` at which other machines reach this one")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of threads of an all-reduce (default the number of CPUs)")
+	fl.StringVar(&cmd.secretFile, "secret-file", "", "`file` with the secret that callers must have (default the environment variable DLNODE_SECRET)")
+	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	fl.BoolVar(&cmd.supervised, "supervised", false, "exit when standard input is closed")
+	fl.StringVar(&cmd.profile, "profile", "", "`file` to write a CPU profile to")
 	return c
 }
 
-func (m *Main) benchWorker(ctx context.Context, f benchWorkerFlags) (failed error) {
-	switch {
-	case f.threads < 0:
-		return usage("--threads: %d is not allowed (want at least 1, or 0 for the number of CPUs)", f.threads)
-	case f.threads == 0:
-		f.threads = supervise.Processors()
+func (cmd *benchWorkerCommand) run(ctx context.Context, _ []string) error {
+	if err := invalid(checkCount("--threads", cmd.threads, "the number of CPUs")); err != nil {
+		return err
 	}
-	secrets, err := m.secrets(f.secretFile)
+	config, err := cmd.clientConfig(accessFlags{secretFile: cmd.secretFile})
 	if err != nil {
 		return err
 	}
-	protection, err := secretTLS(secrets)
-	if err != nil {
-		return err
-	}
-	l, err := net.Listen("tcp", f.bind)
+	l, err := net.Listen("tcp", cmd.bind)
 	if err != nil {
 		return fmt.Errorf("--bind: %w", err)
 	}
-	ip := l.Addr().(*net.TCPAddr).IP
-	switch {
+	defer l.Close() // if the worker does not start
+	switch ip := l.Addr().(*net.TCPAddr).IP; {
 	case ip.IsUnspecified():
-		err = usage("--bind: %s is a wildcard address: specify one that the other machines can reach", f.bind)
-	case !ip.IsLoopback() && protection == nil && !f.insecure:
-		err = usage("--bind: other machines can reach %s and start measurements: give all workers the same --secret-file, or accept the risk with --insecure", f.bind)
+		return usage("--bind: %s is a wildcard address: specify one that the other machines can reach", cmd.bind)
+	case !ip.IsLoopback() && config.TLS == nil && !cmd.insecure:
+		return usage("--bind: other machines can reach %s and start measurements: give all workers the same --secret-file, or accept the risk with --insecure", cmd.bind)
 	}
-	if err != nil {
-		return errors.Join(err, l.Close())
-	}
-	ctx, stop := m.untilStopped(ctx, f.supervised)
+	ctx, stop := cmd.untilStopped(ctx, cmd.supervised)
 	defer stop()
-	profiled, err := profile(f.profile)
+	endProfile, err := profile(cmd.profile)
 	if err != nil {
-		return errors.Join(err, l.Close())
+		return fmt.Errorf("--profile: %w", err)
 	}
-	defer func() { failed = errors.Join(failed, profiled()) }()
-	if f.supervised {
-		err = json.NewEncoder(m.Stdout).Encode(bench.Ready{Addr: l.Addr().String()})
+	if cmd.supervised {
+		cmd.stdout.jsonLine(bench.Ready{Addr: l.Addr().String()})
 	} else {
-		_, err = fmt.Fprintf(m.Stdout, "listening at %s\n", l.Addr())
+		cmd.stdout.printf("listening at %s\n", l.Addr())
 	}
-	if err != nil {
-		return errors.Join(err, l.Close())
-	}
-	return bench.Work(ctx, bench.WorkerConfig{
-		Listener: l, TLS: protection, Threads: f.threads, Program: release() + ", " + runtime.Version(), Kernels: kernels(),
-		Log: slog.New(slog.NewTextHandler(m.Stderr, nil)),
+	err = bench.Work(ctx, bench.WorkerConfig{
+		Listener: l, TLS: config.TLS, Threads: cmp.Or(cmd.threads, supervise.Processors()), Program: release() + ", " + runtime.Version(), Kernels: kernels(),
+		Log: slog.New(slog.NewTextHandler(cmd.stderr, nil)),
 	})
+	return errors.Join(err, endProfile())
 }
 
 // profile writes a CPU profile to a file until end is called; "" means none.
@@ -395,14 +322,14 @@ func profile(file string) (end func() error, err error) {
 		return func() error { return nil }, nil
 	}
 	if err := makeFolderOf(file); err != nil {
-		return nil, fmt.Errorf("--profile: %w", err)
+		return nil, err
 	}
 	f, err := os.Create(file)
 	if err != nil {
-		return nil, fmt.Errorf("--profile: %w", err)
+		return nil, err
 	}
 	if err := pprof.StartCPUProfile(f); err != nil {
-		return nil, errors.Join(fmt.Errorf("--profile: %w", err), f.Close())
+		return nil, errors.Join(err, f.Close())
 	}
 	return func() error {
 		pprof.StopCPUProfile()

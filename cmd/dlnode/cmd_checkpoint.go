@@ -1,30 +1,29 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
+	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"path/filepath"
-	"text/tabwriter"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/node/pull"
 )
 
-func (m *Main) newCheckpointCommand() *cobra.Command {
-	return group("checkpoint", "List, verify and copy checkpoints", m.newCheckpointLsCommand(), m.newCheckpointVerifyCommand(),
-		m.newCheckpointPullCommand(), m.newCheckpointTarCommand())
+func newCheckpointCommand(m *Main) *cobra.Command {
+	return group("checkpoint", "List, verify and copy checkpoints", newCheckpointLsCommand(m), newCheckpointVerifyCommand(m),
+		newCheckpointPullCommand(m), newCheckpointTarCommand(m))
 }
 
-const (
-	checkpointDirHelp = "DIR is a checkpoint, a directory of checkpoints, a run directory, or a bucket URL,\n" +
-		"s3://BUCKET/PREFIX."
-	checkpointHelp = "CHECKPOINT is a checkpoint, a run directory (its newest intact checkpoint is used), the directory\n" +
-		"of a search (its best trial is used), or a bucket URL, s3://BUCKET/PREFIX."
-)
-
-func (m *Main) newCheckpointLsCommand() *cobra.Command {
+func newCheckpointLsCommand(m *Main) *cobra.Command {
 	var asJSON, quick bool
 	c := &cobra.Command{
 		Use:     "ls DIR",
@@ -33,7 +32,16 @@ func (m *Main) newCheckpointLsCommand() *cobra.Command {
 		Long:    "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
 		Args:    takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return m.listCheckpoints(args[0], quick, asJSON)
+			rows, err := listCheckpoints(args[0], quick)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				m.stdout.json(rows)
+			} else {
+				printCheckpoints(m.stdout, rows)
+			}
+			return nil
 		},
 	}
 	c.Flags().BoolVar(&quick, "quick", false, "read only the manifests; corruption in other files is not detected")
@@ -54,85 +62,178 @@ type checkpointRow struct {
 	Damage      string `json:"damage,omitempty"`
 }
 
-func (m *Main) listCheckpoints(dir string, quick, asJSON bool) error {
-	found, err := m.find(dir)
+func listCheckpoints(dir string, quick bool) (rows []checkpointRow, err error) {
+	found, err := findCheckpoints(dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	rows := make([]checkpointRow, len(found.Entries))
-	for i, e := range found.Entries {
-		rows[i] = rowOf(e)
-		if damage := verifyCheckpoint(found, e, quick); damage != nil {
-			rows[i].Damage = locate.Corruption(e.Path, damage)
+	for _, e := range found.Entries {
+		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick)}
+		if e.Err == nil {
+			r.Run, r.Step, r.Epoch, r.Bytes = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch, e.Manifest.Bytes()
+			r.StateSHA256, r.ModelSHA256 = fmt.Sprintf("%x", e.Manifest.Digest()), fmt.Sprintf("%x", e.Manifest.ModelDigest())
 		}
+		rows = append(rows, r)
 	}
-	if asJSON {
-		return m.printJSON(rows)
-	}
-	return m.printCheckpoints(rows)
+	return rows, nil
 }
 
-func rowOf(e checkpoint.Entry) checkpointRow {
-	r := checkpointRow{Path: e.Path, Version: e.Transition}
-	if e.Err != nil {
-		return r // the manifest is corrupt
+// corruption describes what is wrong with a checkpoint, or returns "" if it is intact. With quick, it checks only the manifest.
+func corruption(c *locate.Checkpoints, e checkpoint.Entry, quick bool) string {
+	err := e.Err
+	if err == nil && !quick {
+		err = c.Store.Verify(e.Path)
+		err = cmp.Or(c.Failed(), err)
 	}
-	state, model := e.Manifest.Digest(), e.Manifest.ModelDigest()
-	r.Run, r.Step, r.Epoch = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch
-	r.Bytes = e.Manifest.Bytes()
-	r.StateSHA256, r.ModelSHA256 = hex.EncodeToString(state[:]), hex.EncodeToString(model[:])
-	return r
+	if err == nil {
+		return ""
+	}
+	return locate.Corruption(e.Path, err)
 }
 
 // printCheckpoints prints a table of checkpoints, then a line for each corrupt one.
-func (m *Main) printCheckpoints(rows []checkpointRow) error {
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "RUN FINGERPRINT\tVERSION\tSTEP\tEPOCH\tSIZE\tMODEL SHA-256")
+func printCheckpoints(out *printer, rows []checkpointRow) {
+	t := table{{"RUN FINGERPRINT", "VERSION", "STEP", "EPOCH", "SIZE", "MODEL SHA-256"}}
+	var corrupt []string
 	for _, r := range rows {
-		if r.Run == "" {
-			fmt.Fprintf(w, "%s\t%d\t?\t?\t?\t?\n", filepath.Base(filepath.Dir(r.Path)), r.Version)
+		if r.Run == "" { // the manifest is corrupt
+			t.add(filepath.Base(filepath.Dir(r.Path)), r.Version, "?", "?", "?", "?")
 		} else {
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\n", r.Run[:16], r.Version, r.Step, r.Epoch, byteCount(r.Bytes), r.ModelSHA256)
+			t.add(r.Run[:16], r.Version, r.Step, r.Epoch, byteCount(r.Bytes), r.ModelSHA256)
 		}
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	for _, r := range rows {
 		if r.Damage != "" {
-			fmt.Fprintf(m.Stdout, "corrupt: %s\n", r.Damage)
+			corrupt = append(corrupt, "corrupt: "+r.Damage)
 		}
 	}
-	return nil
+	out.table(t)
+	out.lines(corrupt...)
 }
 
-func (m *Main) newCheckpointVerifyCommand() *cobra.Command {
+func newCheckpointVerifyCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Verify every byte of checkpoints",
 		Long: "Compare the size and SHA-256 of every file with the manifest. The exit code is 1 if a checkpoint\n" +
 			"is corrupt. " + checkpointDirHelp,
 		Args: takes("DIR"),
-		RunE: func(_ *cobra.Command, args []string) error { return m.verifyCheckpoints(args[0]) },
+		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m.stdout, args[0]) },
 	}
 }
 
-func (m *Main) verifyCheckpoints(dir string) error {
-	found, err := m.find(dir)
+func verifyCheckpoints(out *printer, dir string) error {
+	found, err := findCheckpoints(dir)
 	if err != nil {
 		return err
 	}
 	corrupt := 0
 	for _, e := range found.Entries {
-		if err := verifyCheckpoint(found, e, false); err != nil {
+		if text := corruption(found, e, false); text != "" {
 			corrupt++
-			fmt.Fprintf(m.Stdout, "corrupt: %s\n", locate.Corruption(e.Path, err))
-			continue
+			out.printf("corrupt: %s\n", text)
+		} else {
+			out.printf("ok:      %s\n", e.Path)
 		}
-		fmt.Fprintf(m.Stdout, "ok:      %s\n", e.Path)
 	}
 	if corrupt > 0 {
-		return exit(codeFailed, fmt.Errorf("%d of %d checkpoints are corrupt", corrupt, len(found.Entries)))
+		return fmt.Errorf("%d of %d checkpoints are corrupt", corrupt, len(found.Entries))
 	}
 	return nil
+}
+
+// pullCommand is dlnode checkpoint pull.
+type pullCommand struct {
+	*Main
+	from   string
+	access accessFlags
+}
+
+func newCheckpointPullCommand(m *Main) *cobra.Command {
+	cmd := &pullCommand{Main: m}
+	c := &cobra.Command{
+		Use:   "pull --from HOST:PORT DIR",
+		Short: "Copy the newest checkpoint of a running node",
+		Long: "Copy the newest checkpoint of a node to the directory DIR, and verify it. For a finished run that is\n" +
+			"the final one, as long as a node is still up (dlnode run --after-end stay). DIR works with 'dlnode\n" +
+			"eval' and 'predict', and with --checkpoints and --fork of 'dlnode run'.",
+		Args: takes("DIR"),
+		RunE: untilCtrlC(cmd.run),
+	}
+	c.Flags().StringVar(&cmd.from, "from", "", "`host:port` of a node's gRPC server, which it logs at startup")
+	cmd.access.add(c)
+	return c
+}
+
+func (cmd *pullCommand) run(ctx context.Context, args []string) error {
+	if cmd.from == "" {
+		return usage("checkpoint pull: --from is required: the host:port of a node's gRPC server, which it logs at startup")
+	}
+	client, err := cmd.nodeClient(cmd.access)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	s, err := client.status(ctx, cmd.from)
+	if err != nil {
+		return err
+	}
+	run, err := hex.DecodeString(s.Trajectory)
+	if err != nil || len(run) != 32 {
+		return fmt.Errorf("%s has not started a run yet", s.Node)
+	}
+	snap, skipped, err := pull.Newest(ctx, client.Client, cmd.from, [32]byte(run))
+	for _, k := range skipped {
+		cmd.notef("skipped a corrupt checkpoint of %s: %s: %s", s.Node, k.Path, k.Reason)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return errInterrupted
+	case errors.Is(err, checkpoint.ErrNone):
+		return fmt.Errorf("%s has no checkpoint yet: during training, only the lowest-ranked nodes write checkpoints (see checkpoint.replicas in the job)", s.Node)
+	case err != nil:
+		return err
+	}
+	store, err := checkpoint.Open(checkpoint.OS(), args[0])
+	if err != nil {
+		return err
+	}
+	saved, err := store.Save(snap)
+	if err != nil {
+		return err
+	}
+	cmd.stdout.printf("%s: step %d of %d, model SHA-256 %x\n", saved.Path, snap.Step, s.Progress.Steps, saved.ModelDigest)
+	return nil
+}
+
+func newCheckpointTarCommand(m *Main) *cobra.Command {
+	return &cobra.Command{
+		Use:   "tar [CHECKPOINT]",
+		Short: "Write a checkpoint to standard output as a tar archive",
+		Long: "Verify a checkpoint and write it to standard output as a tar archive. Use it to copy a model out of a\n" +
+			"container that has no other tools:\n\n" +
+			"  kubectl exec dlnode-0 -- /dlnode checkpoint tar /data/run | tar x\n\n" +
+			checkpointHelp + "\n\nWithout it, the newest checkpoint in the directory " + runsDir + " is used.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error { return writeTar(m, strings.Join(args, "")) },
+	}
+}
+
+func writeTar(m *Main, path string) error {
+	if asTerminal(m.stdout.w) != nil {
+		return usage("checkpoint tar: standard output is a terminal: redirect it to a file (> model.tar) or extract it (| tar x)")
+	}
+	if path == "" {
+		var err error
+		if path, err = newestRun(runsDir); err != nil {
+			return err
+		}
+	}
+	run, err := m.openRun(path)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriterSize(m.stdout, 1<<20)
+	if err := checkpoint.WriteTar(w, run.Snapshot, time.Now()); err != nil {
+		return fmt.Errorf("standard output: %w", err)
+	}
+	return w.Flush()
 }

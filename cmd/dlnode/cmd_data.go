@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -17,54 +16,45 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-func (m *Main) newDataCommand() *cobra.Command {
-	return group("data", "List, download, inspect and pack datasets", m.newDataListCommand(), m.newDataGetCommand(),
-		m.newDataShowCommand(), m.newDataPackCommand(), m.newDataVerifyCommand())
+func newDataCommand(m *Main) *cobra.Command {
+	return group("data", "List, download, inspect and pack datasets", newDataListCommand(m), newDataGetCommand(m),
+		newDataShowCommand(m), newDataPackCommand(m), newDataVerifyCommand(m))
 }
 
-func (m *Main) newDataListCommand() *cobra.Command {
+func newDataListCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the built-in datasets and where they are cached",
 		Args:  takes(),
-		RunE:  func(*cobra.Command, []string) error { return m.listData() },
+		RunE: func(*cobra.Command, []string) error {
+			cache, err := m.cacheDir()
+			if err != nil {
+				return err
+			}
+			t := table{{"NAME", "SIZE", "CACHED", "DESCRIPTION"}}
+			for _, e := range dataset.List() {
+				cached := "no"
+				if e.Cached(cache) {
+					cached = filepath.Join(cache, e.Name)
+				}
+				t.add(e.Name, byteCount(e.Bytes()), cached, e.Title)
+			}
+			m.stdout.table(t)
+			return nil
+		},
 	}
 }
 
-func (m *Main) listData() error {
-	cache, err := m.cacheDir()
-	if err != nil {
-		return err
-	}
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tSIZE\tCACHED\tDESCRIPTION")
-	for _, e := range dataset.List() {
-		cached := "no"
-		if e.Cached(cache) {
-			cached = filepath.Join(cache, e.Name)
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Name, byteCount(e.Bytes()), cached, e.Title)
-	}
-	return w.Flush()
-}
-
-// cacheDir returns the directory of downloaded datasets.
-func (m *Main) cacheDir() (string, error) {
-	if dir := m.dataEnv().CacheDir; dir != "" {
-		return dir, nil
-	}
-	return dataset.DefaultCacheDir()
-}
-
-// dataGetFlags are the flags of dlnode data get.
-type dataGetFlags struct {
+// dataGetCommand is dlnode data get.
+type dataGetCommand struct {
+	*Main
 	offline bool
 	mirrors []string
 	from    string
 }
 
-func (m *Main) newDataGetCommand() *cobra.Command {
-	var f dataGetFlags
+func newDataGetCommand(m *Main) *cobra.Command {
+	cmd := &dataGetCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "get NAME",
 		Short: "Download a dataset into the cache and verify it",
@@ -74,46 +64,40 @@ func (m *Main) newDataGetCommand() *cobra.Command {
 			"--from reads the files from a local archive or directory. For imdb and cats_vs_dogs\n" +
 			"this can be any archive with one folder per class.",
 		Args: takes("NAME"),
-		RunE: func(c *cobra.Command, args []string) error { return m.getData(c.Context(), args[0], f) },
+		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().BoolVar(&f.offline, "offline", false, "only verify what is in the cache")
-	c.Flags().StringSliceVar(&f.mirrors, "mirror", nil, "base `URL` to download from, instead of the default mirrors")
-	c.Flags().StringVar(&f.from, "from", "", "`path` of an archive, or of a directory with the files")
+	c.Flags().BoolVar(&cmd.offline, "offline", false, "only verify what is in the cache")
+	c.Flags().StringSliceVar(&cmd.mirrors, "mirror", nil, "base `URL` to download from, instead of the default mirrors")
+	c.Flags().StringVar(&cmd.from, "from", "", "`path` of an archive, or of a directory with the files")
 	return c
 }
 
-func (m *Main) getData(ctx context.Context, name string, f dataGetFlags) error {
-	name = strings.ReplaceAll(name, "-", "_") // cats-vs-dogs is accepted for cats_vs_dogs
+func (cmd *dataGetCommand) run(ctx context.Context, args []string) (err error) {
+	name := strings.ReplaceAll(args[0], "-", "_") // cats-vs-dogs is accepted for cats_vs_dogs
 	all := dataset.List()
 	at := slices.IndexFunc(all, func(e dataset.Entry) bool { return e.Name == name })
 	if at < 0 {
-		var names []string
-		for _, e := range all {
-			names = append(names, e.Name)
-		}
-		return usage("data get: unknown dataset %q (want %s)", name, strings.Join(names, ", "))
+		return usage("data get: unknown dataset %q (want %s)", name, joinFunc(all, ", ", func(e dataset.Entry) string { return e.Name }))
 	}
-	var dir string
-	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		env.Offline, env.Mirrors = f.offline, f.mirrors
-		if f.from != "" {
-			dir, err = dataset.Adopt(ctx, name, f.from, env)
-		} else {
-			dir, err = dataset.Get(ctx, name, env)
-		}
-		return err
-	}); err != nil {
-		return err
+	env, dir := cmd.dataEnv(), ""
+	env.Offline, env.Mirrors = cmd.offline, cmd.mirrors
+	if cmd.from != "" {
+		dir, err = dataset.Adopt(ctx, name, cmd.from, env)
+	} else {
+		dir, err = dataset.Get(ctx, name, env)
+	}
+	if err != nil {
+		return dataError(ctx, err)
 	}
 	if own, ok := all[at].Adopted(filepath.Dir(dir)); ok {
-		fmt.Fprintf(m.Stdout, "%s: %s in %s, from your archive with SHA-256 %s\n", name, byteCount(own.Size), dir, own.SHA256)
+		cmd.stdout.printf("%s: %s in %s, from your archive with SHA-256 %s\n", name, byteCount(own.Size), dir, own.SHA256)
 		return nil
 	}
-	fmt.Fprintf(m.Stdout, "%s: %s in %s, verified\n", name, byteCount(all[at].Bytes()), dir)
+	cmd.stdout.printf("%s: %s in %s, verified\n", name, byteCount(all[at].Bytes()), dir)
 	return nil
 }
 
-func (m *Main) newDataPackCommand() *cobra.Command {
+func newDataPackCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "pack SPEC DIR",
 		Short: "Pack a dataset into shards, for shared disks and web servers",
@@ -121,68 +105,83 @@ func (m *Main) newDataPackCommand() *cobra.Command {
 			"with 'data: {packed: {path: DIR}}', where path may also be the URL of the directory on a web\n" +
 			"server, or a bucket URL, s3://BUCKET/PREFIX.\n\n" + specHelp,
 		Args: takes("SPEC", "DIR"),
-		RunE: func(c *cobra.Command, args []string) error {
-			spec, in, err := dataSpec(args[0])
-			if err != nil {
-				return err
-			}
-			spec, fitted, err := m.inherited(c.Context(), args[0], spec)
-			if err != nil {
-				return err
-			}
-			err = m.withDataEnv(c.Context(), func(ctx context.Context, env dataset.Env) error {
-				env.Fitted = fitted
-				return dataset.Pack(ctx, spec, in(env), args[1])
-			})
-			if err == nil {
-				fmt.Fprintf(m.Stdout, "packed into %s\n", args[1])
-			}
-			return err
-		},
+		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return packData(ctx, m, args[0], args[1]) }),
 	}
 }
 
-func (m *Main) newDataVerifyCommand() *cobra.Command {
+// packData packs a dataset as a run reads it, with the preprocessing that a job takes from a pretrained model or from its weights.
+func packData(ctx context.Context, m *Main, text, dir string) error {
+	arg, err := parseSpec(text)
+	if err != nil {
+		return err
+	}
+	env := arg.env(m.dataEnv())
+	if j := arg.job; j != nil && j.Pretrained != nil {
+		t, err := m.openTask(ctx, j, m.dataEnv())
+		if err != nil {
+			return err
+		}
+		defer dataset.Close(t.Train, t.Test) // only read
+		arg.spec, env.Fitted = t.Job.Data.(dataset.Spec), dataset.PreprocessingOf(t.Train.Info())
+	} else if j != nil {
+		if env.Fitted, err = m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j); err != nil {
+			return loadError(ctx, err)
+		}
+	}
+	if err := dataset.Pack(ctx, arg.spec, env, dir); err != nil {
+		return dataError(ctx, err)
+	}
+	m.stdout.printf("packed into %s\n", dir)
+	return nil
+}
+
+func newDataVerifyCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Verify every byte of a packed dataset",
 		Args:  takes("DIR"),
-		RunE: func(c *cobra.Command, args []string) error {
-			var samples int
-			err := m.withDataEnv(c.Context(), func(ctx context.Context, env dataset.Env) (err error) {
-				samples, err = dataset.Verify(ctx, args[0], env)
-				return err
-			})
-			if err == nil {
-				fmt.Fprintf(m.Stdout, "%s: %d samples, intact\n", args[0], samples)
+		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
+			samples, err := dataset.Verify(ctx, args[0], m.dataEnv())
+			if err != nil {
+				return dataError(ctx, err)
 			}
-			return err
-		},
+			m.stdout.printf("%s: %d samples, intact\n", args[0], samples)
+			return nil
+		}),
 	}
 }
 
 const specHelp = "SPEC is a job file, or the value of 'data' in one, such as mnist or\n" +
 	"'image_folder: {path: photos.tar, size: [150, 150]}'."
 
-// dataSpec parses the SPEC argument of a command. If it is a job file, in adds the job's settings to an environment.
-func dataSpec(arg string) (spec dataset.Spec, in func(dataset.Env) dataset.Env, err error) {
-	in = func(env dataset.Env) dataset.Env { return env }
+// specArg is the SPEC argument of a command.
+type specArg struct {
+	spec dataset.Spec
+	job  *job.Job // nil unless the argument is a job file
+}
+
+func parseSpec(text string) (arg specArg, err error) {
 	var section job.Section
-	if isJobFile(arg) {
-		j, err := loadJob(arg)
-		if err != nil {
-			return nil, nil, err
+	if isJobFile(text) {
+		if arg.job, err = loadJob(text); err != nil {
+			return arg, err
 		}
-		section = j.Data
-		in = func(env dataset.Env) dataset.Env { return task.DataEnv(j, env) }
-	} else if section, err = job.ParseData(arg); err != nil {
-		return nil, nil, exit(codeUsage, cmp.Or(pathError(arg), err))
+		section = arg.job.Data
+	} else if section, err = job.ParseData(text); err != nil {
+		return arg, exit(codeUsage, cmp.Or(pathError(text), err))
 	}
-	spec, ok := section.(dataset.Spec)
-	if !ok {
-		return nil, nil, usage("%T is not a dataset type from package dataset", section)
+	if arg.spec, _ = section.(dataset.Spec); arg.spec == nil {
+		return arg, usage("%T is not a dataset type from package dataset", section)
 	}
-	return spec, in, nil
+	return arg, nil
+}
+
+// env adds the settings of the job, if there is one, to an environment.
+func (a specArg) env(env dataset.Env) dataset.Env {
+	if a.job == nil {
+		return env
+	}
+	return task.DataEnv(a.job, env)
 }
 
 // pathError returns the error of a SPEC argument that is the path of data, nil if it is none.
@@ -200,15 +199,4 @@ func pathError(arg string) error {
 func isJobFile(spec string) bool {
 	ext := filepath.Ext(spec)
 	return ext == ".yaml" || ext == ".yml"
-}
-
-// withDataEnv calls do with an environment that shows progress, and gives its error an exit code.
-func (m *Main) withDataEnv(ctx context.Context, do func(context.Context, dataset.Env) error) error {
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	meter := m.newMeter()
-	defer meter.end()
-	env := m.dataEnv()
-	env.Progress = meter.show
-	return dataError(ctx, do(ctx, env))
 }

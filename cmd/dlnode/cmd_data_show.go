@@ -1,15 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"image/png"
-	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -20,166 +19,145 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// dataShowFlags are the flags of dlnode data show.
-type dataShowFlags struct {
+// dataShowCommand is dlnode data show.
+type dataShowCommand struct {
+	*Main
 	sheet, augmented string
 	samples          int
 }
 
-func (m *Main) newDataShowCommand() *cobra.Command {
-	var f dataShowFlags
+func newDataShowCommand(m *Main) *cobra.Command {
+	cmd := &dataShowCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "show SPEC",
 		Short: "Inspect a dataset",
 		Long: "Show the shapes of a dataset, the number of samples per class, the preprocessing,\n" +
 			"and the first texts after tokenization.\n\n" + specHelp,
 		Args: takes("SPEC"),
-		RunE: func(c *cobra.Command, args []string) error { return m.showData(c.Context(), args[0], f) },
+		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().StringVar(&f.sheet, "sheet", "", "save a grid of the first training images to a PNG `file`")
-	c.Flags().StringVar(&f.augmented, "augmented", "", "save augmented training images to a PNG `file`: one row per image, with the original and its versions in epochs 1 to 7")
-	c.Flags().IntVar(&f.samples, "samples", 0, "`number` of samples to show (default 64 with --sheet, 8 with --augmented, 5 texts)")
+	c.Flags().StringVar(&cmd.sheet, "sheet", "", "save a grid of the first training images to a PNG `file`")
+	c.Flags().StringVar(&cmd.augmented, "augmented", "", "save augmented training images to a PNG `file`: one row per image, with the original and its versions in epochs 1 to 7")
+	c.Flags().IntVar(&cmd.samples, "samples", 0, "`number` of samples to show (default 64 with --sheet, 8 with --augmented, 5 texts)")
 	return c
 }
 
-func (m *Main) showData(ctx context.Context, arg string, f dataShowFlags) error {
-	spec, in, err := dataSpec(arg)
-	if err != nil {
+func (cmd *dataShowCommand) run(ctx context.Context, args []string) error {
+	arg, err := parseSpec(args[0])
+	switch {
+	case err != nil:
 		return err
-	}
-	var augmenting *job.Job
-	if f.augmented != "" {
-		if augmenting, err = augmentingJob(arg); err != nil {
-			return err
-		}
-	}
-	var j *job.Job
-	if isJobFile(arg) {
-		if j, err = loadJob(arg); err != nil {
-			return err
-		}
+	case cmd.augmented != "" && arg.job == nil:
+		return usage("--augmented: %s is not a job file; a job with an augment field is required", args[0])
+	case cmd.augmented != "" && arg.job.Augment == nil:
+		return usage("--augmented: %s has no augment field", args[0])
 	}
 	var train, test dataset.Dataset
-	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		if j != nil && j.Pretrained != nil { // the model provides the preprocessing
-			train, test, err = task.OpenData(ctx, j, env)
-		} else {
-			train, test, err = dataset.Open(ctx, spec, in(env))
-		}
-		return err
-	}); err != nil {
-		return err
+	if arg.job != nil && arg.job.Pretrained != nil { // the model provides the preprocessing
+		train, test, err = task.OpenData(ctx, arg.job, cmd.dataEnv())
+	} else {
+		train, test, err = dataset.Open(ctx, arg.spec, arg.env(cmd.dataEnv()))
 	}
-	err = m.printData(train, test, f.samples)
+	if err != nil {
+		return dataError(ctx, err)
+	}
+	err = printData(cmd.stdout, train, test, cmd.samples)
 	if err == nil {
-		err = m.printNotes(ctx, j, train, test)
+		err = printNotes(ctx, cmd.stdout, arg.job, train, test)
 	}
-	if err == nil && f.sheet != "" {
-		err = drawImages(f.sheet, train, nil, cmp.Or(f.samples, 64))
+	if err == nil && cmd.sheet != "" {
+		err = drawImages(cmd.sheet, train, nil, cmp.Or(cmd.samples, 64))
 	}
-	if err == nil && augmenting != nil {
-		err = drawImages(f.augmented, train, augmenting, cmp.Or(f.samples, 8))
+	if err == nil && cmd.augmented != "" {
+		err = drawImages(cmd.augmented, train, arg.job, cmp.Or(cmd.samples, 8))
 	}
 	return exit(codeData, errors.Join(err, dataset.Close(train, test)))
 }
 
-// augmentingJob reads the job file that --augmented needs.
-func augmentingJob(spec string) (*job.Job, error) {
-	if !isJobFile(spec) {
-		return nil, usage("--augmented: %s is not a job file; a job with an augment field is required", spec)
-	}
-	j, err := loadJob(spec)
-	if err == nil && j.Augment == nil {
-		err = usage("--augmented: %s has no augment field", spec)
-	}
-	return j, err
-}
-
 // printData prints the shapes, the samples of both parts, and the preprocessing. texts is the
 // number of texts to print, 0 for the default.
-func (m *Main) printData(train, test dataset.Dataset, texts int) error {
+func printData(out *printer, train, test dataset.Dataset, texts int) error {
 	info := train.Info()
-	fmt.Fprintf(m.Stdout, "input   %v\n", info.Input)
+	out.printf("input   %v\n", info.Input)
 	for _, p := range info.Inputs {
-		fmt.Fprintf(m.Stdout, "        %s %v\n", p.Name, p.Shape)
+		out.printf("        %s %v\n", p.Name, p.Shape)
 	}
 	switch {
 	case len(info.Labels) > 0:
-		m.printLabels(info.Labels)
+		printLabels(out, info.Labels)
 	case info.Sequence:
-		fmt.Fprintf(m.Stdout, "target  one of %d classes for each of %d steps\n", info.Classes, info.Target)
+		out.printf("target  one of %d classes for each of %d steps\n", info.Classes, info.Target)
 	case info.Classes > 0:
-		fmt.Fprintf(m.Stdout, "target  one of %d classes\n", info.Classes)
+		out.printf("target  one of %d classes\n", info.Classes)
 	case info.Preprocess.MultiLabel():
-		fmt.Fprintf(m.Stdout, "target  any of %d labels: %s\n", info.Target, strings.Join(info.Preprocess.TargetNames()[:min(info.Target, 12)], ", "))
+		out.printf("target  any of %d labels: %s\n", info.Target, strings.Join(info.Preprocess.TargetNames()[:min(info.Target, 12)], ", "))
 	case info.Target == 1:
-		fmt.Fprintln(m.Stdout, "target  a number")
+		out.lines("target  a number")
 	default:
-		fmt.Fprintf(m.Stdout, "target  %d numbers\n", info.Target)
+		out.printf("target  %d numbers\n", info.Target)
 	}
-	if err := m.printParts(train, test); err != nil {
+	if err := printParts(out, train, test); err != nil {
 		return err
 	}
 	if skipped := dataset.Skipped(train); len(skipped) > 0 {
-		fmt.Fprintf(m.Stdout, "\nskipped: %d\n  %s\n", len(skipped), strings.Join(skipped, "\n  "))
+		out.printf("\nskipped: %d\n  %s\n", len(skipped), strings.Join(skipped, "\n  "))
 	}
 	if unused := dataset.Unused(train); len(unused) > 0 {
-		fmt.Fprintf(m.Stdout, "\nnot used:\n  %s\n", strings.Join(unused, "\n  "))
+		out.printf("\nnot used:\n  %s\n", strings.Join(unused, "\n  "))
 	}
-	return m.printPreprocessing(train, cmp.Or(texts, 5))
+	return printPreprocessing(out, train, cmp.Or(texts, 5))
 }
 
 // printLabels prints what the parts of a label are.
-func (m *Main) printLabels(all []dataset.Label) {
+func printLabels(out *printer, all []dataset.Label) {
 	head := "target"
 	for _, l := range all {
 		what := "a number"
 		if l.Classes > 0 {
 			what = fmt.Sprintf("one of %d classes: %s", l.Classes, strings.Join(l.ClassNames[:min(len(l.ClassNames), 12)], ", "))
 		}
-		fmt.Fprintf(m.Stdout, "%-8s%s: %s\n", head, l.Name, what)
+		out.printf("%-8s%s: %s\n", head, l.Name, what)
 		head = ""
 	}
 }
 
 // printParts prints the number of samples of each part, in all and for each class.
-func (m *Main) printParts(train, test dataset.Dataset) error {
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprint(w, "\nPART\tSAMPLES")
-	classes := train.Info().Classes
-	if classes > 12 || train.Info().Sequence {
+func printParts(out *printer, train, test dataset.Dataset) error {
+	info, t := train.Info(), table{{"PART", "SAMPLES"}}
+	classes := info.Classes
+	if classes > 12 || info.Sequence {
 		classes = 0
 	}
 	for c := range classes {
-		fmt.Fprintf(w, "\t%s", strings.ToUpper(train.Info().ClassName(c)))
+		t[0] = append(t[0], strings.ToUpper(info.ClassName(c)))
 	}
-	fmt.Fprintln(w, "\tFINGERPRINT")
-	parts := []struct {
-		name string
-		data dataset.Dataset
-	}{{"train", train}, {"test", test}}
-	if n, held := train.Len(), dataset.HeldOut(train); held > 0 && held < n {
-		parts = slices.Insert(parts, 1, parts[0])
-		parts[0].data = dataset.Slice(train, 0, n-held)
-		parts[1].name, parts[1].data = "validation", dataset.Slice(train, n-held, n)
-	}
-	for _, p := range parts {
-		d := p.data
+	t[0] = append(t[0], "FINGERPRINT")
+	train, validation := splitHeldOut(train)
+	for i, d := range []dataset.Dataset{train, validation, test} {
 		if d == nil {
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%d", p.name, d.Len())
 		counts, err := dataset.ClassCounts(d)
 		if err != nil {
 			return err
 		}
+		row := []any{splits[i], d.Len()}
 		for c := range classes {
-			fmt.Fprintf(w, "\t%d", counts[c])
+			row = append(row, counts[c])
 		}
-		fingerprint := d.Fingerprint()
-		fmt.Fprintf(w, "\t%x\n", fingerprint[:8])
+		t.add(append(row, fmt.Sprintf("%.8x", d.Fingerprint()))...)
 	}
-	return w.Flush()
+	out.lines("")
+	out.table(t)
+	return nil
+}
+
+// splitHeldOut separates the samples that a dataset itself holds out for validation. validation is nil if there are none.
+func splitHeldOut(d dataset.Dataset) (train, validation dataset.Dataset) {
+	if n := d.Len() - dataset.HeldOut(d); n > 0 && n < d.Len() {
+		return dataset.Slice(d, 0, n), dataset.Slice(d, n, d.Len())
+	}
+	return d, nil
 }
 
 // className returns the name of a target's class, its id if it has no name, or the target's labels or numbers
@@ -204,7 +182,7 @@ func className(info dataset.Info, y []float32) string {
 
 // printNotes prints what the log of a run says about the data: all of it if j is not nil, else what the
 // reader of the files noted.
-func (m *Main) printNotes(ctx context.Context, j *job.Job, data, test dataset.Dataset) error {
+func printNotes(ctx context.Context, out *printer, j *job.Job, data, test dataset.Dataset) error {
 	var notes []dataset.Note
 	if j != nil {
 		t, err := step.NewTask(j, data, test)
@@ -215,127 +193,96 @@ func (m *Main) printNotes(ctx context.Context, j *job.Job, data, test dataset.Da
 			return err
 		}
 	} else {
-		rest, validation := data, dataset.Dataset(nil)
-		if n := data.Len() - dataset.HeldOut(data); n > 0 && n < data.Len() {
-			rest, validation = dataset.Slice(data, 0, n), dataset.Slice(data, n, data.Len())
-		}
+		rest, validation := splitHeldOut(data)
 		notes = slices.Concat(dataset.Notes(data), diagnose.Overlap(ctx, rest, validation, test, diagnose.Thorough))
 	}
 	if len(notes) > 0 {
-		fmt.Fprintln(m.Stdout)
+		out.lines("")
 	}
 	for _, n := range notes {
-		fmt.Fprintln(m.Stdout, noteLine(n))
+		out.lines(noteLine(n))
 	}
 	return nil
 }
 
 // printPreprocessing prints the preprocessing and the first texts.
-func (m *Main) printPreprocessing(d dataset.Dataset, texts int) error {
+func printPreprocessing(out *printer, d dataset.Dataset, texts int) error {
 	p := d.Info().Preprocess
 	switch {
 	case p == nil:
 	case p.Image != nil:
-		fmt.Fprintf(m.Stdout, "\nimages: %d×%d pixels, %s, divided by 255; images of other sizes are resized (%s)\n", p.Image.Height, p.Image.Width, p.Image.Color, p.Image.Filter)
+		out.printf("\nimages: %d×%d pixels, %s, divided by 255; images of other sizes are resized (%s)\n", p.Image.Height, p.Image.Width, p.Image.Color, p.Image.Filter)
 		if p.Image.CropPct != 0 {
-			fmt.Fprintf(m.Stdout, "the shorter side is resized to %d pixels, and the center is cropped\n", p.Image.ShortestEdge())
+			out.printf("the shorter side is resized to %d pixels, and the center is cropped\n", p.Image.ShortestEdge())
 		}
 	case p.Text != nil:
-		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
-		return m.printTexts(d, texts)
+		out.printf("\ntexts: sequence length %d, vocabulary size %d; the first samples after tokenization:\n", p.Text.MaxLen, p.Text.Vocabulary())
+		return printTexts(out, d, texts)
 	case p.Windows != nil && d.Info().Padded:
-		fmt.Fprintf(m.Stdout, "\nchats: sequence length %d, vocabulary size %d; the first samples, whose answers are trained on:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
-		return m.printWindows(d, texts)
+		out.printf("\nchats: sequence length %d, vocabulary size %d; the first samples, whose answers are trained on:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
+		return printTexts(out, d, texts)
 	case p.Windows != nil:
-		fmt.Fprintf(m.Stdout, "\ntexts: sequence length %d, vocabulary size %d; the first samples, each with its next token:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
-		return m.printWindows(d, texts)
+		out.printf("\ntexts: sequence length %d, vocabulary size %d; the first samples, each with its next token:\n", p.Windows.Length, p.Windows.Tokenizer.Size())
+		return printTexts(out, d, texts)
 	case p.Table != nil:
-		w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "\nCOLUMN\tINPUT")
+		t := table{{"COLUMN", "INPUT"}}
 		for _, c := range p.Table.Pictures {
-			fmt.Fprintf(w, "%s\timages of %d×%d pixels, %s, divided by 255\n", c.Name, c.Steps.Height, c.Steps.Width, c.Steps.Color)
+			t.add(c.Name, fmt.Sprintf("images of %d×%d pixels, %s, divided by 255", c.Steps.Height, c.Steps.Width, c.Steps.Color))
 		}
 		for _, name := range p.Table.Texts {
-			fmt.Fprintf(w, "%s\ttoken ids, sequence length %d, vocabulary size %d\n", name, p.Table.Tokenizer.MaxLen, p.Table.Tokenizer.Vocabulary())
+			t.add(name, fmt.Sprintf("token ids, sequence length %d, vocabulary size %d", p.Table.Tokenizer.MaxLen, p.Table.Tokenizer.Vocabulary()))
 		}
 		for _, c := range p.Table.Columns {
-			fmt.Fprintf(w, "%s\t%s\n", c.Name, c.Input())
+			t.add(c.Name, c.Input())
 		}
-		return w.Flush()
+		out.lines("")
+		out.table(t)
 	}
 	return nil
 }
 
-// printTexts prints the first n texts, decoded from their word ids.
-func (m *Main) printTexts(d dataset.Dataset, n int) error {
-	info := d.Info()
-	x, y, row := make([]float32, info.InputLen()), make([]float32, info.Target), make([]int32, info.InputLen())
-	for i := range min(n, d.Len()) {
-		id, err := d.Read(i, x, y)
-		if err != nil {
-			return fmt.Errorf("sample %d: %w", i, err)
-		}
-		for j, v := range x {
-			row[j] = int32(v)
-		}
-		fmt.Fprintf(m.Stdout, "  id %d, %s: %s\n", id, className(info, y), info.Preprocess.Text.Decode(row))
-	}
-	return nil
-}
-
-// printWindows prints the first n samples of a language model, decoded from their tokens.
-func (m *Main) printWindows(d dataset.Dataset, n int) error {
+// printTexts prints the first n samples, decoded from their tokens.
+func printTexts(out *printer, d dataset.Dataset, n int) error {
 	info := d.Info()
 	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 	for i := range min(n, d.Len()) {
-		id, err := d.Read(i, x, y)
-		if err != nil {
+		switch id, err := d.Read(i, x, y); {
+		case err != nil:
 			return fmt.Errorf("sample %d: %w", i, err)
-		}
-		if info.Padded {
-			fmt.Fprintf(m.Stdout, "  id %d:\n", id)
-			m.printChat(info.Preprocess.Windows, x, y)
-		} else {
-			fmt.Fprintf(m.Stdout, "  id %d: %q\n", id, info.Preprocess.Windows.Text(append(slices.Clone(x), y[len(y)-1])))
+		case info.Preprocess.Text != nil:
+			out.printf("  id %d, %s: %s\n", id, className(info, y), dataset.PreprocessingOf(info).Words(x))
+		case info.Padded:
+			out.printf("  id %d:\n", id)
+			printChat(out, info.Preprocess.Windows, x, y)
+		default:
+			out.printf("  id %d: %q\n", id, info.Preprocess.Windows.Text(append(slices.Clone(x), y[len(y)-1])))
 		}
 	}
 	return nil
 }
 
 // printChat prints each answer of a chat after the text that precedes it.
-func (m *Main) printChat(text *dataset.Windows, x, y []float32) {
+func printChat(out *printer, text *dataset.Windows, x, y []float32) {
 	prompt, answer := []int32{int32(x[0])}, []int32(nil)
 	for t := 0; t < len(x) && x[t] != dataset.Padding; t++ {
 		if y[t] == dataset.Padding {
 			prompt = append(prompt, int32(x[min(t+1, len(x)-1)]))
 		} else if answer = append(answer, int32(y[t])); t+1 == len(y) || y[t+1] == dataset.Padding {
-			fmt.Fprintf(m.Stdout, "    prompt %q\n    answer %q\n", text.Tokenizer.DecodeAll(prompt), text.Tokenizer.DecodeAll(answer))
+			out.printf("    prompt %q\n    answer %q\n", text.Tokenizer.DecodeAll(prompt), text.Tokenizer.DecodeAll(answer))
 			prompt, answer = nil, nil
 		}
 	}
 }
 
-// drawImages draws the first n images of a dataset into a PNG file, augmented if there is a job
-// that says how.
+// drawImages saves the contact sheet of a dataset in a PNG file.
 func drawImages(path string, d dataset.Dataset, augmenting *job.Job, n int) error {
-	images, err := firstImages(d, n)
-	if err == nil && augmenting != nil {
-		images, err = augmentedImages(d, augmenting, images)
-	}
+	img, err := sheetOf(d, augmenting, n)
 	if err != nil {
 		return err
 	}
-	shape, _ := d.Info().Images()
-	img, err := contactSheet(shape, images)
-	if err != nil {
+	var file bytes.Buffer
+	if err := png.Encode(&file, img); err != nil {
 		return err
 	}
-	if err := makeFolderOf(path); err != nil {
-		return err
-	}
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(png.Encode(f, img), f.Close())
+	return writeInPlace(path, file.Bytes())
 }

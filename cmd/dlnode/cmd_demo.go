@@ -13,19 +13,21 @@ import (
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
 
-// demoFlags are the flags of dlnode demo.
-type demoFlags struct {
+// demoCommand is dlnode demo.
+type demoCommand struct {
+	*Main
 	nodes, epochs, threads int
 	job, dir               string
 	keep, noChaos          bool
 }
 
-func (m *Main) newDemoCommand() *cobra.Command {
-	var f demoFlags
+func newDemoCommand(m *Main) *cobra.Command {
+	cmd := &demoCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "demo",
 		Short: "Demonstrate fault tolerance and reproducibility on MNIST",
@@ -33,72 +35,69 @@ func (m *Main) newDemoCommand() *cobra.Command {
 			"training, kill the coordinator with SIGKILL and start a new node, which joins the others. Then\n" +
 			"train the same job with a single process and check that the two models are bit-identical.",
 		Args: takes(),
-		RunE: func(c *cobra.Command, _ []string) error { return m.demo(c.Context(), f) },
+		RunE: does(cmd.run),
 	}
 	fl := c.Flags()
-	fl.IntVarP(&f.nodes, "nodes", "n", 4, "`number` of nodes to start")
-	fl.IntVar(&f.epochs, "epochs", 0, "`number` of epochs to train (default that of the job)")
-	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
-	fl.BoolVar(&f.noChaos, "no-chaos", false, "do not kill or add a node")
-	fl.StringVar(&f.job, "job", "", "job `file` to train instead of the built-in one")
-	fl.StringVar(&f.dir, "dir", "", "empty or new `directory` for the runs, which is kept (default a temporary one, which is removed)")
-	fl.BoolVar(&f.keep, "keep", false, "keep the temporary directory")
+	fl.IntVarP(&cmd.nodes, "nodes", "n", 4, "`number` of nodes to start")
+	fl.IntVar(&cmd.epochs, "epochs", 0, "`number` of epochs to train (default that of the job)")
+	fl.IntVar(&cmd.threads, "threads", 0, threadsUsage)
+	fl.BoolVar(&cmd.noChaos, "no-chaos", false, "do not kill or add a node")
+	fl.StringVar(&cmd.job, "job", "", "job `file` to train instead of the built-in one")
+	fl.StringVar(&cmd.dir, "dir", "", "empty or new `directory` for the runs, which is kept (default a temporary one, which is removed)")
+	fl.BoolVar(&cmd.keep, "keep", false, "keep the temporary directory")
 	return c
 }
 
-// errInterrupted is the error of a command that the user has interrupted.
-var errInterrupted = errors.New("interrupted")
-
-func (m *Main) demo(ctx context.Context, f demoFlags) error {
-	j, err := f.load()
+func (cmd *demoCommand) run(ctx context.Context, _ []string) error {
+	j, err := cmd.load()
 	if err != nil {
 		return err
 	}
-	if err := (launchFlags{nodes: f.nodes, threads: f.threads}).check(j); err != nil {
+	if err := (&launchCommand{nodes: cmd.nodes, threads: cmd.threads}).check(j); err != nil {
 		return err
 	}
-	dir, temporary, err := m.demoDir(f.dir)
+	dir, temporary, err := demoDir(cmd.dir)
 	if err != nil {
 		return err
 	}
-	err = m.runDemo(ctx, j, f, dir)
+	err = cmd.compare(ctx, j, dir)
 	if errors.Is(err, context.Canceled) {
 		err = errInterrupted
 	}
-	if temporary && !f.keep && (err == nil || errors.Is(err, errInterrupted)) {
+	if temporary && !cmd.keep && (err == nil || errors.Is(err, errInterrupted)) {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
 	if err == nil {
-		m.drawOwnCurves(filepath.Join(dir, "several"))
-		m.drawOwnCurves(filepath.Join(dir, "one"))
+		cmd.drawOwnCurves(filepath.Join(dir, "several"))
+		cmd.drawOwnCurves(filepath.Join(dir, "one"))
 	}
-	fmt.Fprintf(m.Stdout, "logs, checkpoints and journals: %s\n", dir)
+	cmd.stdout.printf("logs, checkpoints and journals: %s\n", dir)
 	return err
 }
 
 // load returns the job to train, with the changes of the flags.
-func (f demoFlags) load() (*job.Job, error) {
+func (cmd *demoCommand) load() (*job.Job, error) {
 	var j *job.Job
 	var err error
-	if f.job != "" {
-		j, err = loadJob(f.job)
+	if cmd.job != "" {
+		j, err = loadJob(cmd.job)
 	} else {
 		j, err = job.Parse("mnist-mlp.yaml (built in)", examples.MNIST)
 	}
 	switch {
 	case err != nil:
 		return nil, exit(codeUsage, err)
-	case f.epochs < 0:
-		return nil, usage("--epochs: %d is not allowed (want at least 1)", f.epochs)
-	case f.epochs > 0:
-		j.Epochs = f.epochs
+	case cmd.epochs < 0:
+		return nil, usage("--epochs: %d is not allowed (want at least 1)", cmd.epochs)
+	case cmd.epochs > 0:
+		j.Epochs = cmd.epochs
 	}
 	return j, exit(codeUsage, j.Validate())
 }
 
 // demoDir returns an empty directory: with the checkpoints of an earlier run, the nodes would resume
 // it.
-func (m *Main) demoDir(dir string) (path string, temporary bool, err error) {
+func demoDir(dir string) (path string, temporary bool, err error) {
 	if dir != "" {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return "", false, err
@@ -113,33 +112,33 @@ func (m *Main) demoDir(dir string) (path string, temporary bool, err error) {
 	return path, true, err
 }
 
-// runDemo trains a job with several nodes and faults, then with one node, and compares the models.
-func (m *Main) runDemo(ctx context.Context, j *job.Job, f demoFlags, dir string) error {
-	if _, err := m.prepareData(ctx, j, launchFlags{}); err != nil {
+// compare trains a job with several nodes and faults, then with one node, and compares the models.
+func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) error {
+	if _, err := (&launchCommand{Main: cmd.Main}).prepareData(ctx, j); err != nil {
 		return err
 	}
 	path := filepath.Join(dir, "job.yaml")
 	if err := writeJob(j, path); err != nil {
 		return err
 	}
-	faults := &demoFaults{nodes: f.nodes, off: f.noChaos}
-	flags := launchFlags{nodes: f.nodes, threads: f.threads, pin: true, noStandby: true, dir: filepath.Join(dir, "several"), logLevel: "info", http: loopbackPage()}
-	several, err := m.trainDemo(ctx, j, path, flags, faults)
+	faults := &demoFaults{nodes: cmd.nodes, off: cmd.noChaos}
+	launch := &launchCommand{Main: cmd.Main, nodes: cmd.nodes, threads: cmd.threads, pin: true, noStandby: true, dir: filepath.Join(dir, "several"), logLevel: "info", http: loopbackPage()}
+	several, err := faults.train(ctx, launch, j, path)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "%s took %s%s\n", ui.Plural(f.nodes, "node"), took(several.Took), faults.summary())
-	if err := m.printTest(ctx, j, several.Result.Checkpoint); err != nil {
+	cmd.stdout.printf("%s took %s%s\n", ui.Plural(cmd.nodes, "node"), took(several.Took), faults.summary())
+	if err := cmd.printTest(ctx, j, several.Result.Checkpoint); err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "model SHA-256  %s\n\nthe same job again, from scratch with a single process\n", several.Result.ModelSHA256)
-	flags.nodes, flags.dir, flags.http = 1, filepath.Join(dir, "one"), ""
-	one, err := m.trainDemo(ctx, j, path, flags, &demoFaults{off: true})
+	cmd.stdout.printf("model SHA-256  %s\n\nthe same job again, from scratch with a single process\n", several.Result.ModelSHA256)
+	launch.nodes, launch.dir, launch.http = 1, filepath.Join(dir, "one"), ""
+	one, err := (&demoFaults{off: true}).train(ctx, launch, j, path)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "1 node took %s\nmodel SHA-256  %s\n", took(one.Took), one.Result.ModelSHA256)
-	return m.compareResults(several.Result, one.Result)
+	cmd.stdout.printf("1 node took %s\nmodel SHA-256  %s\n", took(one.Took), one.Result.ModelSHA256)
+	return compareResults(cmd.stdout, several.Result, one.Result)
 }
 
 // writeJob writes the job file that the nodes read.
@@ -151,58 +150,38 @@ func writeJob(j *job.Job, path string) error {
 	return os.WriteFile(path, text.Bytes(), 0o644)
 }
 
-// trainDemo trains a job to its end, with faults on the way.
-func (m *Main) trainDemo(ctx context.Context, j *job.Job, path string, f launchFlags, faults *demoFaults) (fleet.Outcome, error) {
-	d := m.display(m.Stdout)
-	cfg, err := m.fleetConfig(j, path, f, d)
-	if err != nil {
-		return fleet.Outcome{}, errors.Join(err, d.Close())
-	}
-	cfg.Watch = func(f *fleet.Fleet, p train.Progress) { faults.watch(f, p) }
-	printStart(d, j, f)
-	o, err := runFleet(ctx, cfg)
-	if err = errors.Join(err, d.Close(), faults.err); err == nil && !o.Finished {
-		err = errInterrupted
-	}
-	return o, err
-}
-
 // printTest prints loss and metrics of a model on the test set.
-func (m *Main) printTest(ctx context.Context, j *job.Job, path string) error {
+func (cmd *demoCommand) printTest(ctx context.Context, j *job.Job, path string) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	snap, _, err := m.loadCheckpoint(path)
+	run, err := cmd.openRun(path)
 	if err != nil {
 		return err
 	}
-	t, err := m.openTask(ctx, j, m.dataEnv())
+	t, err := cmd.openTask(ctx, j, cmd.dataEnv())
 	if err != nil || t.Test == nil {
 		return err
 	}
-	params, err := t.LoadModel(snap)
+	e, err := run.Evaluate(ctx, &predict.Labeled{Task: t, Data: t.Test})
 	if err != nil {
-		return exit(codeForeign, err)
+		return dataError(ctx, err)
 	}
-	values, _, err := evaluate(ctx, t, params, t.Test)
-	if err != nil {
-		return err
-	}
-	for _, v := range values {
-		fmt.Fprintf(m.Stdout, "%-14s %s\n", "test "+v.Name, ui.Number(float64(v.Value)))
+	for _, v := range e.Values {
+		cmd.stdout.printf("%-14s %s\n", "test "+v.Name, ui.Number(float64(v.Value)))
 	}
 	return nil
 }
 
 // compareResults prints "equal" if two runs have the same result, and returns an error otherwise.
-func (m *Main) compareResults(several, one train.Result) error {
+func compareResults(out *printer, several, one train.Result) error {
 	if several.ModelSHA256 != one.ModelSHA256 {
 		return errors.New("the models differ: this is a bug in dlnode, please report it")
 	}
 	if several.StateSHA256 != one.StateSHA256 {
 		return fmt.Errorf("the models are equal, but their states differ (%s and %s): this is a bug in dlnode, please report it", several.StateSHA256, one.StateSHA256)
 	}
-	_, err := fmt.Fprintln(m.Stdout, "equal")
-	return err
+	out.lines("equal")
+	return nil
 }
 
 // demoFaults kills the coordinator during a run, and later starts a new node.
@@ -224,6 +203,16 @@ const (
 type nodeStarter interface {
 	Kill(id, why string) error
 	Add(id, why string) error
+}
+
+// train trains a job to its end, with the faults on the way.
+func (d *demoFaults) train(ctx context.Context, launch *launchCommand, j *job.Job, path string) (fleet.Outcome, error) {
+	display := launch.stdout.display()
+	o, err := launch.train(ctx, j, path, display, func(f *fleet.Fleet, p train.Progress) { d.watch(f, p) })
+	if err = errors.Join(err, display.Close(), d.err); err == nil && !o.Finished {
+		err = errInterrupted
+	}
+	return o, err
 }
 
 // watch is called with each progress of the run. It never kills the last node.

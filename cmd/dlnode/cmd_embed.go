@@ -14,11 +14,17 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
-	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/predict"
 )
 
-func (m *Main) newEmbedCommand() *cobra.Command {
-	var encoding encodingFlag
+// embedCommand is dlnode embed.
+type embedCommand struct {
+	*Main
+	encoding encodingFlag
+}
+
+func newEmbedCommand(m *Main) *cobra.Command {
+	cmd := &embedCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "embed MODEL FILE...",
 		Short: "Compute text embeddings",
@@ -28,23 +34,16 @@ func (m *Main) newEmbedCommand() *cobra.Command {
 			"or a directory. The embeddings match those of sentence-transformers. FILE may be - for standard input.\n" +
 			"Blank lines are skipped and long texts are truncated, each with a warning.",
 		Args: takes("MODEL", "FILE..."),
-		RunE: func(c *cobra.Command, args []string) error {
-			ctx, stop := interruptible(c.Context())
-			defer stop()
-			return m.embed(ctx, args[0], args[1:], string(encoding))
-		},
+		RunE: untilCtrlC(cmd.run),
 	}
-	encoding.add(c)
+	cmd.encoding.add(c)
 	return c
 }
 
 // loadEncoder loads an encoder, and shows the progress of its download.
-func (m *Main) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
-	env, meter := m.dataEnv(), m.newMeter()
-	env.Progress = meter.show
-	dir, err := locate.Encoder(ctx, model, env)
-	meter.end()
-	if errors.Is(err, locate.ErrRun) {
+func (cmd *embedCommand) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
+	dir, err := predict.Encoder(ctx, model, cmd.dataEnv())
+	if errors.Is(err, predict.ErrRun) {
 		err = fmt.Errorf(`%w
 To run inference with its model: dlnode predict %s FILE...
 If it fine-tuned a published encoder, export it, and pass that directory:
@@ -59,15 +58,16 @@ If it fine-tuned a published encoder, export it, and pass that directory:
 // embedBatch is the number of texts that are embedded before the results are printed.
 const embedBatch = 4096
 
-func (m *Main) embed(ctx context.Context, model string, files []string, encoding string) error {
+func (cmd *embedCommand) run(ctx context.Context, args []string) error {
+	model, files := args[0], args[1:]
 	if err := checkTextFiles(files); err != nil { // before the encoder is loaded, which takes seconds
 		return err
 	}
-	encoder, err := m.loadEncoder(ctx, model)
+	encoder, err := cmd.loadEncoder(ctx, model)
 	if err != nil {
 		return exit(codeData, err)
 	}
-	out := bufio.NewWriter(m.Stdout)
+	out := bufio.NewWriter(cmd.stdout)
 	texts := make([]string, 0, embedBatch)
 	flush := func() error {
 		embeddings, err := encoder.Embed(ctx, texts...)
@@ -83,9 +83,9 @@ func (m *Main) embed(ctx context.Context, model string, files []string, encoding
 		return out.Flush()
 	}
 	var warnings warningSummary
-	defer warnings.print(m.notef)
+	defer warnings.print(cmd.notef)
 	for _, file := range files {
-		err := m.eachLine(file, encoding, func(line int, text string) error {
+		err := cmd.eachLine(file, func(line int, text string) error {
 			at := place{file, line}
 			if text == "" {
 				warnings.add("blank", at, func() string { return fmt.Sprintf("%s: line %d is blank and has no embedding", file, line) })
@@ -127,17 +127,17 @@ func checkTextFiles(files []string) error {
 
 // eachLine calls use for each line of a text file, without surrounding whitespace. It reads the whole file first, to detect its
 // encoding.
-func (m *Main) eachLine(path, encoding string, use func(line int, text string) error) (err error) {
+func (cmd *embedCommand) eachLine(path string, use func(line int, text string) error) (err error) {
 	var b []byte
 	if path == "-" {
-		b, err = io.ReadAll(m.Stdin)
+		b, err = io.ReadAll(cmd.stdin)
 	} else {
 		b, err = os.ReadFile(path)
 	}
 	if err != nil {
 		return exit(codeData, err)
 	}
-	text, err := dataset.DecodeText(b, encoding)
+	text, err := dataset.DecodeText(b, string(cmd.encoding))
 	if err != nil {
 		return exit(codeData, suggestEncoding(fmt.Errorf("%s: %w", path, err)))
 	}

@@ -1,26 +1,28 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/job"
 )
 
-func (m *Main) newEvalCommand() *cobra.Command {
-	var f evalFlags
+func newEvalCommand(m *Main) *cobra.Command {
+	cmd := &evalCommand{Main: m}
 	c := &cobra.Command{
 		Use:        "eval CHECKPOINT",
 		SuggestFor: []string{"evaluate", "test", "validate"},
@@ -32,184 +34,162 @@ func (m *Main) newEvalCommand() *cobra.Command {
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
 			modelHelp + " This requires --on.",
 		Args: takes("CHECKPOINT"),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := f.validate(c); err != nil {
-				return err
-			}
-			return m.eval(c.Context(), args[0], f)
-		},
+		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().StringVar(&f.part, "split", "test", "`split` to evaluate on: train, validation or test")
-	c.Flags().StringVar(&f.jobFile, "job", "", jobUsage)
-	c.Flags().StringVar(&f.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
-	c.Flags().Float64Var(&f.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
-	c.Flags().IntVar(&f.worst, "worst", 0, "print this `number` of misclassified samples with their source files, the most confident first")
-	c.Flags().StringVar(&f.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
-	alias(c.Flags(), "split", "data")
-	alias(c.Flags(), "plots", "pictures")
-	c.Flags().BoolVar(&f.json, "json", false, "print a JSON object")
+	fl := c.Flags()
+	cmd.given = fl.Changed
+	fl.StringVar(&cmd.part, "split", "test", "`split` to evaluate on: train, validation or test")
+	fl.StringVar(&cmd.jobFile, "job", "", jobUsage)
+	fl.StringVar(&cmd.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
+	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
+	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of misclassified samples with their source files, the most confident first")
+	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
+	alias(fl, "split", "data")
+	alias(fl, "plots", "pictures")
+	fl.BoolVar(&cmd.json, "json", false, "print a JSON object")
 	return c
 }
 
-// jobUsage describes the flag --job of commands that read a checkpoint.
-const jobUsage = "job `file` with the paths of local data files (default: the one that started the run)"
-
-// evalFlags are the flags of dlnode eval.
-type evalFlags struct {
+// evalCommand is dlnode eval.
+type evalCommand struct {
+	*Main
 	part, jobFile, on, plotDir string
 	worst                      int
 	threshold                  float64 // 0 if not given
 	json                       bool
-}
-
-func (f evalFlags) validate(c *cobra.Command) error {
-	return exit(codeUsage, cmp.Or(checkThreshold(c, f.threshold), field.OneOf("--split", f.part, "train", "validation", "test"),
-		field.AtLeast("--worst", f.worst, 0)))
+	given                      func(flag string) bool
 }
 
 // checkThreshold checks the flag --threshold, which is 0 only if it is not given.
-func checkThreshold(c *cobra.Command, x float64) error {
-	return field.Check(x > 0 && x < 1 || !c.Flags().Changed("threshold"), "--threshold", x, "a number above 0 and below 1")
+func checkThreshold(x float64, given bool) error {
+	return field.Check(x > 0 && x < 1 || !given, "--threshold", x, "a number above 0 and below 1")
 }
 
-// evalResult is the output of eval.
-type evalResult struct {
-	Checkpoint string         `json:"checkpoint"`
-	Step       uint64         `json:"step"`
-	Epoch      int            `json:"epoch"`
-	Data       string         `json:"data"`
-	On         string         `json:"on,omitempty"` // the value of --on
-	Samples    int            `json:"samples"`
-	Values     []train.Value  `json:"values"`
-	Confusion  [][]uint64     `json:"confusion_matrix,omitempty"` // [true class][predicted class]
-	Worst      []mistake      `json:"worst,omitempty"`
-	Pictures   []string       `json:"pictures,omitempty"` // paths of the saved plots
-	ClassNames []string       `json:"class_names,omitempty"`
-	PerClass   []classMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
-
-	Restored  int             `json:"restored_epoch,omitempty"` // the epoch of the weights, if it is not the last one
-	Positives []task.Positive `json:"positive_classes,omitempty"`
-	Threshold float64         `json:"threshold,omitempty"`  // the value of --threshold
-	PerTarget []targetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
-
-	Assessment *train.Assessment `json:"assessment"`
-}
-
-func (m *Main) eval(ctx context.Context, path string, f evalFlags) error {
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	if f.on == "" && locate.IsPublished(path) {
-		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", path)
+func (cmd *evalCommand) run(ctx context.Context, args []string) error {
+	if err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, splits...), field.AtLeast("--worst", cmd.worst, 0)); err != nil {
+		return err
 	}
-	snap, at, err := m.loadForInference(path)
+	if cmd.on == "" && predict.IsPublished(args[0]) {
+		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", args[0])
+	}
+	run, err := cmd.opener().Model(ctx, args[0])
+	if err != nil {
+		return dataError(ctx, err)
+	}
+	open := cmd.jobData
+	if cmd.on != "" {
+		open = cmd.otherData
+	}
+	data, err := open(ctx, run)
 	if err != nil {
 		return err
 	}
-	open := m.jobData
-	if f.on != "" {
-		open = m.externalData
-	}
-	d, err := open(ctx, snap, at, f)
-	if err != nil {
-		return err
-	}
-	if f.threshold != 0 {
-		if d.task, err = d.task.WithThreshold(f.threshold); err != nil {
+	if cmd.threshold != 0 {
+		if data.Task, err = data.Task.WithThreshold(cmd.threshold); err != nil {
 			return usage("--threshold: %w", err)
 		}
 	}
-	t, data := d.task, d.data
-	r := evalResult{Checkpoint: at, Step: snap.Step, Epoch: snap.Epoch, Data: f.part, On: f.on, Samples: data.Len(), ClassNames: t.ClassNames()}
-	params, err := t.LoadModel(snap)
-	if err != nil {
-		return exit(codeForeign, err)
-	}
-	values, e, err := evaluate(ctx, t, params, data)
+	r, err := cmd.evaluate(ctx, run, data)
 	if err != nil {
 		return err
 	}
-	subject := diagnose.Subject{Task: &t.Task, Params: params, Data: data, Split: f.part, Known: values}
-	if subject.History, r.Restored, err = step.HistoryOf(snap); err != nil {
-		return exit(codeData, fmt.Errorf("%s: %w", at, err))
-	}
-	if f.on != "" { // the history says nothing about other data
-		subject.History = nil
-	}
-	r.Assessment = diagnose.Assess(ctx, subject)
-	r.Values, r.Confusion, r.Positives, r.Threshold = values, e.Confusion, t.Positives(), f.threshold
-	r.PerClass, r.PerTarget = metricsOf(e.Confusion, r.ClassNames, t.Job.Numerics), perTarget(t, e)
-	if f.worst > 0 || f.plotDir != "" {
-		if err := m.findMistakes(ctx, params, d, f, &r); err != nil {
-			return err
-		}
-	}
-	if f.json {
-		err = json.NewEncoder(m.Stdout).Encode(r)
+	if cmd.json {
+		cmd.stdout.jsonLine(r)
 	} else {
-		err = m.printEval(r, t.PositiveText())
+		r.print(cmd.stdout, data.Task.PositiveText())
 	}
 	for _, text := range r.Assessment.Warnings {
-		m.notef("warning: %s", text)
-	}
-	return err
-}
-
-// evaluate returns the loss and the metrics of a model on a dataset, by name and in full.
-func evaluate(ctx context.Context, t *step.Task, params []float32, data dataset.Dataset) ([]train.Value, *step.Evaluation, error) {
-	e, err := t.Evaluate(ctx, params, data)
-	if err != nil {
-		return nil, nil, dataError(ctx, err)
-	}
-	values := make([]train.Value, len(e.Scalars))
-	for i, name := range t.Scalars() {
-		values[i] = train.Value{Name: name, Value: train.Number(e.Scalars[i])}
-	}
-	return values, e, nil
-}
-
-func (m *Main) printEval(r evalResult, positiveClass string) error {
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintf(w, "checkpoint\t%s\n", r.Checkpoint)
-	if !locate.IsPublished(r.Checkpoint) {
-		fmt.Fprintf(w, "trained\t%d steps, %d epochs\n", r.Step, r.Epoch)
-	}
-	if r.Restored > 0 {
-		fmt.Fprintf(w, "weights\trestored from epoch %d\n", r.Restored)
-	}
-	fmt.Fprintf(w, "data\t%s, %d samples\n", cmp.Or(r.On, r.Data), r.Samples)
-	if positiveClass != "" {
-		fmt.Fprintf(w, "positive class\t%s\n", positiveClass)
-	}
-	if r.Threshold != 0 {
-		fmt.Fprintf(w, "threshold\t%v\n", r.Threshold)
-	}
-	fmt.Fprintf(w, "loss\t%.6g\n", float64(r.Values[0].Value))
-	for _, v := range r.Values[1:] {
-		fmt.Fprintf(w, "%s\t%s\n", v.Name, metricText("%.6g", float64(v.Value)))
-	}
-	for _, c := range r.Assessment.Comparisons {
-		text := c.BaselineText()
-		if strings.Contains(c.Metric, "weighted_") {
-			text += " with sample weights, which the metrics above ignore"
-		}
-		fmt.Fprintf(w, "baseline\t%s\n", text)
-	}
-	if err := cmp.Or(w.Flush(), writeTargetMetrics(m.Stdout, r.PerTarget)); err != nil {
-		return err
-	}
-	if r.Confusion != nil {
-		if err := writeConfusion(m.Stdout, "confusion matrix", r.Confusion, r.ClassNames); err != nil {
-			return err
-		}
-		if err := writeClassMetrics(m.Stdout, r.PerClass); err != nil {
-			return err
-		}
-	}
-	if err := writeMistakes(m.Stdout, r.Worst); err != nil {
-		return err
-	}
-	for _, path := range r.Pictures {
-		fmt.Fprintln(m.Stdout, path)
+		cmd.notef("warning: %s", text)
 	}
 	return nil
+}
+
+// splits are the values of --split.
+var splits = []string{"train", "validation", "test"}
+
+// jobData opens one split of the data of the run's job. A run that may have started from a trained model gets its preprocessing from
+// the checkpoint. Any other run fits it again, which reveals files that have changed.
+func (cmd *evalCommand) jobData(ctx context.Context, run *predict.Run) (*predict.Labeled, error) {
+	versions, err := run.Checkpoints.Store.Versions(run.Snapshot.Trajectory) // none if the checkpoint was copied out of its run
+	if err != nil {
+		return nil, exit(codeData, err)
+	}
+	data := &predict.Labeled{}
+	data.Task, err = cmd.taskOf(ctx, run, cmd.jobFile, cmd.dataEnv(), func(l startup.Loader, j *job.Job) (*step.Task, error) {
+		var from *checkpoint.Snapshot
+		if !mayHaveLostPath(j) && (j.Weights != nil || len(versions) == 0 || slices.Contains(versions, 0)) { // only forks store version 0
+			from = run.Snapshot
+		}
+		return l.TaskWithoutWeights(ctx, j, from)
+	})
+	if err != nil {
+		return nil, err
+	}
+	t := data.Task
+	data.Spec, _ = t.Job.Data.(dataset.Spec)
+	parts := map[string]dataset.Dataset{"train": t.Train, "validation": t.Validation, "test": t.Test}
+	if data.Data = parts[cmd.part]; data.Data == nil {
+		have := slices.DeleteFunc(slices.Clone(splits), func(name string) bool { return parts[name] == nil })
+		return nil, usage("the job has no %s data (use --split %s)", cmd.part, strings.Join(have, " or --split "))
+	}
+	return data, nil
+}
+
+// otherData opens the data that --on names.
+func (cmd *evalCommand) otherData(ctx context.Context, run *predict.Run) (*predict.Labeled, error) {
+	spec, err := specOn(cmd.on)
+	if err != nil {
+		return nil, err
+	}
+	data, err := run.OpenOther(ctx, predict.Other{Path: cmd.on, Spec: spec, Split: cmd.part, JobFile: cmd.jobFile}, cmd.dataEnv())
+	if err != nil {
+		return nil, dataError(ctx, err)
+	}
+	for _, n := range data.Notes {
+		cmd.notef("%s", noteLine(n))
+	}
+	return data, nil
+}
+
+// specOn returns the dataset that --on names, or nil if it is a path.
+func specOn(on string) (dataset.Spec, error) {
+	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
+		return nil, nil
+	}
+	if files, err := tabular.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
+		return nil, nil
+	}
+	arg, err := parseSpec(on)
+	if err == nil {
+		return arg.spec, nil
+	}
+	if e, ok := errors.AsType[*job.Error](err); ok && e.Field == "data" && !isJobFile(on) && !strings.Contains(on, ":") { // a path, not an invalid spec
+		return nil, usage("--on: %s is neither a file nor the name of a dataset", on)
+	}
+	return nil, usage("--on: %w", err)
+}
+
+// evaluate computes all that the command prints.
+func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *predict.Labeled) (*evalResult, error) {
+	e, err := run.Evaluate(ctx, data)
+	if err != nil {
+		return nil, dataError(ctx, err)
+	}
+	t := data.Task
+	r := &evalResult{
+		Checkpoint: run.Path, Step: run.Snapshot.Step, Epoch: run.Snapshot.Epoch, Data: cmd.part, On: cmd.on, Samples: data.Data.Len(),
+		Values: e.Values, Confusion: e.Confusion, ClassNames: t.ClassNames(), Positives: t.Positives(), Threshold: cmd.threshold,
+		PerClass: metricsOf(e.Confusion, t.ClassNames(), t.Job.Numerics), PerTarget: perTarget(t, e.Evaluation),
+	}
+	subject := diagnose.Subject{Task: &t.Task, Params: e.Params, Data: data.Data, Split: cmd.part, Known: e.Values}
+	if subject.History, r.Restored, err = step.HistoryOf(run.Snapshot); err != nil {
+		return nil, exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
+	}
+	if cmd.on != "" { // the history says nothing about other data
+		subject.History = nil
+	}
+	if r.Assessment = diagnose.Assess(ctx, subject); cmd.worst > 0 || cmd.plotDir != "" {
+		err = cmd.addMistakes(ctx, e, r)
+	}
+	return r, err
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -9,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 )
 
-func (m *Main) newExplainCommand() *cobra.Command {
+func newExplainCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain RUN",
 		Short: "Summarize a run: events, failures and their cost",
@@ -17,22 +16,16 @@ func (m *Main) newExplainCommand() *cobra.Command {
 			"by how much each failure delayed the run; what each node did. The run may still be in progress.\n\n" +
 			runHelp,
 		Args: takes("RUN"),
-		RunE: func(_ *cobra.Command, args []string) error { return m.explain(args[0]) },
+		RunE: func(_ *cobra.Command, args []string) error {
+			l, err := m.openLog(args[0], runlog.Outline)
+			if err != nil {
+				return err
+			}
+			summary, err := runlog.Explain(l)
+			if err != nil {
+				return exit(codeData, err)
+			}
+			return summary.Write(m.stdout, filepath.Clean(args[0]))
+		},
 	}
-}
-
-func (m *Main) explain(dir string) error {
-	l, err := m.openLog(dir, runlog.Outline)
-	if err != nil {
-		return err
-	}
-	summary, err := runlog.Explain(l)
-	if err != nil {
-		return exit(codeData, err)
-	}
-	w := bufio.NewWriter(m.Stdout)
-	if err := summary.Write(w, filepath.Clean(dir)); err != nil {
-		return err
-	}
-	return w.Flush()
 }

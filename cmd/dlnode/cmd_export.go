@@ -2,23 +2,29 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/predict"
 )
 
-func (m *Main) newExportCommand() *cobra.Command {
-	o := onnx.Options{Version: release()}
-	adapter := false
+// exportCommand is dlnode export.
+type exportCommand struct {
+	*Main
+	onnx.Options
+	adapter bool
+}
+
+func newExportCommand(m *Main) *cobra.Command {
+	cmd := &exportCommand{Main: m, Options: onnx.Options{Version: release()}}
 	c := &cobra.Command{
 		Use:   "export CHECKPOINT FILE|DIR/",
 		Short: "Export a model to ONNX, safetensors or Hugging Face format",
@@ -32,84 +38,95 @@ func (m *Main) newExportCommand() *cobra.Command {
 			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
 		Args: takes("CHECKPOINT", "FILE|DIR/"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			if !adapter {
-				return m.export(args[0], args[1], o)
-			}
-			if filepath.Ext(args[1]) != "" {
-				return usage("%s: --adapter writes a directory; end its name with /", args[1])
-			}
-			return m.exportDirectory(args[0], args[1], (*family.Run).ExportAdapter)
-		},
+		RunE: does(cmd.run),
 	}
-	c.Flags().BoolVar(&adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
-	c.Flags().IntVar(&o.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
-	c.Flags().IntSliceVar(&o.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
+	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
+	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
+	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
 }
 
-func (m *Main) export(path, file string, o onnx.Options) error {
-	ext := filepath.Ext(file)
-	if ext == ".gguf" {
-		return usage("%s: to get a GGUF file, export to a directory, such as tuned/, and convert that with convert_hf_to_gguf.py of llama.cpp", file)
+func (cmd *exportCommand) run(_ context.Context, args []string) error {
+	to := args[1]
+	var write func(run *predict.Run, to string) error
+	switch ext := filepath.Ext(to); {
+	case ext == "":
+		write = cmd.writeDirectory
+	case cmd.adapter:
+		return usage("%s: --adapter writes a directory; end its name with /", to)
+	case ext == ".gguf":
+		return usage("%s: to get a GGUF file, export to a directory, such as tuned/, and convert that with convert_hf_to_gguf.py of llama.cpp", to)
+	case ext != ".onnx" && ext != ".safetensors": // it may be something that the user did not want to replace
+		return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", to)
+	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
+		return usage("--opset: %d is not allowed (want %d to %d)", cmd.Opset, onnx.OldestOpset, onnx.NewestOpset)
+	case ext == ".onnx":
+		write = cmd.writeONNX
+	default:
+		write = cmd.writeWeights
 	}
-	if ext != ".onnx" && ext != ".safetensors" {
-		if ext != "" { // it may be something that the user did not want to replace
-			return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", file)
-		}
-		return m.exportDirectory(path, file, (*family.Run).Export)
-	}
-	if o.Opset < onnx.OldestOpset || o.Opset > onnx.NewestOpset {
-		return usage("--opset: %d is not allowed (want %d to %d)", o.Opset, onnx.OldestOpset, onnx.NewestOpset)
-	}
-	snap, at, err := m.loadCheckpoint(path)
+	run, err := cmd.openRun(args[0])
 	if err != nil {
 		return err
 	}
-	write := m.exportModel
-	if ext == ".safetensors" {
-		write = m.exportWeights
-	}
-	err = write(snap, at, file, o)
-	if errors.Is(err, onnx.ErrShape) {
+	if err = write(run, to); errors.Is(err, onnx.ErrShape) {
 		return fmt.Errorf("%w (specify it with --shape, such as 28,28,1)", err)
 	}
 	return err
 }
 
-// exportDirectory writes a fine-tuned published model to a directory.
-func (m *Main) exportDirectory(path, dir string, write func(*family.Run, string) ([]string, error)) error {
-	snap, at, err := m.loadCheckpoint(path)
-	if err != nil {
-		return err
+// writeDirectory writes a fine-tuned published model, or its adapters.
+func (cmd *exportCommand) writeDirectory(run *predict.Run, dir string) error {
+	tuned, err := family.Restore(run.Snapshot)
+	switch {
+	case errors.Is(err, family.ErrNoOrigin):
+		return usage("%s: %w, so the file name must end in .onnx, or in .safetensors to export only the weights", run.Path, err)
+	case err != nil:
+		return exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
+	case cmd.adapter:
+		return cmd.writePublished(run, tuned.Name, dir, tuned.ExportAdapter)
 	}
-	run, err := family.Restore(snap)
-	if errors.Is(err, family.ErrNoOrigin) {
-		return usage("%s: %w, so the file name must end in .onnx, or in .safetensors to export only the weights", at, err)
-	}
-	if err != nil {
-		return exit(codeData, fmt.Errorf("%s: %w", at, err))
-	}
-	return m.exportPublished(run, at, dir, write)
+	return cmd.writePublished(run, tuned.Name, dir, tuned.Export)
 }
 
-// exportPublished writes a fine-tuned published model, and prints what was written.
-func (m *Main) exportPublished(run *family.Run, at, to string, write func(*family.Run, string) ([]string, error)) error {
-	notes, err := write(run, to)
+// writePublished exports the fine-tuned model of the given name with write, and prints what was written.
+func (cmd *exportCommand) writePublished(run *predict.Run, name, to string, write func(to string) (notes []string, err error)) error {
+	notes, err := write(to)
 	if err != nil {
 		return err
 	}
 	for _, note := range notes {
-		m.notef("%s", note)
+		cmd.notef("%s", note)
 	}
-	_, err = fmt.Fprintf(m.Stdout, "%s: %s, as fine-tuned in %s\n", to, run.Name, at)
-	return err
+	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, name, run.Path)
+	return nil
 }
 
-func (m *Main) exportModel(snap *checkpoint.Snapshot, at, file string, o onnx.Options) error {
-	model, err := onnx.Export(snap, o)
+func (cmd *exportCommand) writeWeights(run *predict.Run, file string) error {
+	if tuned, err := family.Restore(run.Snapshot); err == nil {
+		return cmd.writePublished(run, tuned.Name, file, tuned.ExportWeights)
+	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(file), family.ConfigFile)); err == nil {
+		cmd.notef("warning: %s has dlnode's tensor names, which transformers and sentence-transformers do not load "+
+			"(to export a model for them, train a job with pretrained, and export it to a directory)", file)
+	}
+	var content bytes.Buffer
+	tensors, err := onnx.WriteWeights(&content, run.Snapshot, cmd.Options)
 	if err != nil {
-		return usage("%s: %w", at, err)
+		return usage("%s: %w", run.Path, err)
+	}
+	if err := writeOutput(file, content.Bytes()); err != nil {
+		return err
+	}
+	cmd.stdout.printf("%s: %s, %d tensors of %s\n", file, byteCount(int64(content.Len())), tensors, run.Path)
+	return nil
+}
+
+// writeONNX writes the model, and prints how to run it.
+func (cmd *exportCommand) writeONNX(run *predict.Run, file string) error {
+	model, err := onnx.Export(run.Snapshot, cmd.Options)
+	if err != nil {
+		return usage("%s: %w", run.Path, err)
 	}
 	content, err := model.Encode()
 	if err != nil {
@@ -118,44 +135,17 @@ func (m *Main) exportModel(snap *checkpoint.Snapshot, at, file string, o onnx.Op
 	if err := writeOutput(file, content); err != nil {
 		return err
 	}
-	return m.printExport(at, file, int64(len(content)), model)
-}
-
-func (m *Main) exportWeights(snap *checkpoint.Snapshot, at, file string, o onnx.Options) error {
-	if run, err := family.Restore(snap); err == nil {
-		return m.exportPublished(run, at, file, (*family.Run).ExportWeights)
-	}
-	if _, err := os.Stat(filepath.Join(filepath.Dir(file), family.ConfigFile)); err == nil {
-		m.notef("warning: %s has dlnode's tensor names, which transformers and sentence-transformers do not load "+
-			"(to export a model for them, train a job with pretrained, and export it to a directory)", file)
-	}
-	var content bytes.Buffer
-	tensors, err := onnx.WriteWeights(&content, snap, o)
-	if err != nil {
-		return usage("%s: %w", at, err)
-	}
-	if err := writeOutput(file, content.Bytes()); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(m.Stdout, "%s: %s, %d tensors of %s\n", file, byteCount(int64(content.Len())), tensors, at)
-	return err
-}
-
-// printExport prints what was written, and how to run it.
-func (m *Main) printExport(at, file string, size int64, model *onnx.Model) error {
-	fmt.Fprintf(m.Stdout, "%s: %s, the model of %s\n\n", file, byteCount(size), at)
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
+	var t table
 	for _, in := range model.Inputs {
-		fmt.Fprintf(w, "input\t%s\t%s\t%s\t%s\n", in.Name, in.Type, batchOf(in.Shape), in.Content)
+		t.add("input", in.Name, in.Type, batchOf(in.Shape), in.Content)
 	}
 	for _, out := range model.Outputs {
-		fmt.Fprintf(w, "output\t%s\tfloat32\t%s\t%s\n", out.Name, batchOf(out.Shape), out.Content)
+		t.add("output", out.Name, "float32", batchOf(out.Shape), out.Content)
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(m.Stdout, "\nIn Python, with onnxruntime installed:\n\n%s", model.Python(file))
-	return err
+	cmd.stdout.printf("%s: %s, the model of %s\n\n", file, byteCount(int64(len(content))), run.Path)
+	cmd.stdout.table(t)
+	cmd.stdout.printf("\nIn Python, with onnxruntime installed:\n\n%s", model.Python(file))
+	return nil
 }
 
 // batchOf writes the shape of a batch of samples.

@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/observe"
 )
 
-func (m *Main) newHistoryCommand() *cobra.Command {
+func newHistoryCommand(m *Main) *cobra.Command {
 	var f tableFlags
 	c := &cobra.Command{
 		Use:   "history RUN...",
@@ -30,7 +30,7 @@ func (m *Main) newHistoryCommand() *cobra.Command {
 			if err := f.check(); err != nil {
 				return err
 			}
-			return m.history(args, f)
+			return printHistory(m, args, f)
 		},
 	}
 	f.add(c, "print comma-separated values, for spreadsheets and programs", "print a JSON array with an object for each row")
@@ -60,15 +60,15 @@ func (f *tableFlags) write(w io.Writer, t *ui.Table) error {
 	return t.WriteCSV(w)
 }
 
-func (m *Main) history(dirs []string, f tableFlags) error {
+func printHistory(m *Main, dirs []string, f tableFlags) error {
 	if len(dirs) == 1 {
 		s, results, err := locate.LoadSearch(dirs[0])
 		if err == nil {
 			rows := trialRows(s, results)
 			if f.csv || f.json {
-				return f.write(m.Stdout, trialTable(s, rows))
+				return f.write(m.stdout, trialTable(s, rows))
 			}
-			return writeTrials(m.Stdout, s, rows)
+			return writeTrials(m.stdout, s, rows)
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -86,14 +86,14 @@ func (m *Main) history(dirs []string, f tableFlags) error {
 	}
 	names := valueNames(runs)
 	if f.csv || f.json {
-		return f.write(m.Stdout, epochTable(epochs, names))
+		return f.write(m.stdout, epochTable(epochs, names))
 	}
 	for _, r := range runs {
 		if r.PositiveClass != "" {
 			m.notef("%s: positive class: %s", r.Name, ui.Clean(r.PositiveClass))
 		}
 	}
-	return summaryTable(epochs, names, len(runs) > 1).WriteText(m.Stdout)
+	return summaryTable(epochs, names, len(runs) > 1).WriteText(m.stdout)
 }
 
 // runEpoch is an epoch of one of several runs.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,12 +11,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 )
 
-func (m *Main) newImportCommand() *cobra.Command {
+func newImportCommand(m *Main) *cobra.Command {
 	var o onnx.ImportOptions
 	c := &cobra.Command{
 		Use:   "import FILE.onnx|MODEL [DIRECTORY]",
@@ -44,9 +53,9 @@ func (m *Main) newImportCommand() *cobra.Command {
 			case isPublished && (o.Loss != "" || o.Input != nil):
 				return usage("--loss and --shape apply only to ONNX files, not to Hugging Face models")
 			case isPublished:
-				return m.importPublished(c.Context(), model, dir)
+				return importPublished(c.Context(), m, model, dir)
 			}
-			return m.importModel(args[0], dir, o)
+			return importModel(m.stdout, args[0], dir, o)
 		},
 	}
 	c.Flags().StringVar(&o.Loss, "loss", "", "`loss` to train with (default inferred from the output layer)")
@@ -60,7 +69,7 @@ const (
 	importedWeights = "weights.safetensors"
 )
 
-func (m *Main) importModel(file, dir string, o onnx.ImportOptions) error {
+func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 	if _, err := os.Stat(file); err != nil {
 		return exit(codeData, err)
 	}
@@ -93,12 +102,12 @@ func (m *Main) importModel(file, dir string, o onnx.ImportOptions) error {
 	for _, t := range model.Weights {
 		parameters += len(t.Data)
 	}
-	fmt.Fprintf(m.Stdout, "%s: %d layers with %d parameters, for %s\n", text, len(model.Layers), parameters, samplesFor(model))
+	out.printf("%s: %d layers with %d parameters, for %s\n", text, len(model.Layers), parameters, samplesFor(model))
 	for _, note := range model.Notes {
-		fmt.Fprintf(m.Stdout, "note: %s\n", note)
+		out.printf("note: %s\n", note)
 	}
-	_, err = fmt.Fprintf(m.Stdout, "Set the job's data field to your dataset, then start training:\n  dlnode launch -n 1 --dir runs/%s %s\n", name, text)
-	return err
+	out.printf("Set the job's data field to your dataset, then start training:\n  dlnode launch -n 1 --dir runs/%s %s\n", name, text)
+	return nil
 }
 
 // samplesFor describes the inputs of a model.
@@ -143,7 +152,7 @@ func readModel(file string, o onnx.ImportOptions) (*onnx.Imported, error) {
 		return nil, exit(codeData, err)
 	}
 	model, err := onnx.Import(content, files, o)
-	if open := (*onnx.OpenShape)(nil); errors.As(err, &open) {
+	if is[*onnx.OpenShape](err) {
 		return nil, usage("%s: %w (specify it with --shape, such as 224,224,3)", file, err)
 	}
 	if err != nil {
@@ -160,4 +169,85 @@ func writeWeights(path string, model *onnx.Imported) (err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 	_, err = model.WriteWeights(f)
 	return err
+}
+
+// publishedModel returns the published model that path refers to, if it is a directory, a config.json, or a name on the Hub. dir is
+// where its job is written by default.
+func publishedModel(path string) (model, dir string, ok bool) {
+	switch info, err := os.Stat(path); {
+	case filepath.Base(path) == family.ConfigFile:
+		return filepath.Dir(path), filepath.Dir(path), true
+	case filepath.Ext(path) != ".onnx" && hub.IsName(path, ""):
+		name, _, _ := strings.Cut(path, "@")
+		return path, filepath.Base(name), true
+	default:
+		return path, path, err == nil && info.IsDir()
+	}
+}
+
+// importPublished writes the job of dlnode init --from into dir, with placeholders for the data. The model's files stay where they are.
+func importPublished(ctx context.Context, m *Main, model, dir string) error {
+	if !predict.IsPublished(model) {
+		if _, noRun := locate.Find(model); noRun == nil {
+			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add weights: {from: %[1]s} to a job)", model))
+		}
+		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", model, family.ConfigFile))
+	}
+	base, err := openBase(ctx, model, m.dataEnv())
+	if err != nil {
+		return err
+	}
+	d := base.placeholder()
+	d.Name, d.File = runName(dir), filepath.Join(dir, importedJob)
+	if _, err := os.Lstat(d.File); err == nil {
+		return usage("%s already exists: specify another directory after %s", d.File, model)
+	}
+	text, err := base.job(ctx, d)
+	if err != nil {
+		return err
+	}
+	if err := writeNew(d.File, []byte(text)); err != nil {
+		return err
+	}
+	m.stdout.printf("%s: fine-tunes a model of type %s. %s.\nSet the job's data field to your dataset, then start training:\n"+
+		"  dlnode launch -n 1 --dir runs/%s %[1]s\n", d.File, base.Type, d.Notes[0], d.Name)
+	return nil
+}
+
+// placeholder describes data that suits the model and its head. Its note says what becomes of the head.
+func (b baseModel) placeholder() draft.Data {
+	d := draft.Data{Info: dataset.Info{Target: 1, Classes: 2}, Notes: []string{b.headNote()}}
+	switch {
+	case b.input() == languageInput && b.Preprocessing.Preprocess.Windows.Model.Template != "":
+		d.Spec = b.chats("chats.jsonl")
+	case b.input() == languageInput:
+		d.Spec = &dataset.Corpus{Path: "text.txt", SequenceLength: min(b.Length, textLength)}
+	case b.input() == imageInput:
+		d.Spec = &dataset.ImageFolder{Folder: dataset.Folder{Path: "photos", OnBroken: "fail"}}
+	case b.Outputs > 0 && !strings.HasPrefix(b.Loss, "sparse_"): // scores, or several labels
+		table := &dataset.TextCSV{Text: "text", Label: "label", Options: b.textOptions()}
+		table.Table = dataset.Table{Path: "texts.csv", Header: true, Delimiter: "auto", OnBroken: "fail"}
+		if !nn.Regression(b.Loss) {
+			table.MultiLabel = ";"
+		}
+		d.Spec, d.Info.Classes = table, 0
+	default:
+		d.Spec = &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}, Options: b.textOptions()}
+	}
+	return d
+}
+
+// headNote says what a run does with the model's head.
+func (b baseModel) headNote() string {
+	switch {
+	case b.Head == family.Language:
+		return "The model keeps its language modeling head"
+	case b.Outputs == 0:
+		return "The model has no classifier for whole samples, so a new one is trained and any other head is dropped"
+	case b.Outputs == 1:
+		return "The model keeps its trained head, which predicts a score"
+	case b.Labels == nil:
+		return fmt.Sprintf("The model's trained head has no names for its %d classes, so it is replaced", b.Outputs)
+	}
+	return fmt.Sprintf("The model keeps its trained head if the data has only its classes (%s), and gets a new head otherwise", diag.List(b.Labels))
 }

@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -21,8 +20,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// initFlags are the flags of dlnode init.
-type initFlags struct {
+// initCommand is dlnode init.
+type initCommand struct {
+	*Main
 	list     bool
 	output   string
 	from     string
@@ -46,8 +46,8 @@ func (t *targetFlag) Set(names string) error {
 func (t *targetFlag) String() string { return string(*t) }
 func (*targetFlag) Type() string     { return "string" }
 
-func (m *Main) newInitCommand() *cobra.Command {
-	var f initFlags
+func newInitCommand(m *Main) *cobra.Command {
+	cmd := &initCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "init DATA",
 		Short: "Create a starter job file for your data",
@@ -63,52 +63,52 @@ func (m *Main) newInitCommand() *cobra.Command {
 			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
 			"network: one virtual worker per machine, and local steps if the run is long enough.",
 		Args: func(c *cobra.Command, args []string) error {
-			if f.list {
+			if cmd.list {
 				return takes()(c, args)
 			}
 			return takes("DATA")(c, args)
 		},
-		RunE: func(c *cobra.Command, args []string) error {
-			if f.list {
-				return m.listExamples()
-			}
-			return m.init(c.Context(), args[0], f)
-		},
+		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()
-	fl.BoolVar(&f.list, "list", false, "list the examples and the built-in datasets")
-	fl.StringVarP(&f.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
-	fl.StringVar(&f.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
-	fl.Var(&f.target, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
-	fl.IntVar(&f.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
-	f.encoding.add(c)
+	fl.BoolVar(&cmd.list, "list", false, "list the examples and the built-in datasets")
+	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
+	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
+	fl.Var(&cmd.target, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
+	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
+	cmd.encoding.add(c)
 	return c
 }
 
-func (m *Main) listExamples() error {
-	t := tabwriter.NewWriter(m.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "EXAMPLE\tDESCRIPTION")
+// listExamples prints the names that the command accepts in place of a path.
+func listExamples(out *printer) {
+	t := table{{"EXAMPLE", "DESCRIPTION"}}
 	for _, e := range examples.All() {
-		fmt.Fprintf(t, "%s\t%s\n", e.Name, e.Title)
+		t.add(e.Name, e.Title)
 	}
-	fmt.Fprintln(t, "\t\nDATASET\t")
+	t = append(t, table{{"", ""}, {"DATASET", ""}}...)
 	for _, e := range dataset.List() {
-		fmt.Fprintf(t, "%s\t%s\n", e.Name, e.Title)
+		t.add(e.Name, e.Title)
 	}
-	return t.Flush()
+	out.table(t)
 }
 
-func (m *Main) init(ctx context.Context, data string, f initFlags) error {
-	if f.machines < 1 || f.machines > draft.MaxMachines {
-		return usage("--machines: %d is not allowed (want 1 to %d)", f.machines, draft.MaxMachines)
+func (cmd *initCommand) run(ctx context.Context, args []string) error {
+	if cmd.list {
+		listExamples(cmd.stdout)
+		return nil
 	}
-	makeJob, err := m.findSource(data, f)
+	data := args[0]
+	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
+		return usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
+	}
+	makeJob, err := cmd.findSource(data)
 	if err != nil {
 		return err
 	}
-	if f.output != "-" { // before the data is read
-		if _, err := os.Lstat(f.output); err == nil {
-			return existsAlready(f.output)
+	if cmd.output != "-" { // before the data is read
+		if _, err := os.Lstat(cmd.output); err == nil {
+			return existsAlready(cmd.output)
 		}
 	}
 	text, err := makeJob(ctx)
@@ -118,83 +118,75 @@ func (m *Main) init(ctx context.Context, data string, f initFlags) error {
 	if _, err := job.Parse("the new job", []byte(text)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
 	}
-	if f.output == "-" {
-		_, err := fmt.Fprint(m.Stdout, text)
+	if cmd.output == "-" {
+		cmd.stdout.printf("%s", text)
+		return nil
+	}
+	if err := writeNew(cmd.output, []byte(text)); err != nil {
 		return err
 	}
-	if err := writeNew(f.output, []byte(text)); err != nil {
-		return err
+	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  dlnode launch -n 1 --dir runs/%s %[1]s\n", cmd.output, runName(data))
+	if cmd.machines > 1 {
+		cmd.stdout.printf("to train on %d machines, see 'dlnode run --help' and 'dlnode service --help'\n", cmd.machines)
 	}
-	_, err = fmt.Fprintf(m.Stdout, "wrote %s: check its comments, then train it:\n  dlnode launch -n 1 --dir runs/%s %[1]s\n", f.output, runName(data))
-	if err == nil && f.machines > 1 {
-		_, err = fmt.Fprintf(m.Stdout, "to train on %d machines, see 'dlnode run --help' and 'dlnode service --help'\n", f.machines)
-	}
-	return err
+	return nil
 }
 
 // jobSource returns the text of a job for some data.
 type jobSource func(context.Context) (string, error)
 
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
-func (m *Main) findSource(data string, f initFlags) (jobSource, error) {
+func (cmd *initCommand) findSource(data string) (jobSource, error) {
 	_, err := os.Stat(data)
 	if errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(data, "*?[") { // a pattern
 		err = nil
-	} else if errors.Is(err, fs.ErrNotExist) && f.from == "" {
-		return sourceNamed(data, f)
+	} else if errors.Is(err, fs.ErrNotExist) && cmd.from == "" {
+		return cmd.sourceNamed(data)
 	}
 	if err == nil && isJobFile(data) {
 		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode launch -n 1 %[1]s", data)
 	}
-	return func(ctx context.Context) (string, error) { return m.draftJob(ctx, data, f) }, exit(codeData, err)
+	return func(ctx context.Context) (string, error) { return cmd.draftJob(ctx, data) }, exit(codeData, err)
 }
 
 // draftJob returns the text of a job for files.
-func (m *Main) draftJob(ctx context.Context, data string, f initFlags) (text string, err error) {
-	if f.from != "" {
-		return m.draftFineTuning(ctx, data, f)
+func (cmd *initCommand) draftJob(ctx context.Context, data string) (string, error) {
+	if cmd.from != "" {
+		return cmd.draftFineTuning(ctx, data)
 	}
-	d, err := m.readData(ctx, data, f, func(ctx context.Context, env *dataset.Env) (*dataset.Guess, error) {
-		guess, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding)}, *env)
-		if err != nil {
-			return nil, err
-		}
-		return guess, fitPhotos(ctx, guess)
-	})
+	guess, err := dataset.GuessSpec(ctx, data, cmd.hints(""), cmd.dataEnv())
+	if err == nil {
+		err = fitPhotos(ctx, guess)
+	}
+	if err != nil {
+		return "", dataError(ctx, err)
+	}
+	d, err := cmd.readData(ctx, data, guess, cmd.dataEnv())
 	if err != nil {
 		return "", err
 	}
-	err = m.withDataEnv(ctx, func(ctx context.Context, _ dataset.Env) error {
-		text, err = draftFor(ctx, d, f.machines)
-		return err
-	})
-	return text, err
+	text, err := draftFor(ctx, d, cmd.machines)
+	return text, dataError(ctx, err)
 }
 
-// detector returns the spec of files. It may set the preprocessing in env.
-type detector func(context.Context, *dataset.Env) (*dataset.Guess, error)
+// hints returns what the flags say about the files. input is what a published model reads, or "".
+func (cmd *initCommand) hints(input string) dataset.Hints {
+	return dataset.Hints{Target: string(cmd.target), Encoding: string(cmd.encoding), Input: input}
+}
 
 // readData reads files, prints how they were interpreted, and describes them.
-func (m *Main) readData(ctx context.Context, data string, f initFlags, detect detector) (draft.Data, error) {
-	var guess *dataset.Guess
-	var train, test dataset.Dataset
-	if err := m.withDataEnv(ctx, func(ctx context.Context, env dataset.Env) (err error) {
-		if guess, err = detect(ctx, &env); err != nil {
-			return err
-		}
-		train, test, err = guess.Open(ctx, env)
-		return err
-	}); err != nil {
-		return draft.Data{}, err
+func (cmd *initCommand) readData(ctx context.Context, data string, guess *dataset.Guess, env dataset.Env) (draft.Data, error) {
+	train, test, err := guess.Open(ctx, env)
+	if err != nil {
+		return draft.Data{}, dataError(ctx, err)
 	}
-	if f.output != "-" { // only now has the progress line been ended
-		m.printReading(guess, train)
+	if cmd.output != "-" {
+		printReading(cmd.stdout, guess, train)
 	}
 	d := draft.Data{
-		Name: runName(data), File: jobFile(f.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
+		Name: runName(data), File: jobFile(cmd.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
 		Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
 	}
-	var err error
 	d.Counts, err = dataset.ClassCounts(train)
 	return d, exit(codeData, errors.Join(err, dataset.Close(train, test)))
 }
@@ -223,24 +215,24 @@ func exampleFor(text string, machines int) (string, error) {
 }
 
 // printReading prints how the files of a dataset were interpreted.
-func (m *Main) printReading(guess *dataset.Guess, train dataset.Dataset) {
+func printReading(out *printer, guess *dataset.Guess, train dataset.Dataset) {
 	for _, n := range guess.Notes {
-		fmt.Fprintln(m.Stdout, "note:", n)
+		out.lines("note: " + n)
 	}
 	for _, n := range dataset.Notes(train) {
-		fmt.Fprintln(m.Stdout, noteLine(n))
+		out.lines(noteLine(n))
 	}
 	if skipped := dataset.SkippedText(train); skipped != "" {
-		m.printf(m.Stdout, "warning: %s\n", skipped)
+		out.messagef("warning: %s\n", skipped)
 	}
 }
 
 // sourceNamed finds an example or a published dataset.
-func sourceNamed(name string, f initFlags) (jobSource, error) {
+func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	var known []string
 	for _, e := range examples.All() {
 		if e.Name == name {
-			return func(context.Context) (string, error) { return exampleFor(string(e.Text), f.machines) }, nil
+			return func(context.Context) (string, error) { return exampleFor(string(e.Text), cmd.machines) }, nil
 		}
 		known = append(known, e.Name)
 	}
@@ -249,8 +241,8 @@ func sourceNamed(name string, f initFlags) (jobSource, error) {
 	}
 	if spec, ok := dataset.NewSpec(strings.ReplaceAll(name, "-", "_")); ok {
 		if blank, ok := dataset.Blank(spec); ok {
-			d := draft.Data{Name: name, File: jobFile(f.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
-			return func(ctx context.Context) (string, error) { return draftFor(ctx, d, f.machines) }, nil
+			d := draft.Data{Name: name, File: jobFile(cmd.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
+			return func(ctx context.Context) (string, error) { return draftFor(ctx, d, cmd.machines) }, nil
 		}
 	}
 	slices.Sort(known)

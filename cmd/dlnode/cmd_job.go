@@ -10,62 +10,52 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 )
 
-func (m *Main) newJobCommand() *cobra.Command {
-	return group("job", "Show a job file with all defaults, or its model", m.newJobShowCommand())
+func newJobCommand(m *Main) *cobra.Command {
+	return group("job", "Show a job file with all defaults, or its model", newJobShowCommand(m))
 }
 
-func (m *Main) newJobShowCommand() *cobra.Command {
+func newJobShowCommand(m *Main) *cobra.Command {
 	var summary bool
-	cmd := &cobra.Command{
+	c := &cobra.Command{
 		Use:   "show job.yaml",
 		Short: "Print a job file with all defaults",
 		Long: "Print a job file with all defaults. If the data is on this machine, comments at the top describe\n" +
 			"how it is interpreted. Nothing is downloaded.",
 		Args: takes("job.yaml"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, stop := interruptible(cmd.Context())
-			defer stop()
+		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			j, err := loadJob(args[0])
 			if err != nil {
 				return err
 			}
 			if summary {
-				return m.printSummary(ctx, j)
+				return printSummary(ctx, m, j)
 			}
-			return m.showJob(ctx, j)
-		},
+			return showJob(ctx, m, j)
+		}),
 	}
-	cmd.Flags().BoolVar(&summary, "summary", false, "print the layers of the model instead: shapes, parameters, cost and memory")
-	return cmd
-}
-
-// localTask is openTask without the network.
-func (m *Main) localTask(ctx context.Context, j *job.Job) (*step.Task, error) {
-	env := m.dataEnv()
-	env.Offline = true
-	return m.openTask(ctx, j, env)
+	c.Flags().BoolVar(&summary, "summary", false, "print the layers of the model instead: shapes, parameters, cost and memory")
+	return c
 }
 
 // showJob prints a job, below comments on its data. Data that are missing or can't be read are such a comment, too: the
 // command is about the job file.
-func (m *Main) showJob(ctx context.Context, j *job.Job) error {
-	comments, err := m.dataComments(ctx, j)
+func showJob(ctx context.Context, m *Main, j *job.Job) error {
+	comments, err := dataComments(ctx, m, j)
 	if err != nil {
 		return err
 	}
 	for _, c := range comments {
-		fmt.Fprintf(m.Stdout, "# %s\n", strings.ReplaceAll(c, "\n", "\n# "))
+		m.stdout.printf("# %s\n", strings.ReplaceAll(c, "\n", "\n# "))
 	}
-	return j.Show(m.Stdout)
+	return j.Show(m.stdout)
 }
 
 // dataComments describes the data of a job, as the log of a run does.
-func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, err error) {
+func dataComments(ctx context.Context, m *Main, j *job.Job) (lines []string, err error) {
 	t, err := m.localTask(ctx, j)
 	switch {
 	case ctx.Err() != nil:
@@ -91,28 +81,16 @@ func (m *Main) dataComments(ctx context.Context, j *job.Job) (lines []string, er
 	return lines, errors.Join(exit(codeData, err), dataset.Close(t.Train, t.Test))
 }
 
-// shapesTask is like localTask, for uses that need only the shapes of the data. Those of built-in datasets are known
-// without a download.
-func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*step.Task, error) {
-	t, err := m.localTask(ctx, j)
-	if spec, ok := j.Data.(dataset.Spec); ok && errors.Is(err, dataset.ErrOffline) {
-		if d, ok := dataset.Blank(spec); ok {
-			t, err = step.NewTask(j, d, nil)
-		}
-	}
-	return t, exit(codeUsage, err)
-}
-
 // manyNodes stands for a large cluster in the estimate of memory.
 const manyNodes = 128
 
 // printSummary prints the layers of the model.
-func (m *Main) printSummary(ctx context.Context, j *job.Job) error {
+func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	t, err := m.shapesTask(ctx, j)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(m.Stdout, "%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
+	m.stdout.printf("%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
 		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, manyNodes)), byteCount(t.Memory().Worker))
-	return errors.Join(err, dataset.Close(t.Train, t.Test))
+	return dataset.Close(t.Train, t.Test)
 }

@@ -22,18 +22,25 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// joinFlags are the flags of dlnode join.
-type joinFlags struct {
-	runFlags
+// joiner is dlnode join.
+type joiner struct {
+	runCommand
 	runs string // parent of the run directories
 	stay bool
+
+	addr   string // host:port of the gRPC server that invites this node
+	secret clusterSecret
+	client *rpc.Client
+	strict *rpc.Client // needs the secret even for a node of the same user on this machine, as gossip does
+	record joinRecord
+	log    *slog.Logger
 }
 
 // notForJoin lists the flags of dlnode run whose values a joined node takes from the cluster, or doesn't need.
 var notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
 
-func (m *Main) newJoinCommand() *cobra.Command {
-	var f joinFlags
+func newJoinCommand(m *Main) *cobra.Command {
+	j := &joiner{runCommand: runCommand{Main: m}}
 	c := &cobra.Command{
 		Use:   "join ADDRESS",
 		Short: "Add this machine to the run on another machine",
@@ -45,12 +52,12 @@ func (m *Main) newJoinCommand() *cobra.Command {
 			"The same command resumes an unfinished run, even if ADDRESS no longer responds.",
 		Args: takes("ADDRESS"),
 		RunE: func(c *cobra.Command, args []string) error {
-			f.resolve(c.Flags())
-			return f.end.exit(m.join(c.Context(), args[0], f))
+			j.resolve(c.Flags())
+			return j.end.exit(j.run(c.Context(), args[0]))
 		},
 	}
 	ofRun, fl := &cobra.Command{}, c.Flags()
-	f.add(ofRun)
+	j.add(ofRun)
 	ofRun.Flags().VisitAll(func(flag *pflag.Flag) {
 		if !slices.Contains(notForJoin, flag.Name) {
 			fl.AddFlag(flag)
@@ -60,21 +67,9 @@ func (m *Main) newJoinCommand() *cobra.Command {
 	fl.Lookup("name").DefValue, fl.Lookup("name").Usage = "", "`name` of this node, unique in the cluster and stable across restarts (default HOST@IP)"
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, such as 100GiB (default 16GiB)"
-	fl.StringVar(&f.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
-	fl.BoolVar(&f.stay, "stay", false, "don't exit after the run: wait for the next run at ADDRESS, and switch to it as soon as it starts")
+	fl.StringVar(&j.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
+	fl.BoolVar(&j.stay, "stay", false, "don't exit after the run: wait for the next run at ADDRESS, and switch to it as soon as it starts")
 	return c
-}
-
-// joiner is a call of dlnode join.
-type joiner struct {
-	*Main
-	flags  joinFlags
-	addr   string // host:port of the gRPC server that invites this node
-	secret clusterSecret
-	client *rpc.Client
-	strict *rpc.Client // needs the secret even for a node of the same user on this machine, as gossip does
-	record joinRecord
-	log    *slog.Logger
 }
 
 const (
@@ -82,23 +77,23 @@ const (
 	retryAfter  = 10 * time.Second // pause of a node with --stay after a failure
 )
 
-func (m *Main) join(ctx context.Context, address string, f joinFlags) error {
-	out, err := m.openConsole(f.runFlags)
+func (j *joiner) run(ctx context.Context, address string) error {
+	out, err := j.openConsole()
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(out.close(), f.validate()); err != nil { // each run has its own console; the log stays usable
+	if err := errors.Join(out.close(), j.check()); err != nil { // each run has its own console; the log stays usable
 		return err
 	}
-	j := &joiner{Main: m, flags: f, log: out.log}
+	j.log = out.log
 	if j.addr, err = nodeAddress(address); err != nil {
 		return err
 	}
-	if j.secret, err = m.secretToJoin(f.secretFile, f.insecure, address); err != nil {
+	if j.secret, err = j.secretToJoin(j.secretFile, j.insecure, address); err != nil {
 		return err
 	}
-	j.flags.secretFile, j.record = j.secret.file, recordOf(f.runs, j.addr)
-	config, err := m.clientConfig(accessFlags{j.secret.file, f.certs})
+	j.secretFile, j.record = j.secret.file, recordOf(j.runs, j.addr)
+	config, err := j.clientConfig(accessFlags{j.secret.file, j.certs})
 	if err != nil {
 		return err
 	}
@@ -107,7 +102,7 @@ func (m *Main) join(ctx context.Context, address string, f joinFlags) error {
 	config.TrustUser = false
 	j.strict = rpc.NewClient(config)
 	defer j.strict.Close()
-	ctx, stop := m.untilStopped(ctx, f.supervised)
+	ctx, stop := j.untilStopped(ctx, j.supervised)
 	defer stop()
 	return j.serve(ctx)
 }
@@ -123,7 +118,7 @@ func (j *joiner) serve(ctx context.Context) error {
 		err = j.train(ctx, run)
 		pause := askInterval
 		switch {
-		case !j.flags.stay, ctx.Err() != nil, errors.As(err, new(*train.ExpelledError)):
+		case !j.stay, ctx.Err() != nil, is[*train.ExpelledError](err):
 			return err
 		case err == nil:
 			finished = run.Run
@@ -164,7 +159,7 @@ func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, e
 			j.log.Info(fmt.Sprintf("waiting for a run at %s (%s); start one there with: dlnode run --listen JOB", j.addr, reason))
 		}
 	}
-	if j.flags.stay {
+	if j.stay {
 		return nil, nil
 	}
 	return nil, errLeft
@@ -187,30 +182,30 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 	if err := j.record.write(run); err != nil {
 		return err
 	}
-	f := j.flags.runFlags
-	f.parent = filepath.Join(j.flags.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
-	f.join, f.label, f.data.source = run.Seeds, run.Label, fromPeers
-	f.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
+	n := &node{runCommand: j.runCommand, job: job}
+	n.parent = filepath.Join(j.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
+	n.join, n.label, n.data.source = run.Seeds, run.Label, fromPeers
+	n.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
 		run.met(addrs)
 		if err := j.record.write(run); err != nil {
 			j.log.Warn("cannot record the addresses of the other nodes", "error", err)
 		}
 	}}
 	if run.resumed { // the others may have finished and exited
-		f.expectFor = expectFor
+		n.expectFor = expectFor
 	}
-	f.findPorts()
-	j.log.Info(fmt.Sprintf("joining the run %s of %s", job.Name, j.addr), "dir", f.parent)
+	n.findPorts()
+	j.log.Info(fmt.Sprintf("joining the run %s of %s", job.Name, j.addr), "dir", n.parent)
 
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	if j.flags.stay {
-		watcher.Go(func() { j.awaitOtherRun(ctx, f.joined.Run); leave() })
+	if j.stay {
+		watcher.Go(func() { j.awaitOtherRun(ctx, n.joined.Run); leave() })
 	}
-	err = j.runNode(ctx, job, f)
-	if err == nil || errors.As(err, new(*train.FatalError)) { // there is nothing to resume
+	err = n.train(ctx)
+	if err == nil || is[*train.FatalError](err) { // there is nothing to resume
 		err = errors.Join(err, j.record.remove())
 	}
 	return err

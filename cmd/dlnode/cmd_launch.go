@@ -17,15 +17,18 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
 
-// launchFlags are the flags of dlnode launch.
-type launchFlags struct {
+// launchCommand is dlnode launch. Other commands that train with local processes fill in its fields.
+type launchCommand struct {
+	*Main
 	nodes, maxRestarts, threads, minNodes int
 	dir, fork, logLevel, http             string
 	leaveGrace                            time.Duration
@@ -40,8 +43,8 @@ type launchFlags struct {
 // launch there.
 const runsDir = "runs"
 
-func (m *Main) newLaunchCommand() *cobra.Command {
-	var f launchFlags
+func newLaunchCommand(m *Main) *cobra.Command {
+	cmd := &launchCommand{Main: m}
 	c := &cobra.Command{
 		Use:        "launch job.yaml",
 		SuggestFor: []string{"train", "fit", "start"},
@@ -53,27 +56,27 @@ func (m *Main) newLaunchCommand() *cobra.Command {
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("http") {
-				f.http = loopbackPage()
+				cmd.http = loopbackPage()
 			}
-			f.others = givenFlags(c, "nodes", "dir", "checkpoints", "fork")
-			return m.launch(c.Context(), args[0], f)
+			cmd.others = givenFlags(c, "nodes", "dir", "checkpoints", "fork")
+			return cmd.run(c.Context(), args[0])
 		},
 	}
 	fl := c.Flags()
-	fl.IntVarP(&f.nodes, "nodes", "n", 4, "`number` of nodes to start")
-	fl.StringVar(&f.dir, "dir", "", "run `directory`; if it contains an earlier run, that run is resumed (default runs/JOB-TIME)")
-	fl.IntVar(&f.maxRestarts, "max-restarts", 3, "maximum `number` of restarts of a node that dies")
-	fl.IntVar(&f.threads, "threads", 0, threadsUsage)
-	fl.BoolVar(&f.pin, "pin", true, pinUsage)
-	fl.IntVar(&f.minNodes, "min-nodes", 0, minNodesUsage)
-	fl.BoolVar(&f.noStandby, "no-standby", false, noStandbyUsage)
-	fl.StringVar(&f.fork, "fork", "", forkUsage)
-	f.data.add(c, "the first node, which reads the job's dataset")
-	fl.Var(&f.checkpoints, "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
-	fl.StringVar(&f.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others use the following ports. Port 0 selects free ones, 'off' disables the pages")
-	fl.BoolVar(&f.tensorboard, "tensorboard", false, tensorboardUsage)
-	fl.StringVar(&f.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
-	fl.DurationVar(&f.leaveGrace, "leave-grace", 30*time.Second, "grace period for a node to shut down before it is killed")
+	fl.IntVarP(&cmd.nodes, "nodes", "n", 4, "`number` of nodes to start")
+	fl.StringVar(&cmd.dir, "dir", "", "run `directory`; if it contains an earlier run, that run is resumed (default runs/JOB-TIME)")
+	fl.IntVar(&cmd.maxRestarts, "max-restarts", 3, "maximum `number` of restarts of a node that dies")
+	fl.IntVar(&cmd.threads, "threads", 0, threadsUsage)
+	fl.BoolVar(&cmd.pin, "pin", true, pinUsage)
+	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
+	fl.BoolVar(&cmd.noStandby, "no-standby", false, noStandbyUsage)
+	fl.StringVar(&cmd.fork, "fork", "", forkUsage)
+	cmd.data.add(c, "the first node, which reads the job's dataset")
+	fl.Var(&cmd.checkpoints, "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
+	fl.StringVar(&cmd.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others use the following ports. Port 0 selects free ones, 'off' disables the pages")
+	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
+	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
+	fl.DurationVar(&cmd.leaveGrace, "leave-grace", 30*time.Second, "grace period for a node to shut down before it is killed")
 	return c
 }
 
@@ -82,84 +85,79 @@ const (
 	pinUsage     = "pin each node to its own CPUs if the total number of threads equals the number of CPUs (Linux only)"
 )
 
-func (m *Main) launch(ctx context.Context, path string, f launchFlags) error {
+func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	j, err := loadJob(path)
 	if err != nil {
 		return err
 	}
-	if err := f.check(j); err != nil {
+	if err := cmd.check(j); err != nil {
 		return err
 	}
-	if f.dir == "" {
-		f.dir = newRunDir(j.Name, time.Now())
+	if cmd.dir == "" {
+		cmd.dir = newRunDir(j.Name, time.Now())
 	}
-	if err := m.checkUnused(ctx, f.dir); err != nil {
+	if err := cmd.checkUnused(ctx, cmd.dir); err != nil {
 		return err
 	}
-	lock, err := lockLaunch(f.dir)
+	lock, err := rundir.Acquire(cmd.dir, "launch") // the nodes lock their own directories
 	if err != nil {
 		return err
 	}
 	defer lock.Release() // also released when the process exits
-	if err := rememberJobFile(f.dir, path); err != nil {
+	if err := rememberJobFile(cmd.dir, path); err != nil {
 		return err
 	}
-	dir := fleet.Layout(f.dir).Checkpoints()
-	_, f.checkpoints.bucket = f.checkpoints.of(j, f.dir)
-	f.uploads, err = m.openUploads(ctx, f.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
+	dir := fleet.Layout(cmd.dir).Checkpoints()
+	_, cmd.checkpoints.bucket = cmd.checkpoints.of(j, cmd.dir)
+	cmd.uploads, err = openUploads(ctx, cmd.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
 	if err != nil {
 		return err
 	}
-	data, err := m.prepareData(ctx, j, f)
-	if err = errors.Join(err, f.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
+	data, err := cmd.prepareData(ctx, j)
+	if err = errors.Join(err, cmd.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
 	}
 	if data.forked {
-		f.fork = ""
+		cmd.fork = ""
 	}
-	d := m.display(m.Stdout)
+	d := cmd.stdout.display()
 	for _, n := range data.notes {
 		d.Event(noteLine(n))
 	}
-	o, err := m.train(ctx, j, path, f, d)
+	o, err := cmd.train(ctx, j, path, d, nil)
 	if err = errors.Join(err, d.Close()); err != nil {
 		return err
 	}
 	if o.Finished {
-		m.drawOwnCurves(f.dir)
+		cmd.drawOwnCurves(cmd.dir)
 	}
 	if data.skipped != "" {
-		m.printf(m.Stdout, "warning: %s\n", data.skipped)
+		cmd.stdout.messagef("warning: %s\n", data.skipped)
 	}
-	return m.printOutcome(m.Stdout, outcome{o, j, data.train, f.dir, f.checkpoints.bucket, f.resumeCommand(path), o.Result.Assessment})
-}
-
-// check returns an error if the nodes could never train the job.
-func (f launchFlags) check(j *job.Job) error {
-	need := j.MinNodes
-	if f.minNodes > 0 {
-		need = f.minNodes
-	}
-	switch {
-	case f.nodes < 1:
-		return usage("--nodes: %d is not allowed (want at least 1)", f.nodes)
-	case f.maxRestarts < 0:
-		return usage("--max-restarts: %d is not allowed (want at least 0)", f.maxRestarts)
-	case f.threads < 0:
-		return usage("--threads: %d is not allowed (want at least 1, or 0 for a share of the CPUs)", f.threads)
-	case !isPage(f.http):
-		return usage("--http: %q is not allowed (want host:port, or off)", f.http)
-	case f.checkpoints.dir != "":
-		return usage("--checkpoints: %q is not allowed (want s3://BUCKET/PREFIX; the local checkpoints are in the directory of --dir)", f.checkpoints.dir)
-	case need > f.nodes:
-		return usage("--nodes: %d is not allowed (want at least min_nodes, which is %d: training waits for that many nodes)", f.nodes, need)
+	bucket, resume := cmd.checkpoints.bucket, cmd.resumeCommand(path)
+	outcome{o, j, data.train, cmd.dir, bucket, resume, o.Result.Assessment}.print(cmd.stdout)
+	if o.Finished && bucket != "" && o.Unconfirmed != nil {
+		return fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", bucket, o.Unconfirmed, resume)
 	}
 	return nil
 }
 
+// check returns an error if the nodes could never train the job.
+func (cmd *launchCommand) check(j *job.Job) error {
+	need := cmp.Or(max(cmd.minNodes, 0), j.MinNodes)
+	return invalid(
+		field.AtLeast("--nodes", cmd.nodes, 1),
+		field.AtLeast("--max-restarts", cmd.maxRestarts, 0),
+		checkCount("--threads", cmd.threads, "a share of the CPUs"),
+		field.Check(isPage(cmd.http), "--http", cmd.http, "host:port, or off"),
+		field.Check(cmd.checkpoints.dir == "", "--checkpoints", cmd.checkpoints.dir, "s3://BUCKET/PREFIX; the local checkpoints are in the directory of --dir"),
+		field.Check(cmd.nodes >= need, "--nodes", cmd.nodes, "at least min_nodes, which is %d: training waits for that many nodes", need),
+	)
+}
+
 // nodeThreads returns the number of compute threads of each node.
-func (f launchFlags) nodeThreads() int {
-	return cmp.Or(f.threads, max(1, supervise.Processors()/f.nodes))
+func (cmd *launchCommand) nodeThreads() int {
+	return cmp.Or(cmd.threads, max(1, supervise.Processors()/cmd.nodes))
 }
 
 // loopbackPage returns an address for a live page that only this machine can read. The machine may be IPv6-only.
@@ -184,87 +182,85 @@ func newRunDir(name string, now time.Time) string {
 }
 
 // checkUnused returns an error if another launch uses a run directory.
-func (m *Main) checkUnused(ctx context.Context, dir string) error {
+func (cmd *launchCommand) checkUnused(ctx context.Context, dir string) error {
 	r, err := fleet.ReadRoster(fleet.Layout(dir))
 	if err != nil {
 		return nil // no launch is running, or its file is corrupt
 	}
-	ask, err := m.statusCaller(accessFlags{})
+	client, err := cmd.nodeClient(accessFlags{})
 	if err != nil {
 		return err
 	}
+	defer client.Close()
 	for _, n := range r.Nodes {
-		if s, err := ask(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation {
+		if s, err := client.status(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation {
 			return usage("--dir: %s is in use by the launch with process id %d: stop it, or choose another directory", dir, r.PID)
 		}
 	}
 	return nil
 }
 
-// train runs the nodes until all have ended.
-func (m *Main) train(ctx context.Context, j *job.Job, path string, f launchFlags, d *ui.Display) (fleet.Outcome, error) {
-	cfg, err := m.fleetConfig(j, path, f, d)
-	if err != nil {
-		return fleet.Outcome{}, err
-	}
-	printStart(d, j, f)
-	return runFleet(ctx, cfg)
-}
-
 // printStart prints what is started, and warns of idle nodes and slow kernels.
-func printStart(d *ui.Display, j *job.Job, f launchFlags) {
-	d.Event(fmt.Sprintf("%s: %s on this machine, run directory %s", j.Name, ui.Plural(f.nodes, "node"), f.dir))
-	if at := f.checkpoints.bucket; at != "" {
+func (cmd *launchCommand) printStart(d *ui.Display, j *job.Job) {
+	d.Event(fmt.Sprintf("%s: %s on this machine, run directory %s", j.Name, ui.Plural(cmd.nodes, "node"), cmd.dir))
+	if at := cmd.checkpoints.bucket; at != "" {
 		d.Event("checkpoints are uploaded to " + at)
 	}
-	if v := j.Units(); v < f.nodes && j.Sync != nil {
-		d.Event(fmt.Sprintf("%d of %d nodes will be idle: the job has only %s (sync.virtual_workers)", f.nodes-v, f.nodes, ui.Plural(v, "virtual worker")))
-	} else if v < f.nodes {
-		d.Event(fmt.Sprintf("%d of %d nodes will be idle: a step has only %s (batch.global / batch.microbatch)", f.nodes-v, f.nodes, ui.Plural(v, "microbatch")))
+	if v := j.Units(); v < cmd.nodes && j.Sync != nil {
+		d.Event(fmt.Sprintf("%d of %d nodes will be idle: the job has only %s (sync.virtual_workers)", cmd.nodes-v, cmd.nodes, ui.Plural(v, "virtual worker")))
+	} else if v < cmd.nodes {
+		d.Event(fmt.Sprintf("%d of %d nodes will be idle: a step has only %s (batch.global / batch.microbatch)", cmd.nodes-v, cmd.nodes, ui.Plural(v, "microbatch")))
 	}
 	if kernel.Lacks() != "" {
 		d.Event("kernels: " + kernels())
 	}
 }
 
-// runFleet calls fleet.Run and gives its error an exit code.
-func runFleet(ctx context.Context, cfg fleet.Config) (fleet.Outcome, error) {
+// train runs the nodes until all have ended. watch, if not nil, is called with each progress of the run.
+func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d *ui.Display, watch func(*fleet.Fleet, train.Progress)) (fleet.Outcome, error) {
+	cfg, err := cmd.fleetConfig(j, path, d)
+	if err != nil {
+		return fleet.Outcome{}, err
+	}
+	cfg.Watch = watch
+	cmd.printStart(d, j)
 	o, err := fleet.Run(ctx, cfg)
-	if failed := (*fleet.Failure)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*fleet.Failure](err); ok {
 		return o, exit(failed.Status, fmt.Errorf("%w\nLogs: %s", err, cfg.Dir.Logs()))
 	}
 	return o, err
 }
 
 // fleetConfig returns the nodes to start for the flags of launch.
-func (m *Main) fleetConfig(j *job.Job, path string, f launchFlags, d *ui.Display) (fleet.Config, error) {
+func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (fleet.Config, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return fleet.Config{}, fmt.Errorf("cannot locate the dlnode executable to start nodes: %w", err)
 	}
-	args := []string{"--log-level", f.logLevel}
-	if f.minNodes > 0 {
-		args = append(args, "--min-nodes", strconv.Itoa(f.minNodes))
+	args := []string{"--log-level", cmd.logLevel}
+	if cmd.minNodes > 0 {
+		args = append(args, "--min-nodes", strconv.Itoa(cmd.minNodes))
 	}
-	if f.fork != "" {
-		args = append(args, "--fork", f.fork)
+	if cmd.fork != "" {
+		args = append(args, "--fork", cmd.fork)
 	}
-	if f.noStandby {
+	if cmd.noStandby {
 		args = append(args, "--no-standby")
 	}
-	if f.tensorboard {
+	if cmd.tensorboard {
 		args = append(args, "--tensorboard")
 	}
-	args = append(args, f.checkpoints.args()...)
-	if f.http == "off" {
-		f.http = ""
+	args = append(args, cmd.checkpoints.args()...)
+	http := cmd.http
+	if http == "off" {
+		http = ""
 	}
 	return fleet.Config{
-		HTTP: f.http, Ready: printPage(d),
-		Program: program, Env: m.Env, Job: path, JobName: j.Name, Dir: fleet.Layout(f.dir),
-		Nodes: f.nodes, Threads: f.nodeThreads(), Pin: f.pin && m.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: f.data.argsOf, Display: d,
+		HTTP: http, Ready: printPage(d),
+		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: fleet.Layout(cmd.dir),
+		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.data.argsOf, Display: d,
 		Policy: supervise.Policy{
-			MaxRestarts: f.maxRestarts, LeaveGrace: f.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
+			MaxRestarts: cmd.maxRestarts, LeaveGrace: cmd.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
 		},
 	}, nil
 }
@@ -281,9 +277,9 @@ func printPage(d *ui.Display) func(train.Ready) {
 }
 
 // resumeCommand returns the shell command that resumes a launch. It omits --fork, since the run has started.
-func (f launchFlags) resumeCommand(path string) string {
-	words := []string{"dlnode", "launch", "-n", strconv.Itoa(f.nodes), "--dir", f.dir}
-	return shellText(slices.Concat(words, f.checkpoints.args(), f.others, []string{path}))
+func (cmd *launchCommand) resumeCommand(path string) string {
+	words := []string{"dlnode", "launch", "-n", strconv.Itoa(cmd.nodes), "--dir", cmd.dir}
+	return shellText(slices.Concat(words, cmd.checkpoints.args(), cmd.others, []string{path}))
 }
 
 // preparedData is what launch reports about the data, before the first step and at the end.
@@ -297,16 +293,16 @@ type preparedData struct {
 // prepareData downloads and decodes the data of a job into the cache, so that the nodes don't all do
 // it, builds the model and checks that all nodes fit into memory, so that an error appears once.
 // With --data-cache each node has a cache of its own.
-func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data preparedData, err error) {
-	if f.data.source != fromPeers && f.data.cache != 0 {
+func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data preparedData, err error) {
+	if cmd.data.source != fromPeers && cmd.data.cache != 0 {
 		return data, nil
 	}
-	l := m.loader(f.data.env(m.dataEnv(), f.dir), f.uploads)
-	existing, err := l.FindRun(ctx, j, fleet.Layout(f.dir).Checkpoints())
+	l := cmd.loader(cmd.data.env(cmd.dataEnv(), cmd.dir), cmd.uploads)
+	existing, err := l.FindRun(ctx, j, fleet.Layout(cmd.dir).Checkpoints())
 	if err != nil {
 		return data, err
 	}
-	from, err := l.InitialState(existing, f.fork)
+	from, err := l.InitialState(existing, cmd.fork)
 	if err != nil {
 		return data, loadError(ctx, err)
 	}
@@ -318,8 +314,8 @@ func (m *Main) prepareData(ctx context.Context, j *job.Job, f launchFlags) (data
 	}
 	data.notes, err = t.Notes()
 	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
-	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && f.nodes > 0 {
-		err = t.CheckMemory(f.nodeThreads(), f.nodes)
+	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
+		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
 	}
 	if err == nil {
 		data.forked, err = existing.KeepStart(t)

@@ -12,7 +12,7 @@ import (
 )
 
 // newManualCommand returns the command that makes the manual pages of packages. They say what --help says.
-func (m *Main) newManualCommand() *cobra.Command {
+func newManualCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:    "manual DIR",
 		Short:  "Write a manual page for each command",

@@ -1,23 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/observe"
 )
 
-func (m *Main) newPlotCommand() *cobra.Command {
+func newPlotCommand(m *Main) *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use:   "plot RUN...",
@@ -28,13 +27,13 @@ func (m *Main) newPlotCommand() *cobra.Command {
 			"For a search (dlnode tune): its trials and the effect of each parameter.\n" +
 			runHelp,
 		Args: takes("RUN..."),
-		RunE: func(_ *cobra.Command, args []string) error { return m.plot(args, out) },
+		RunE: func(_ *cobra.Command, args []string) error { return plot(m, args, out) },
 	}
 	c.Flags().StringVarP(&out, "out", "o", "", "`file` to write, with the extension .svg or .png, or without one for both (default curves in RUN, or in the working directory for several runs)")
 	return c
 }
 
-func (m *Main) plot(dirs []string, out string) error {
+func plot(m *Main, dirs []string, out string) error {
 	if s, results, err := locate.LoadSearch(dirs[0]); len(dirs) == 1 && !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return err
@@ -43,108 +42,61 @@ func (m *Main) plot(dirs []string, out string) error {
 			return usage("--out is not allowed for a search: its plots are written to its directory %s", dirs[0])
 		}
 		paths, err := chart.SaveSearch(dirs[0], s, results)
-		for _, path := range paths {
-			fmt.Fprintln(m.Stdout, path)
-		}
+		m.stdout.lines(paths...)
 		return err
 	}
-	paths, err := plotPaths(dirs, out)
-	if err != nil {
-		return err
+	switch ext := filepath.Ext(out); {
+	case ext != "" && ext != "." && !slices.Contains(chart.Formats, ext):
+		return usage("--out: the extension %q is not allowed (want .svg, .png, or none for both)", ext)
+	case out == "" && len(dirs) == 1:
+		out = filepath.Join(dirs[0], curvesName)
 	}
 	runs, _, err := m.readRuns(dirs)
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
-	if err := makeFolderOf(paths[0]); err != nil {
+	paths, err := drawCurves(runs, cmp.Or(out, curvesName))
+	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
-	if err := drawCurves(runs, paths); err != nil {
-		return fmt.Errorf("plot: %w", err)
-	}
-	for _, path := range paths {
-		fmt.Fprintln(m.Stdout, path)
-	}
+	m.stdout.lines(paths...)
 	return nil
 }
 
-// readRuns reads the journals of runs, and prints which lines can't be used. No two of the runs have the same name.
-func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observe.History, err error) {
-	for _, dir := range dirs {
-		h, err := observe.Open(dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, exit(codeData, suggestRun(err))
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		if n := h.Torn(); n > 0 {
-			m.notef("%s: skipped %s left incomplete by a killed node", dir, ui.Plural(n, "journal line"))
-		}
-		m.reportFlaws(h.Flaws())
-		r := h.Run()
-		runs, histories = append(runs, &r), append(histories, h)
+// drawCurves draws the learning curves of runs, and saves them as saveFigure does.
+func drawCurves(runs []*observe.Run, path string) ([]string, error) {
+	figure, err := chart.Curves(runs)
+	if err != nil {
+		return nil, err
 	}
-	makeNamesUnique(runs, dirs)
-	return runs, histories, nil
+	return saveFigure(figure, path)
+}
+
+// saveFigure saves a figure in the format of the path's extension, or else in all formats. It returns the paths of the files.
+func saveFigure(figure *chart.Figure, path string) (paths []string, err error) {
+	if err := makeFolderOf(path); err != nil {
+		return nil, err
+	}
+	if slices.Contains(chart.Formats, filepath.Ext(path)) {
+		return []string{path}, figure.Save(path)
+	}
+	for _, ext := range chart.Formats {
+		paths, err = append(paths, path+ext), errors.Join(err, figure.Save(path+ext))
+	}
+	return paths, err
 }
 
 // curvesName is the file name of a run's plot, without its extension.
 const curvesName = "curves"
 
-// plotPaths returns the files to write.
-func plotPaths(dirs []string, out string) (paths []string, err error) {
-	ext := filepath.Ext(out)
-	switch {
-	case slices.Contains(chart.Formats, ext):
-		return []string{out}, nil
-	case ext != "" && ext != ".":
-		return nil, usage("--out: the extension %q is not allowed (want .svg, .png, or none for both)", ext)
-	case out == "" && len(dirs) == 1:
-		out = filepath.Join(dirs[0], curvesName)
-	case out == "":
-		out = curvesName
-	}
-	for _, ext := range chart.Formats {
-		paths = append(paths, out+ext)
-	}
-	return paths, nil
-}
-
-// makeNamesUnique names runs by their whole paths if their directories have the same name.
-func makeNamesUnique(runs []*observe.Run, dirs []string) {
-	count := map[string]int{}
-	for _, r := range runs {
-		count[r.Name]++
-	}
-	for i, r := range runs {
-		if count[r.Name] > 1 || strings.Trim(r.Name, ".") == "" {
-			r.Name = dirs[i]
-		}
-	}
-}
-
-func drawCurves(runs []*observe.Run, paths []string) error {
-	p, err := chart.Curves(runs)
-	if err != nil {
-		return err
-	}
-	for _, path := range paths {
-		err = errors.Join(err, p.Save(path))
-	}
-	return err
-}
-
 // drawOwnCurves draws the curves of a finished run into its directory.
 func (m *Main) drawOwnCurves(dir string) {
 	m.drawOptional("the learning curves", func() error {
 		h, err := observe.Open(dir)
-		if err != nil {
-			return err
+		if err == nil {
+			_, err = drawCurves([]*observe.Run{new(h.Run())}, filepath.Join(dir, curvesName))
 		}
-		paths, _ := plotPaths([]string{dir}, "") // can't fail without --out
-		r := h.Run()
-		return drawCurves([]*observe.Run{&r}, paths)
+		return err
 	})
 }
 
@@ -153,7 +105,7 @@ func (m *Main) drawOwnCurves(dir string) {
 func (m *Main) drawOptional(what string, draw func() error) {
 	defer func() {
 		if p := recover(); p != nil {
-			fmt.Fprintf(m.Stderr, "dlnode: %s could not be drawn: internal error: %v\n%s", what, p, debug.Stack())
+			m.stderr.printf("dlnode: %s could not be drawn: internal error: %v\n%s", what, p, debug.Stack())
 		}
 	}()
 	if err := draw(); err != nil {

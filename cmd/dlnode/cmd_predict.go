@@ -18,16 +18,22 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// predictFlags are the flags of dlnode predict.
-type predictFlags struct {
+// predictCommand is dlnode predict.
+type predictCommand struct {
+	*Main
 	format string
 	pair   []string
 	infer.Options
 	infer.FileOptions
+	given func(flag string) bool
+
+	warnings warningSummary
+	skipped  int  // files and samples that could not be read
+	missing  bool // a row was skipped for a missing value
 }
 
-func (m *Main) newPredictCommand() *cobra.Command {
-	var f predictFlags
+func newPredictCommand(m *Main) *cobra.Command {
+	cmd := &predictCommand{Main: m}
 	c := &cobra.Command{
 		Use:        "predict CHECKPOINT FILE...",
 		SuggestFor: []string{"infer", "classify"},
@@ -46,43 +52,23 @@ func (m *Main) newPredictCommand() *cobra.Command {
 			"output, they and blank lines keep their place as rows without a prediction.\n" +
 			modelHelp,
 		Args: takes("CHECKPOINT", "FILE..."),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := f.validate(c); err != nil {
-				return err
-			}
-			copy(f.Pair[:], f.pair)
-			return m.predict(c.Context(), args[0], args[1:], f)
-		},
+		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.format, "format", "table", "output `format`: table, csv, or json for one object per line")
-	fl.StringSliceVar(&f.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
-	fl.Float64Var(&f.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
-	fl.StringVar(&f.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
-	fl.IntVar(&f.TopK, "top-k", 1, "`number` of most probable classes to print")
-	fl.StringVar(&f.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
-	fl.StringVar(&f.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
-	fl.StringSliceVar(&f.pair, "pair", nil, "two comma-separated text `columns` that a published model reads as a pair, such as query,passage")
-	fl.StringVar(&f.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
+	cmd.given = fl.Changed
+	fl.StringVar(&cmd.format, "format", "table", "output `format`: table, csv, or json for one object per line")
+	fl.StringSliceVar(&cmd.Keep, "keep", nil, "comma-separated `columns` of the input table to copy to the output, such as an ID")
+	fl.Float64Var(&cmd.Threshold, "threshold", 0, "`probability` above which the positive class or a label is predicted (default 0.5)")
+	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
+	fl.IntVar(&cmd.TopK, "top-k", 1, "`number` of most probable classes to print")
+	fl.StringVar(&cmd.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
+	fl.StringVar(&cmd.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
+	fl.StringSliceVar(&cmd.pair, "pair", nil, "two comma-separated text `columns` that a published model reads as a pair, such as query,passage")
+	fl.StringVar(&cmd.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
 	alias(fl, "top-k", "top")
 	alias(fl, "image-dir", "directory")
-	fl.StringVar(&f.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
+	fl.StringVar(&cmd.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
 	return c
-}
-
-func (f predictFlags) validate(c *cobra.Command) error {
-	if f.TopK > 1 && f.format == "csv" {
-		return usage("--top-k doesn't apply to --format csv, which has the probabilities of all classes")
-	}
-	return exit(codeUsage, cmp.Or(
-		checkThreshold(c, f.Threshold),
-		field.OneOf("--format", f.format, "table", "csv", "json"),
-		field.Check(len(f.pair) == 0 || len(f.pair) == 2, "--pair", f.pair, "two columns"),
-		field.AtLeast("--top-k", f.TopK, 1),
-		field.OneOf("--missing", cmp.Or(f.Missing, "error"), "error", "median"),
-		field.OneOf("--decimal", f.Decimal, "auto", "point", "comma"),
-		field.Check(f.Kind == "" || slices.Contains(samples.Kinds, f.Kind), "--as", f.Kind, "%s", strings.Join(samples.Kinds, ", ")),
-	))
 }
 
 // maxReported is the number of skipped samples that are reported individually.
@@ -93,91 +79,96 @@ var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOp
 	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing", "Options.Pair", "--pair",
 	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
 
-func (m *Main) predict(ctx context.Context, path string, files []string, f predictFlags) error {
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	model, err := m.loadModel(path)
+func (cmd *predictCommand) check() error {
+	if cmd.TopK > 1 && cmd.format == "csv" {
+		return usage("--top-k doesn't apply to --format csv, which has the probabilities of all classes")
+	}
+	return invalid(
+		checkThreshold(cmd.Threshold, cmd.given("threshold")),
+		field.OneOf("--format", cmd.format, "table", "csv", "json"),
+		field.Check(len(cmd.pair) == 0 || len(cmd.pair) == 2, "--pair", cmd.pair, "two columns"),
+		field.AtLeast("--top-k", cmd.TopK, 1),
+		field.OneOf("--missing", cmp.Or(cmd.Missing, "error"), "error", "median"),
+		field.OneOf("--decimal", cmd.Decimal, "auto", "point", "comma"),
+		field.Check(cmd.Kind == "" || slices.Contains(samples.Kinds, cmd.Kind), "--as", cmd.Kind, "%s", strings.Join(samples.Kinds, ", ")),
+	)
+}
+
+func (cmd *predictCommand) run(ctx context.Context, args []string) error {
+	if err := cmd.check(); err != nil {
+		return err
+	}
+	model, err := cmd.openModel(ctx, args[0])
 	if err != nil {
 		return err
 	}
-	if f.format == "csv" {
-		f.TopK = 0
+	if copy(cmd.Pair[:], cmd.pair); cmd.format == "csv" {
+		cmd.TopK = 0
 	}
-	f.Stdin, f.BlankLines = m.Stdin, f.format != "json" // the line field of JSON shows the gaps
-	f.Note = func(file, text string) { m.notef("%s: %s", file, text) }
-	p := &predictionPrinter{out: predictionWriters[f.format](m.Stdout, f.Keep), flags: f, notef: m.notef, args: files}
-	err = p.printAll(ctx, model)
-	p.warnings.print(m.notef)
+	cmd.Stdin, cmd.BlankLines = cmd.stdin, cmd.format != "json" // the line field of JSON shows the gaps
+	cmd.Note = func(file, text string) { cmd.notef("%s: %s", file, text) }
+	err = cmd.printAll(ctx, model, args[1:])
+	cmd.warnings.print(cmd.notef)
 	if errors.Is(err, infer.ErrIncompatible) {
 		return exit(codeForeign, errors.New(commandTerms.Replace(err.Error())))
 	}
-	return cmp.Or(err, p.skippedError())
+	return cmp.Or(err, cmd.skippedError())
 }
 
-// predictionPrinter prints predictions to standard output, and their errors and warnings to standard error.
-type predictionPrinter struct {
-	out   predictionWriter
-	flags predictFlags
-	notef func(format string, args ...any)
-	args  []string // the files on the command line
-
-	warnings warningSummary
-	skipped  int
-	missing  bool // a row was skipped for a missing value
-}
-
-func (p *predictionPrinter) printAll(ctx context.Context, model *infer.Model) error {
-	model, err := model.With(p.flags.Options)
+// printAll prints predictions to standard output, and their errors to standard error.
+func (cmd *predictCommand) printAll(ctx context.Context, model *infer.Model, files []string) error {
+	model, err := model.With(cmd.Options)
 	if err != nil {
 		return err
 	}
-	for batch, err := range model.PredictFiles(ctx, p.args, p.flags.FileOptions) {
+	out := predictionWriters[cmd.format](cmd.stdout, cmd.Keep)
+	for batch, err := range model.PredictFiles(ctx, files, cmd.FileOptions) {
 		if err != nil {
 			return err
 		}
 		for i := range batch {
-			p.report(&batch[i])
-			if err := p.out.write(&batch[i]); err != nil {
+			cmd.report(&batch[i], files)
+			if err := out.write(&batch[i]); err != nil {
 				return err
 			}
 		}
-		if err := p.out.flush(false); err != nil {
+		if err := out.flush(false); err != nil {
 			return err
 		}
 	}
-	return p.out.flush(true)
+	return out.flush(true)
 }
 
 // report prints the error of a prediction and counts its warnings.
-func (p *predictionPrinter) report(one *infer.Prediction) {
+func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 	at := place{one.File, one.Line}
 	for i, w := range one.Causes {
-		p.warnings.add(dataset.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
+		cmd.warnings.add(dataset.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
 	}
 	switch {
 	case one.Err != nil:
-		p.missing = p.missing || errors.Is(one.Err, column.ErrMissing)
-		if p.skipped++; p.skipped <= maxReported {
-			p.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", p.args).Error()))
+		cmd.missing = cmd.missing || errors.Is(one.Err, column.ErrMissing)
+		if cmd.skipped++; cmd.skipped <= maxReported {
+			cmd.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", files).Error()))
 		}
-	case one.Values == nil && p.flags.format == "table":
-		p.warnings.add("blank", at, func() string {
+	case one.Values == nil && cmd.format == "table":
+		cmd.warnings.add("blank", at, func() string {
 			return fmt.Sprintf("%s: line %d has no sample and is skipped (--format csv keeps its place)", one.File, one.Line)
 		})
 	}
 }
 
 // skippedError returns an error if anything was skipped.
-func (p *predictionPrinter) skippedError() error {
+func (cmd *predictCommand) skippedError() error {
 	hint := ""
-	if p.missing && p.flags.Missing != "median" {
+	if cmd.missing && cmd.Missing != "median" {
 		hint = " (--missing median imputes missing values)"
 	}
 	switch {
-	case p.skipped > maxReported:
-		return exit(codeData, fmt.Errorf("%d files or samples could not be read and were skipped; the first %d errors are listed above%s", p.skipped, maxReported, hint))
-	case p.skipped > 0:
-		return exit(codeData, fmt.Errorf("%d of the files or samples could not be read; see the errors above%s", p.skipped, hint))
+	case cmd.skipped > maxReported:
+		return exit(codeData, fmt.Errorf("%d files or samples could not be read and were skipped; the first %d errors are listed above%s", cmd.skipped, maxReported, hint))
+	case cmd.skipped > 0:
+		return exit(codeData, fmt.Errorf("%d of the files or samples could not be read; see the errors above%s", cmd.skipped, hint))
 	}
 	return nil
 }

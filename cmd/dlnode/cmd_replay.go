@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,9 +12,14 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
-func (m *Main) newReplayCommand() *cobra.Command {
-	var f recomputeFlags
-	var step uint64
+// replayCommand is dlnode replay.
+type replayCommand struct {
+	recompute
+	step uint64
+}
+
+func newReplayCommand(m *Main) *cobra.Command {
+	r := &replayCommand{recompute: recompute{Main: m}}
 	c := &cobra.Command{
 		Use:   "replay --checkpoint DIR --step N",
 		Short: "Recompute one step and compare it with the journals",
@@ -25,26 +29,24 @@ func (m *Main) newReplayCommand() *cobra.Command {
 			"exit code is then 1.\n\n" +
 			checkpointDirHelp,
 		Args: takes(),
-		RunE: func(c *cobra.Command, _ []string) error { return m.replay(c.Context(), f, step) },
+		RunE: untilCtrlC(r.run),
 	}
-	c.Flags().StringVar(&f.checkpoints, "checkpoint", "", "run `directory`, or the checkpoint to start from")
-	c.Flags().Uint64Var(&step, "step", 0, "`number` of the step to recompute, from 1")
-	c.Flags().StringVar(&f.run, "run", "", "run `directory` with the journals (default the one that --checkpoint is in)")
-	f.add(c)
+	c.Flags().StringVar(&r.checkpoints, "checkpoint", "", "run `directory`, or the checkpoint to start from")
+	c.Flags().Uint64Var(&r.step, "step", 0, "`number` of the step to recompute, from 1")
+	c.Flags().StringVar(&r.dir, "run", "", "run `directory` with the journals (default the one that --checkpoint is in)")
+	r.add(c)
 	return c
 }
 
-func (m *Main) replay(ctx context.Context, f recomputeFlags, step uint64) error {
+func (r *replayCommand) run(ctx context.Context, _ []string) error {
+	step := r.step
 	switch {
-	case f.checkpoints == "":
+	case r.checkpoints == "":
 		return usage("replay: --checkpoint is required (a run directory or a checkpoint)")
 	case step == 0:
 		return usage("replay: --step is required (a step number, from 1)")
 	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	r, err := m.openRecompute(ctx, f)
-	if err != nil {
+	if err := r.open(ctx); err != nil {
 		return err
 	}
 	if steps := r.log.Steps(); !slices.Contains(steps, step) {
@@ -59,14 +61,12 @@ func (m *Main) replay(ctx context.Context, f recomputeFlags, step uint64) error 
 		return err
 	}
 	switch {
-	case f.json:
-		if err := json.NewEncoder(m.Stdout).Encode(r.replayResult(step, b, p, diff)); err != nil {
-			return err
-		}
+	case r.json:
+		r.stdout.jsonLine(r.result(b, p, diff))
 	case diff != nil:
-		fmt.Fprintln(m.Stdout, strings.Join(diff.Lines, "\n"))
+		r.stdout.lines(diff.Lines...)
 	default:
-		m.printReplay(step, b, p)
+		r.print(b, p)
 	}
 	if diff != nil {
 		return exit(codeFailed, fmt.Errorf("step %d differs from what the run recorded", diff.Step))
@@ -90,9 +90,9 @@ type replayResult struct {
 	Flawed      int                `json:"flawed_lines"`           // journal lines that were changed after they were written
 }
 
-func (r *recompute) replayResult(step uint64, b base, p *runlog.Replay, diff *runlog.Difference) replayResult {
+func (r *replayCommand) result(b base, p *runlog.Replay, diff *runlog.Difference) replayResult {
 	got := replayResult{
-		Step: step, Agrees: diff == nil, From: b.step, Checkpoint: b.path, Compared: p.Compared, ByNode: p.ByNode, Unrecorded: p.Unrecorded,
+		Step: r.step, Agrees: diff == nil, From: b.step, Checkpoint: b.path, Compared: p.Compared, ByNode: p.ByNode, Unrecorded: p.Unrecorded,
 		Identical: map[uint64]string{}, Difference: diff, Flawed: len(r.log.Flaws),
 	}
 	if diff == nil {
@@ -104,21 +104,21 @@ func (r *recompute) replayResult(step uint64, b base, p *runlog.Replay, diff *ru
 	return got
 }
 
-// printReplay prints a replay without a difference.
-func (m *Main) printReplay(step uint64, b base, p *runlog.Replay) {
-	fmt.Fprintf(m.Stdout, "step %d agrees with the journals, recomputed from %s\n", step, b)
-	fmt.Fprintf(m.Stdout, "gradient      %s\nstate before  %s\n", p.Last.Gradient, p.Last.Watch)
+// print prints a replay without a difference.
+func (r *replayCommand) print(b base, p *runlog.Replay) {
+	r.stdout.printf("step %d agrees with the journals, recomputed from %s\n", r.step, b)
+	r.stdout.printf("gradient      %s\nstate before  %s\n", p.Last.Gradient, p.Last.Watch)
 	var by []string
 	for _, node := range p.Log.Nodes {
 		if n := p.ByNode[node]; n > 0 {
 			by = append(by, fmt.Sprintf("%s %d", node, n))
 		}
 	}
-	fmt.Fprintf(m.Stdout, "compared      %s (%s)\n", ui.Plural(p.Compared, "state change"), strings.Join(by, ", "))
+	r.stdout.printf("compared      %s (%s)\n", ui.Plural(p.Compared, "state change"), strings.Join(by, ", "))
 	if p.Unrecorded > 0 {
-		fmt.Fprintf(m.Stdout, "not compared  %s not recorded in any journal\n", ui.Plural(p.Unrecorded, "state change"))
+		r.stdout.printf("not compared  %s not recorded in any journal\n", ui.Plural(p.Unrecorded, "state change"))
 	}
 	for _, version := range p.Identical {
-		fmt.Fprintf(m.Stdout, "checkpoint    state version %d is identical, SHA-256 %x\n", version, p.Checkpoints[version])
+		r.stdout.printf("checkpoint    state version %d is identical, SHA-256 %x\n", version, p.Checkpoints[version])
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/dlnode/dlnode/observe/web"
 )
 
-func (m *Main) newSecretCommand() *cobra.Command {
+func newSecretCommand(m *Main) *cobra.Command {
 	var token, authority bool
 	var file string
 	c := &cobra.Command{
@@ -20,10 +20,10 @@ func (m *Main) newSecretCommand() *cobra.Command {
 		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
 			if token || authority {
-				return m.printMonitoringAccess(file, authority)
+				return printMonitoringAccess(m, file, authority)
 			}
-			_, err := m.Stdout.Write(newSecret())
-			return err
+			m.stdout.printf("%s", newSecret())
+			return nil
 		},
 	}
 	fl := c.Flags()
@@ -35,7 +35,7 @@ func (m *Main) newSecretCommand() *cobra.Command {
 }
 
 // printMonitoringAccess prints the token of the pages of a cluster, or the certificate of their issuer.
-func (m *Main) printMonitoringAccess(file string, authority bool) error {
+func printMonitoringAccess(m *Main, file string, authority bool) error {
 	secrets, err := m.secrets(file)
 	if err != nil {
 		return err
@@ -49,6 +49,6 @@ func (m *Main) printMonitoringAccess(file string, authority bool) error {
 			return err
 		}
 	}
-	_, err = m.Stdout.Write(out)
+	_, err = m.stdout.Write(out)
 	return err
 }

@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +23,7 @@ import (
 const serviceDir = "/etc/dlnode"
 
 // newServiceCommand returns the command that lets systemd run a node. It takes the flags of dlnode run.
-func (m *Main) newServiceCommand() *cobra.Command {
+func newServiceCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "service job.yaml",
 		Short: "Run a node as a systemd service",
@@ -36,11 +35,11 @@ func (m *Main) newServiceCommand() *cobra.Command {
 			"On a machine that has no job of its own, use 'dlnode service join ADDRESS'.",
 		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return m.startService(c.Context(), args[0], c.Flags())
+			return startService(c.Context(), m, args[0], c.Flags())
 		},
 	}
-	addServiceFlags(c, m.newRunCommand(), map[string]string{"bind": "0.0.0.0:7946", "grpc": "0.0.0.0:7947", "dir": "/var/lib/dlnode/NAME"})
-	c.AddCommand(m.newServiceJoinCommand())
+	addServiceFlags(c, newRunCommand(m), map[string]string{"bind": "0.0.0.0:7946", "grpc": "0.0.0.0:7947", "dir": "/var/lib/dlnode/NAME"})
+	c.AddCommand(newServiceJoinCommand(m))
 	return c
 }
 
@@ -58,7 +57,7 @@ func addServiceFlags(c, run *cobra.Command, defaults map[string]string) {
 	})
 }
 
-func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagSet) error {
+func startService(ctx context.Context, m *Main, path string, flags *pflag.FlagSet) error {
 	name, err := serviceName(path)
 	if err != nil {
 		return err
@@ -66,18 +65,18 @@ func (m *Main) startService(ctx context.Context, path string, flags *pflag.FlagS
 	if _, err := loadJob(path); err != nil {
 		return err
 	}
-	return m.installService(ctx, name, flags, func() error {
+	return installService(ctx, m, name, flags, func() error {
 		if name == joinService {
 			if err := os.Remove(joinOverride); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
-		return m.writeService(serviceDir, name, path, flags)
+		return writeService(m, serviceDir, name, path, flags)
 	})
 }
 
 // installService calls write, which writes the files of the unit dlnode@name, and starts that unit.
-func (m *Main) installService(ctx context.Context, name string, flags *pflag.FlagSet, write func() error) error {
+func installService(ctx context.Context, m *Main, name string, flags *pflag.FlagSet, write func() error) error {
 	unit := "dlnode@" + name + ".service"
 	if _, err := systemctl(ctx, "cat", unit); err != nil {
 		return fmt.Errorf("systemd unit dlnode@.service not found; install the dlnode package: %w", err)
@@ -94,7 +93,7 @@ func (m *Main) installService(ctx context.Context, name string, flags *pflag.Fla
 	if _, err := systemctl(ctx, "restart", unit); err != nil {
 		return err
 	}
-	if err := m.watchService(ctx, unit); err != nil {
+	if err := watchService(ctx, m.stdout, unit); err != nil {
 		return err
 	}
 	unit = strings.TrimSuffix(unit, ".service")
@@ -102,15 +101,17 @@ func (m *Main) installService(ctx context.Context, name string, flags *pflag.Fla
 	if f := flags.Lookup("grpc"); f.Changed {
 		calls = f.Value.String()
 	}
-	_, err := fmt.Fprintf(m.Stdout, "%s is running and enabled at boot\n", unit)
-	table := tabwriter.NewWriter(m.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(table, "  dlnode status --addr %s\tprogress and the other nodes\n", calls)
-	fmt.Fprintf(table, "  journalctl -fu %s\tthe log\n", unit)
-	fmt.Fprintf(table, "  systemctl disable --now %s\tstop and disable it\n", unit)
-	if f := flags.Lookup("listen"); f != nil && f.Changed {
-		fmt.Fprintf(table, "  cat %s/%s.secret\tthe secret that 'dlnode join' asks for\n", serviceDir, name)
+	m.stdout.printf("%s is running and enabled at boot\n", unit)
+	var t table
+	hint := func(command, shows string) { t.add("  "+command+" ", shows) }
+	hint("dlnode status --addr "+calls, "progress and the other nodes")
+	hint("journalctl -fu "+unit, "the log")
+	hint("systemctl disable --now "+unit, "stop and disable it")
+	if flags.Changed("listen") {
+		hint("cat "+serviceDir+"/"+name+".secret", "the secret that 'dlnode join' asks for")
 	}
-	return errors.Join(err, table.Flush())
+	m.stdout.table(t)
+	return nil
 }
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
@@ -125,7 +126,7 @@ func serviceName(path string) (string, error) {
 }
 
 // writeService writes what the unit reads for a job file.
-func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
+func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -142,7 +143,7 @@ func (m *Main) writeService(dir, name, job string, flags *pflag.FlagSet) error {
 			return err
 		}
 	}
-	return m.writeServiceFlags(dir, name, secretFile, flags)
+	return writeServiceFlags(m, dir, name, secretFile, flags)
 }
 
 // hasServiceSecret reports whether an earlier call has written the secret of a unit.
@@ -152,7 +153,7 @@ func hasServiceSecret(dir, name string) bool {
 }
 
 // writeServiceFlags writes the secret of a unit, which is in secretFile or the environment, and its flags and arguments.
-func (m *Main) writeServiceFlags(dir, name, secretFile string, flags *pflag.FlagSet, arguments ...string) (err error) {
+func writeServiceFlags(m *Main, dir, name, secretFile string, flags *pflag.FlagSet, arguments ...string) (err error) {
 	secret := []byte(m.getenv("DLNODE_SECRET"))
 	if secretFile != "" {
 		if secret, err = os.ReadFile(secretFile); err != nil {
@@ -251,30 +252,26 @@ func quoted(args []string) string {
 const startTime = 3 * time.Second
 
 // watchService returns an error with the log if a service ends or fails soon after its start.
-func (m *Main) watchService(ctx context.Context, unit string) error {
+func watchService(ctx context.Context, out *printer, unit string) error {
 	for end := time.Now().Add(startTime); time.Now().Before(end); {
-		out, err := systemctl(ctx, "show", "--property=ActiveState,Result,ExecMainStatus,InvocationID", unit)
+		properties, err := systemctl(ctx, "show", "--property=ActiveState,Result,ExecMainStatus,InvocationID", unit)
 		if err != nil {
 			return err
 		}
 		state := map[string]string{}
-		for l := range strings.Lines(out) {
+		for l := range strings.Lines(properties) {
 			key, value, _ := strings.Cut(strings.TrimSpace(l), "=")
 			state[key] = value
 		}
 		switch {
 		case state["ActiveState"] == "inactive" && state["Result"] == "success":
-			_, err := fmt.Fprint(m.Stdout, serviceLog(ctx, state["InvocationID"]))
-			return err
+			out.printf("%s", serviceLog(ctx, state["InvocationID"]))
+			return nil
 		case state["ActiveState"] != "active":
 			code, _ := strconv.Atoi(state["ExecMainStatus"])
 			return exit(max(code, codeFailed), fmt.Errorf("%s exited with code %d (%s):\n%s", unit, code, state["Result"], serviceLog(ctx, state["InvocationID"])))
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(startTime / 10):
-		}
+		pauseFor(ctx, startTime/10) // if ctx ends, systemctl fails
 	}
 	return nil
 }
@@ -296,4 +293,50 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 		return "", fmt.Errorf("systemctl %s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 	}
 	return string(out), nil
+}
+
+// The unit dlnode@join runs 'dlnode join --stay'. A drop-in file replaces the command of the template, and keeps all else.
+const (
+	joinService  = "join"
+	joinOverride = "/etc/systemd/system/dlnode@join.service.d/join.conf"
+	joinRuns     = "/var/lib/dlnode/join"
+	joinCommand  = "[Service]\nExecStart=\nExecStart=/usr/bin/dlnode join --stay --dir=" + joinRuns + " --left-code=75 $DLNODE_FLAGS\n"
+)
+
+func newServiceJoinCommand(m *Main) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "join ADDRESS",
+		Short: "Join every run at an address, as a systemd service",
+		Long: "Run 'dlnode join --stay ADDRESS' as the systemd unit dlnode@join, now and after each boot. The machine\n" +
+			"then takes part in every run at ADDRESS. The command asks for the cluster secret if none is set, and\n" +
+			"copies it to " + serviceDir + ". The run directories are in " + joinRuns + ".\n\n" +
+			"  systemctl disable --now dlnode@join  # stop it; keeps the run directories",
+		Args: takes("ADDRESS"),
+		RunE: func(c *cobra.Command, args []string) error {
+			addr, err := nodeAddress(args[0])
+			if err != nil {
+				return err
+			}
+			return installService(c.Context(), m, joinService, c.Flags(), func() error {
+				return writeJoinService(m, serviceDir, joinOverride, addr, c.Flags())
+			})
+		},
+	}
+	addServiceFlags(c, newJoinCommand(m), map[string]string{"dir": joinRuns})
+	return c
+}
+
+// writeJoinService writes what the unit dlnode@join reads. override is the path of its drop-in file.
+func writeJoinService(m *Main, dir, override, addr string, flags *pflag.FlagSet) error {
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(filepath.Dir(override), 0o755)); err != nil {
+		return err
+	}
+	secret, err := m.secretToJoin(flags.Lookup("secret-file").Value.String(), flags.Changed("insecure"), addr)
+	if err != nil {
+		return err
+	}
+	if err := writeServiceFlags(m, dir, joinService, secret.file, flags, addr); err != nil {
+		return err
+	}
+	return replaceFile(override, []byte(joinCommand), 0o644, -1)
 }

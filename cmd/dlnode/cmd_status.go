@@ -1,35 +1,30 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	_ "embed" // for the schema
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// statusFlags are the flags of dlnode status.
-type statusFlags struct {
+// statusCommand is dlnode status.
+type statusCommand struct {
+	*Main
 	addr   string
 	access accessFlags
 	json   bool
@@ -42,8 +37,8 @@ type statusFlags struct {
 //go:embed status.schema.json
 var statusSchema []byte
 
-func (m *Main) newStatusCommand() *cobra.Command {
-	var f statusFlags
+func newStatusCommand(m *Main) *cobra.Command {
+	cmd := &statusCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "status [RUN | ADDRESS]",
 		Short: "Show the state of a run that is in progress",
@@ -54,49 +49,45 @@ func (m *Main) newStatusCommand() *cobra.Command {
 			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
 			"root and the user who runs the node need no secret.",
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			if f.schema {
-				_, err := m.Stdout.Write(statusSchema)
-				return err
-			}
-			if f.addr != "" && len(args) > 0 {
-				return usage("status: specify either RUN or --addr, not both")
-			}
-			return m.status(c.Context(), strings.Join(args, ""), f)
-		},
+		RunE: does(cmd.run),
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.addr, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
-	f.access.add(c)
-	fl.BoolVar(&f.json, "json", false, "print everything that the node reports, as JSON")
-	fl.BoolVar(&f.schema, "schema", false, "print the JSON Schema of the output of --json, without querying a node")
-	fl.IntVar(&f.events, "events", 10, "`number` of events to print")
+	fl.StringVar(&cmd.addr, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
+	cmd.access.add(c)
+	fl.BoolVar(&cmd.json, "json", false, "print everything that the node reports, as JSON")
+	fl.BoolVar(&cmd.schema, "schema", false, "print the JSON Schema of the output of --json, without querying a node")
+	fl.IntVar(&cmd.events, "events", 10, "`number` of events to print")
 	return c
 }
 
-func (m *Main) status(ctx context.Context, run string, f statusFlags) error {
+func (cmd *statusCommand) run(ctx context.Context, args []string) error {
+	if cmd.schema {
+		cmd.stdout.printf("%s", statusSchema)
+		return nil
+	}
+	if cmd.addr != "" && len(args) > 0 {
+		return usage("status: specify either RUN or --addr, not both")
+	}
+	run := strings.Join(args, "")
 	if addr, ok := asNodeAddress(ctx, run); ok {
-		f.addr = addr
-		f.access.secretFile, _ = m.findSecret(f.access.secretFile) // on its own machine, a node needs none
+		cmd.addr = addr
+		cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // on its own machine, a node needs none
 	}
-	ask, err := m.statusCaller(f.access)
+	client, err := cmd.nodeClient(cmd.access)
 	if err != nil {
 		return err
 	}
-	s, err := findStatus(ctx, run, f.addr, ask)
+	defer client.Close()
+	s, err := findStatus(ctx, run, cmd.addr, client)
 	if err != nil {
 		return err
 	}
-	if f.json {
-		return m.printJSON(s)
+	if cmd.json {
+		cmd.stdout.json(s)
+	} else {
+		printStatus(cmd.stdout, s, cmd.events, time.Now())
 	}
-	var out bytes.Buffer
-	writeStatus(&out, s, f.events, time.Now())
-	if err := writeConfusions(&out, s.History, s.ClassNames); err != nil {
-		return err
-	}
-	_, err = out.WriteTo(m.Stdout)
-	return err
+	return nil
 }
 
 // asNodeAddress returns the host:port that an argument stands for, unless it is a path or an unknown host name.
@@ -110,9 +101,9 @@ func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
 }
 
 // findStatus asks the node at an address, or else a node of the launch in a run directory; "" stands for the newest launch.
-func findStatus(ctx context.Context, run, addr string, ask statusCall) (*train.Status, error) {
+func findStatus(ctx context.Context, run, addr string, client nodeClient) (*train.Status, error) {
 	if addr != "" {
-		return ask(ctx, addr)
+		return client.status(ctx, addr)
 	}
 	dir, err := fleet.Layout(run), error(nil)
 	if run == "" {
@@ -130,7 +121,7 @@ func findStatus(ctx context.Context, run, addr string, ask statusCall) (*train.S
 	}
 	failed := fmt.Errorf("the nodes of the launch in %s are still starting: try again", dir)
 	for _, n := range r.Nodes {
-		s, err := ask(ctx, n.GRPC)
+		s, err := client.status(ctx, n.GRPC)
 		if err == nil {
 			return s, nil
 		}
@@ -151,73 +142,41 @@ func noLaunch(run string) error {
 	return usage("no launch is running in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
 }
 
-// statusCall returns the status of the node at an address.
-type statusCall func(ctx context.Context, addr string) (*train.Status, error)
-
-// statusCaller returns a statusCall.
-func (m *Main) statusCaller(f accessFlags) (statusCall, error) {
-	config, err := m.clientConfig(f)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context, addr string) (*train.Status, error) {
-		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, usage("%q is not a node address: expected host:port, such as %s (a node logs it as grpc=)", addr, net.JoinHostPort(strings.Trim(addr, "[]"), "7947"))
-		}
-		client := rpc.NewClient(config)
-		defer client.Close()
-		b, err := client.Status(ctx, addr)
-		if wire.KindOf(err) == rpc.Refused {
-			return nil, exit(codeForeign, fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err))
-		}
-		if wire.KindOf(err) == wire.Unreachable {
-			return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not the --bind port)", err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		s := &train.Status{}
-		if err := json.Unmarshal(b, s); err != nil {
-			return nil, fmt.Errorf("cannot read the status of %s: %w", addr, err)
-		}
-		return s, nil
-	}, nil
-}
-
-// writeStatus writes a status as text.
-func writeStatus(w io.Writer, s *train.Status, events int, now time.Time) {
+// printStatus prints a status as text.
+func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	p := s.Progress
-	fmt.Fprintf(w, "%s: %s\n", s.Job, s.State)
-	fmt.Fprintf(w, "asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
-	fmt.Fprintf(w, "run       fingerprint %s\n", short(s.Trajectory))
+	w.printf("%s: %s\n", s.Job, s.State)
+	w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
+	w.printf("run       fingerprint %s\n", short(s.Trajectory))
 	if s.View == "" {
-		fmt.Fprintf(w, "view      none\n")
+		w.printf("view      none\n")
 	} else {
-		fmt.Fprintf(w, "view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
+		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
-	fmt.Fprintf(w, "progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values(p.Values), ui.SI(s.Rate))
+	w.printf("progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values(p.Values), ui.SI(s.Rate))
 	if s.PositiveClass != "" {
-		fmt.Fprintf(w, "metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
+		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
 	}
 	if r := s.Speedup; r != nil {
-		fmt.Fprintf(w, "speedup   %s\n", ui.Clean(r.Summary()))
+		w.printf("speedup   %s\n", ui.Clean(r.Summary()))
 		if advice := r.Advice(); advice != "" {
-			fmt.Fprintf(w, "advice    %s\n", ui.Clean(advice))
+			w.printf("advice    %s\n", ui.Clean(advice))
 		}
 	}
 	if p.Waiting != "" {
-		fmt.Fprintf(w, "waiting   for %s\n", p.Waiting)
+		w.printf("waiting   for %s\n", p.Waiting)
 	}
 	if s.CopyError != "" {
-		fmt.Fprintf(w, "uploads   of checkpoints are failing: %s\n", ui.Clean(s.CopyError))
+		w.printf("uploads   of checkpoints are failing: %s\n", ui.Clean(s.CopyError))
 	}
 	if s.Model != "" {
-		fmt.Fprintf(w, "model     SHA-256 %s\n", s.Model)
+		w.printf("model     SHA-256 %s\n", s.Model)
 	}
-	fmt.Fprintln(w)
-	writeMembers(w, s)
-	writeCosts(w, s)
-	writeEvents(w, s.Events, events)
+	w.lines("")
+	printMembers(w, s)
+	printCosts(w, s)
+	printEvents(w, s.Events, events)
+	printConfusions(w, s.History, s.ClassNames)
 }
 
 // short returns the first digits of a hash.
@@ -231,10 +190,9 @@ func values(all []train.Value) string {
 	return b.String()
 }
 
-// writeMembers writes a table of the members of the view, by rank, and of the other known nodes.
-func writeMembers(w io.Writer, s *train.Status) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tROLE\tADDRESS\tZONE\tRANK\tVERSION\tSAMPLES/S\tMEMBER SINCE")
+// printMembers prints a table of the members of the view, by rank, and of the other known nodes.
+func printMembers(w *printer, s *train.Status) {
+	t := table{{"NODE", "ROLE", "ADDRESS", "ZONE", "RANK", "VERSION", "SAMPLES/S", "MEMBER SINCE"}}
 	members := slices.SortedFunc(slices.Values(s.Members), func(a, b train.MemberStatus) int { return a.Rank - b.Rank })
 	for _, m := range append(members, s.Others...) {
 		name, rank, speed, since := m.Node, "-", "-", "-"
@@ -250,40 +208,40 @@ func writeMembers(w io.Writer, s *train.Status) {
 		if m.Entry > 0 {
 			since = fmt.Sprintf("generation %d", m.Entry)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", name, m.Role, m.Addr, cmp.Or(m.Zone, "-"), rank, m.Transition, speed, since)
+		t.add(name, m.Role, m.Addr, cmp.Or(m.Zone, "-"), rank, m.Transition, speed, since)
 	}
-	t.Flush() // w is in memory
+	w.table(t)
 	for _, m := range s.Others {
 		if m.Role == "standby" {
-			fmt.Fprintf(w, "%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
+			w.printf("%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
 		}
 	}
 }
 
-// writeCosts writes where the time of a step goes on the node that was asked, and its counters.
-func writeCosts(w io.Writer, s *train.Status) {
+// printCosts prints where the time of a step goes on the node that was asked, and its counters.
+func printCosts(w *printer, s *train.Status) {
 	ms, c := s.Phases, s.Counters
-	fmt.Fprintf(w, "\n%s, mean time per step: compute %.2f ms, all-reduce %.2f ms, update %.2f ms\n", s.Node, ms.Compute, ms.Reduce, ms.Update)
-	fmt.Fprintf(w, "  data         waited %.2f ms (%s of the step), read for %.2f ms\n", ms.Data, percent(ms.Waiting()), ms.Read)
-	fmt.Fprintf(w, "  checkpoints  %d written, %d failed; each pauses training for %.2f ms\n", c.Checkpoints, c.SaveErrors, ms.Stall)
-	fmt.Fprintf(w, "  attempts     %d committed, %d interrupted by a failure, %d repeated\n", c.Steps, c.Interrupted, c.Repeats)
-	fmt.Fprintf(w, "  views        %d, of which %d ended by a failure\n", c.Views, c.Lost)
-	fmt.Fprintf(w, "  network      %s received, %s sent\n", byteCount(int64(c.BytesIn)), byteCount(int64(c.BytesOut)))
+	w.printf("\n%s, mean time per step: compute %.2f ms, all-reduce %.2f ms, update %.2f ms\n", s.Node, ms.Compute, ms.Reduce, ms.Update)
+	w.printf("  data         waited %.2f ms (%s of the step), read for %.2f ms\n", ms.Data, percent(ms.Waiting()), ms.Read)
+	w.printf("  checkpoints  %d written, %d failed; each pauses training for %.2f ms\n", c.Checkpoints, c.SaveErrors, ms.Stall)
+	w.printf("  attempts     %d committed, %d interrupted by a failure, %d repeated\n", c.Steps, c.Interrupted, c.Repeats)
+	w.printf("  views        %d, of which %d ended by a failure\n", c.Views, c.Lost)
+	w.printf("  network      %s received, %s sent\n", byteCount(int64(c.BytesIn)), byteCount(int64(c.BytesOut)))
 }
 
 func percent(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) }
 
-// writeEvents writes the last n events.
-func writeEvents(w io.Writer, all []train.Event, n int) {
+// printEvents prints the last n events.
+func printEvents(w *printer, all []train.Event, n int) {
 	all = all[len(all)-min(max(n, 0), len(all)):]
 	if len(all) > 0 {
-		fmt.Fprintln(w)
+		w.lines("")
 	}
 	for _, e := range all {
 		text := e.Text
 		if e.EventKind() == report.EventCheckpoint {
 			text = "checkpoint " + text // the text is only its path
 		}
-		fmt.Fprintf(w, "%s  %s\n", e.Time.Local().Format("15:04:05.000"), ui.Clean(text))
+		w.printf("%s  %s\n", e.Time.Local().Format("15:04:05.000"), ui.Clean(text))
 	}
 }

@@ -5,10 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"path/filepath"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -16,11 +15,11 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 )
 
-func (m *Main) newTokenizerCommand() *cobra.Command {
-	return group("tokenizer", "Train and inspect subword tokenizers", m.newTokenizerTrainCommand(), m.newTokenizerShowCommand())
+func newTokenizerCommand(m *Main) *cobra.Command {
+	return group("tokenizer", "Train and inspect subword tokenizers", newTokenizerTrainCommand(m), newTokenizerShowCommand(m))
 }
 
-func (m *Main) newTokenizerTrainCommand() *cobra.Command {
+func newTokenizerTrainCommand(m *Main) *cobra.Command {
 	o := tokenizer.DefaultTraining("bpe")
 	var out string
 	var cased bool
@@ -32,12 +31,10 @@ func (m *Main) newTokenizerTrainCommand() *cobra.Command {
 			"The output is compatible with Hugging Face's tokenizers library. To use it in a job, set the\n" +
 			"tokenizer field of the dataset.",
 		Args: takes("PATH..."),
-		RunE: func(c *cobra.Command, args []string) error {
+		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			o.Lowercase = !cased
-			ctx, stop := interruptible(c.Context())
-			defer stop()
-			return m.trainTokenizer(ctx, args, string(encoding), o, out)
-		},
+			return trainTokenizer(ctx, m, args, string(encoding), o, out)
+		}),
 	}
 	c.Flags().StringVar(&o.Type, "type", o.Type, "`kind` of tokenizer: bpe (as in GPT-2) or wordpiece (as in BERT)")
 	c.Flags().IntVar(&o.VocabSize, "vocab-size", o.VocabSize, "maximum vocabulary size")
@@ -49,7 +46,7 @@ func (m *Main) newTokenizerTrainCommand() *cobra.Command {
 	return c
 }
 
-func (m *Main) trainTokenizer(ctx context.Context, paths []string, encoding string, o tokenizer.Training, out string) error {
+func trainTokenizer(ctx context.Context, m *Main, paths []string, encoding string, o tokenizer.Training, out string) error {
 	t, err := tokenizer.NewTrainer(o)
 	if err != nil {
 		return usage("tokenizer train: %w", err)
@@ -70,7 +67,7 @@ func (m *Main) trainTokenizer(ctx context.Context, paths []string, encoding stri
 		return exit(codeData, suggestEncoding(err))
 	}
 	if encoding == "" && usual != "" {
-		fmt.Fprintf(m.Stdout, "detected the encoding %s (use --encoding to override)\n", usual)
+		m.stdout.printf("detected the encoding %s (use --encoding to override)\n", usual)
 	}
 	made, err := t.Tokenizer()
 	if err != nil {
@@ -86,47 +83,47 @@ func (m *Main) trainTokenizer(ctx context.Context, paths []string, encoding stri
 	if err := writeOutput(out, file.Bytes()); err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Stdout, "%s: %s with %d tokens, trained on %s\n", out, made.Type(), made.Size(), byteCount(int64(size)))
+	m.stdout.printf("%s: %s with %d tokens, trained on %s\n", out, made.Type(), made.Size(), byteCount(int64(size)))
 	return nil
 }
 
-func (m *Main) newTokenizerShowCommand() *cobra.Command {
+func newTokenizerShowCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show FILE [TEXT]...",
 		Short: "Inspect a tokenizer, and tokenize texts",
 		Long: "Show the settings of a tokenizer, and the tokens of each TEXT. FILE is a Hugging Face tokenizer.json,\n" +
 			"a BERT vocab.txt, or a model directory that contains one.",
 		Args: takes("FILE [TEXT]..."),
-		RunE: func(_ *cobra.Command, args []string) error { return m.showTokenizer(args[0], args[1:]) },
+		RunE: func(_ *cobra.Command, args []string) error { return showTokenizer(m.stdout, args[0], args[1:]) },
 	}
 }
 
-func (m *Main) showTokenizer(path string, texts []string) error {
+func showTokenizer(out *printer, path string, texts []string) error {
 	t, err := tokenizer.Open(path)
 	if err != nil {
 		return exit(codeData, err)
 	}
 	if len(texts) == 0 {
-		fmt.Fprintf(m.Stdout, "%s: %s with %d tokens\n", path, t.Type(), t.Size())
+		out.printf("%s: %s with %d tokens\n", path, t.Type(), t.Size())
 		if special := t.Special(); len(special) > 0 {
-			fmt.Fprintf(m.Stdout, "special tokens: %s\n", strings.Join(special, " "))
+			out.printf("special tokens: %s\n", strings.Join(special, " "))
 		}
 		if id, ok := t.PaddingID(); ok {
 			token, _ := t.Token(id)
-			fmt.Fprintf(m.Stdout, "short texts are padded with %s, id %d\n", token, id)
+			out.printf("short texts are padded with %s, id %d\n", token, id)
 		}
 		if n := t.MaxLength(); n > 0 {
-			fmt.Fprintf(m.Stdout, "texts are truncated to %d tokens, unless maxlen is set\n", n)
+			out.printf("texts are truncated to %d tokens, unless maxlen is set\n", n)
 		}
 		return nil
 	}
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tTOKEN\tTEXT")
+	tokens := table{{"ID", "TOKEN", "TEXT"}}
 	for _, text := range texts {
 		for _, id := range t.Encode(nil, text, true) {
 			token, _ := t.Token(id)
-			fmt.Fprintf(w, "%d\t%s\t%q\n", id, token, t.Decode([]int32{id}))
+			tokens.add(id, token, strconv.Quote(t.Decode([]int32{id})))
 		}
 	}
-	return w.Flush()
+	out.table(tokens)
+	return nil
 }

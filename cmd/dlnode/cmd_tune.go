@@ -9,23 +9,22 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// tuneFlags are the flags of dlnode tune.
-type tuneFlags struct {
+// tuneCommand is dlnode tune.
+type tuneCommand struct {
+	*Main
 	workers, threads                       int
 	dir, bind, advertise, name, secretFile string
 	join                                   []string
@@ -34,8 +33,8 @@ type tuneFlags struct {
 	command                                string
 }
 
-func (m *Main) newTuneCommand() *cobra.Command {
-	var f tuneFlags
+func newTuneCommand(m *Main) *cobra.Command {
+	cmd := &tuneCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "tune search.yaml",
 		Short: "Run a hyperparameter search",
@@ -44,28 +43,28 @@ func (m *Main) newTuneCommand() *cobra.Command {
 			"The same command resumes a search that was interrupted, killed or given more trials.",
 		Args: takes("search.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
-			f.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
-			f.command = commandLine(c, args[0])
-			return m.tune(c.Context(), args[0], f)
+			cmd.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
+			cmd.command = commandLine(c, args[0])
+			return cmd.run(c.Context(), args[0])
 		},
 	}
 	host, _ := os.Hostname() // without one, the gossip asks for --name
 	fl := c.Flags()
-	fl.IntVarP(&f.workers, "workers", "n", 0, "`number` of trials to train in parallel (default the number of CPUs)")
-	fl.IntVar(&f.threads, "threads", 0, "`number` of compute threads per trial (default its share of the CPUs)")
-	fl.StringVar(&f.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
-	fl.StringSliceVar(&f.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
-	fl.StringVar(&f.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, the search is local")
-	fl.StringVar(&f.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
-	fl.StringVar(&f.name, "name", host, "`name` of this machine, for messages")
-	fl.StringVar(&f.secretFile, "secret-file", "", secretFileUsage)
-	fl.BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.BoolVar(&f.tensorboard, "tensorboard", false, tensorboardUsage)
-	c.AddCommand(m.newTuneShowCommand(), m.newTuneBestCommand())
+	fl.IntVarP(&cmd.workers, "workers", "n", 0, "`number` of trials to train in parallel (default the number of CPUs)")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads per trial (default its share of the CPUs)")
+	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of the search (default runs/NAME-tune, after the job or else the search file)")
+	fl.StringSliceVar(&cmd.join, "join", nil, "`host:port` of other machines that run the same search, comma-separated")
+	fl.StringVar(&cmd.bind, "bind", "", "`host:port` at which other machines reach this one; without it and --join, the search is local")
+	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other machines reach --bind, if different")
+	fl.StringVar(&cmd.name, "name", host, "`name` of this machine, for messages")
+	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
+	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
+	c.AddCommand(newTuneShowCommand(m), newTuneBestCommand(m))
 	return c
 }
 
-func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
+func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return exit(codeUsage, err)
@@ -74,86 +73,81 @@ func (m *Main) tune(ctx context.Context, path string, f tuneFlags) error {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	if f, err = f.settle(s); err != nil {
+	if err := invalid(checkCount("--workers", cmd.workers, "the number of CPUs"), checkCount("--threads", cmd.threads, "a share of the CPUs")); err != nil {
 		return err
 	}
-	dir := tuner.Dir(f.dir)
+	if cmd.workers, cmd.threads = tuner.Parallelism(s, cmd.workers, cmd.threads); cmd.dir == "" {
+		cmd.dir = searchDir(s)
+	}
+	dir := tuner.Dir(cmd.dir)
 	lock, err := dir.Open(s, text)
 	if err != nil {
-		return searchError(ctx, err)
+		return loadError(ctx, err)
 	}
 	defer lock.Release() // also released when the process exits
 	program, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("cannot locate the dlnode executable to start trials: %w", err)
 	}
-	gossip, err := m.tuneGossip(f)
+	gossip, err := cmd.gossip()
 	if err != nil {
 		return err
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	d := m.display(m.Stdout)
-	d.Event(fmt.Sprintf("%s on %s, run directory %s", ui.Plural(s.Trials, "trial"), ui.Plural(f.workers, "worker"), f.dir))
-	if f.workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
+	d := cmd.stdout.display()
+	d.Event(fmt.Sprintf("%s on %s, run directory %s", ui.Plural(s.Trials, "trial"), ui.Plural(cmd.workers, "worker"), cmd.dir))
+	if cmd.workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
 		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
 	}
 	var progress func(int, map[int]float64)
-	if m.interactive(m.Stdout) {
+	if cmd.stdout.interactive() {
 		progress = func(ended int, running map[int]float64) { d.Progress(searchProgress(s, ended, running)) }
 	}
 	var more []string
-	if f.tensorboard {
+	if cmd.tensorboard {
 		more = append(more, "--tensorboard")
 	}
 	results, err := tuner.Run(ctx, tuner.Config{
-		Search: s, Dir: dir, Workers: f.workers, Threads: f.threads, Program: program, Env: m.Env, Args: more, Gossip: gossip,
-		Data:     m.loader(m.dataEnv(), uploads{}),
+		Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Program: program, Env: cmd.env, Args: more, Gossip: gossip,
+		Data:     cmd.loader(cmd.dataEnv(), uploads{}),
 		Ended:    func(e tuner.Ended) { d.Event(endedLine(s, e)) },
 		Progress: progress,
 		Warn:     func(err error) { d.Event("warning: " + err.Error()) },
 	})
 	if err == nil || len(results) > 0 {
-		m.drawSearch(s, results, f.dir)
+		cmd.drawOptional("the plots of the search", func() error {
+			_, err := chart.SaveSearch(cmd.dir, s, results)
+			return err
+		})
 	}
 	if err = errors.Join(err, d.Close()); err != nil {
-		return searchError(ctx, err)
+		return loadError(ctx, err)
 	}
 	if ctx.Err() != nil {
-		fmt.Fprintf(m.Stdout, "stopped; to resume:\n  %s\n", f.command)
+		cmd.stdout.printf("stopped; to resume:\n  %s\n", cmd.command)
 		return nil
 	}
 	if len(results) < s.Trials {
-		fmt.Fprintf(m.Stdout, "the search space is exhausted after %s\n", ui.Plural(len(results), "trial"))
+		cmd.stdout.printf("the search space is exhausted after %s\n", ui.Plural(len(results), "trial"))
 	}
-	return m.printBest(s, results, f.dir)
+	return printBest(cmd.Main, s, results, cmd.dir)
 }
 
-// searchError gives an error of package tuner its exit code.
-func searchError(ctx context.Context, err error) error {
-	switch {
-	case errors.As(err, new(*rundir.InUseError)):
-		return exit(codeUsage, err)
-	case errors.As(err, new(tuner.MismatchError)):
-		return exit(codeForeign, err)
-	}
-	return runError(loadError(ctx, err))
-}
-
-// tuneGossip returns how the search finds other machines, nil if it searches alone.
-func (m *Main) tuneGossip(f tuneFlags) (*cluster.Config, error) {
-	if !f.networked {
+// gossip returns how the search finds other machines, nil if it searches alone.
+func (cmd *tuneCommand) gossip() (*cluster.Config, error) {
+	if !cmd.networked {
 		return nil, nil
 	}
-	secrets, err := m.secrets(f.secretFile)
+	secrets, err := cmd.secrets(cmd.secretFile)
 	if err != nil {
 		return nil, err
 	}
-	if f.bind == "" && slices.ContainsFunc(f.join, func(host string) bool { return !isLoopback(host) }) {
-		f.bind = ":0" // other machines don't reach loopback
+	if cmd.bind == "" && slices.ContainsFunc(cmd.join, func(host string) bool { return !isLoopback(host) }) {
+		cmd.bind = ":0" // other machines don't reach loopback
 	}
 	cfg := &cluster.Config{
-		Name: f.name, Incarnation: cluster.NewIncarnation(), Bind: f.bind, Advertise: f.advertise, Insecure: f.insecure, Join: f.join,
+		Name: cmd.name, Incarnation: cluster.NewIncarnation(), Bind: cmd.bind, Advertise: cmd.advertise, Insecure: cmd.insecure, Join: cmd.join,
 	}
 	if len(secrets) > 0 {
 		cfg.Secret, cfg.Accept = secrets[0], secrets[1:]
@@ -163,27 +157,9 @@ func (m *Main) tuneGossip(f tuneFlags) (*cluster.Config, error) {
 
 // isLoopback reports whether an address is one of this machine alone.
 func isLoopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		host = addr
-	}
+	host := hostOf(addr)
 	ip := net.ParseIP(strings.Trim(host, "[]"))
 	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// settle fills in the defaults.
-func (f tuneFlags) settle(s *tune.Search) (tuneFlags, error) {
-	switch {
-	case f.workers < 0:
-		return f, usage("--workers: %d is not allowed (want at least 1, or 0 for the number of CPUs)", f.workers)
-	case f.threads < 0:
-		return f, usage("--threads: %d is not allowed (want at least 1, or 0 for a share of the CPUs)", f.threads)
-	}
-	f.workers, f.threads = tuner.Parallelism(s, f.workers, f.threads)
-	if f.dir == "" {
-		f.dir = searchDir(s)
-	}
-	return f, nil
 }
 
 // searchDir returns the run directory of a search without --dir.
@@ -242,41 +218,4 @@ func valuesText(s *tune.Search, v tune.Values) string {
 		}
 	}
 	return strings.Join(parts, ", ")
-}
-
-// commandLine returns the command with the flags that were given, for a shell.
-func commandLine(c *cobra.Command, args ...string) string {
-	return shellText(slices.Concat(strings.Fields(c.CommandPath()), givenFlags(c), args))
-}
-
-// givenFlags returns the flags that the command was given, as arguments, without those whose names are in but.
-func givenFlags(c *cobra.Command, but ...string) (args []string) {
-	c.Flags().Visit(func(f *pflag.Flag) {
-		if !slices.Contains(but, f.Name) {
-			args = append(args, "--"+f.Name+"="+flagText(f))
-		}
-	})
-	return args
-}
-
-// shellText joins words into a shell command, quoting them where necessary.
-func shellText(words []string) string {
-	quoted := slices.Clone(words)
-	for i, w := range words {
-		if !plainWord.MatchString(w) {
-			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
-}
-
-// plainWord matches words that need no quoting.
-var plainWord = regexp.MustCompile(`^[\w./:,@%+=-]+$`)
-
-// flagText returns the value of a flag as it can be given again.
-func flagText(f *pflag.Flag) string {
-	if list, ok := f.Value.(pflag.SliceValue); ok {
-		return strings.Join(list.GetSlice(), ",")
-	}
-	return f.Value.String()
 }

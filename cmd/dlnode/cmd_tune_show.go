@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -59,7 +58,7 @@ func (v value) cell() any {
 	return string(v)
 }
 
-func (m *Main) newTuneShowCommand() *cobra.Command {
+func newTuneShowCommand(m *Main) *cobra.Command {
 	var f tableFlags
 	c := &cobra.Command{
 		Use:   "show RUN",
@@ -73,11 +72,12 @@ func (m *Main) newTuneShowCommand() *cobra.Command {
 			rows := trialRows(s, results)
 			switch {
 			case f.json:
-				return m.printJSON(searchResult{s.Objective.Name, s.Objective.Maximize, s.Trials, tune.Digest(results), rows})
+				m.stdout.json(searchResult{s.Objective.Name, s.Objective.Maximize, s.Trials, tune.Digest(results), rows})
+				return nil
 			case f.csv:
-				return trialTable(s, rows).WriteCSV(m.Stdout)
+				return trialTable(s, rows).WriteCSV(m.stdout)
 			}
-			return writeTrials(m.Stdout, s, rows)
+			return writeTrials(m.stdout, s, rows)
 		},
 	}
 	f.add(c, "print CSV, with one column per hyperparameter", "print JSON")
@@ -145,30 +145,30 @@ func trialTable(s *tune.Search, rows []trialResult) *ui.Table {
 }
 
 // printBest prints the result of a search.
-func (m *Main) printBest(s *tune.Search, results []tune.Result, dir string) error {
-	fmt.Fprintf(m.Stdout, "trials SHA-256  %s\n", tune.Digest(results))
+func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error {
+	m.stdout.printf("trials SHA-256  %s\n", tune.Digest(results))
 	ranking := s.Ranking(results)
 	if len(ranking) == 0 {
 		return exit(codeFatal, errors.New("tune: all trials have failed"))
 	}
 	best := ranking[0]
-	fmt.Fprintf(m.Stdout, "best trial      %d, %s %s\n", best.Trial, s.Objective.Name, ui.Number(best.Score))
+	m.stdout.printf("best trial      %d, %s %s\n", best.Trial, s.Objective.Name, ui.Number(best.Score))
 	for i := range s.Params {
 		p := &s.Params[i]
 		if x, ok := best.Values[p.Name]; ok {
-			fmt.Fprintf(m.Stdout, "  %s: %s\n", p.Name, p.Text(x))
+			m.stdout.printf("  %s: %s\n", p.Name, p.Text(x))
 		}
 	}
 	if best.Model != "" {
-		fmt.Fprintf(m.Stdout, "model SHA-256   %s\n", best.Model)
+		m.stdout.printf("model SHA-256   %s\n", best.Model)
 	}
-	fmt.Fprintf(m.Stdout, "its job file:\n  dlnode tune best %s > best.yaml\n", dir)
-	m.noteBetterEpoch(s, best)
+	m.stdout.printf("its job file:\n  dlnode tune best %s > best.yaml\n", dir)
+	noteBetterEpoch(m, s, best)
 	return nil
 }
 
 // noteBetterEpoch says so if a trial has saved its last epoch although an earlier one was better.
-func (m *Main) noteBetterEpoch(s *tune.Search, r tune.Result) {
+func noteBetterEpoch(m *Main, s *tune.Search, r tune.Result) {
 	j, err := s.Job(r.Values)
 	best, _ := s.Objective.Best(r.Curve)
 	last := r.Curve[len(r.Curve)-1]
@@ -188,54 +188,37 @@ func loadSearch(dir string) (*tune.Search, []tune.Result, error) {
 	return s, results, err
 }
 
-func (m *Main) newTuneBestCommand() *cobra.Command {
+func newTuneBestCommand(m *Main) *cobra.Command {
 	var output string
 	c := &cobra.Command{
 		Use:   "best RUN",
 		Short: "Print the job file of the best trial",
 		Args:  takes("RUN"),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, best, err := loadBest(args[0])
+			s, results, err := loadSearch(args[0])
 			if err != nil {
 				return err
+			}
+			ranking := s.Ranking(results)
+			if len(ranking) == 0 {
+				return exit(codeData, fmt.Errorf("tune: no trial in %s has a score yet", args[0]))
 			}
 			origin, err := tuner.Dir(args[0]).Origin()
 			if err != nil {
 				return err
 			}
 			s.Pin(origin.Numerics) // without it, a later release would train another model
-			text, err := s.JobFile(best.Values)
+			text, err := s.JobFile(ranking[0].Values)
 			if err != nil {
 				return err
 			}
 			if output != "-" {
 				return writeNew(output, text)
 			}
-			_, err = m.Stdout.Write(text)
+			_, err = m.stdout.Write(text)
 			return err
 		},
 	}
 	c.Flags().StringVarP(&output, "output", "o", "-", "`file` to write, which must not exist; - is standard output")
 	return c
-}
-
-// loadBest reads the best trial so far from the directory of a search.
-func loadBest(dir string) (*tune.Search, tune.Result, error) {
-	s, results, err := loadSearch(dir)
-	if err != nil {
-		return nil, tune.Result{}, err
-	}
-	ranking := s.Ranking(results)
-	if len(ranking) == 0 {
-		return nil, tune.Result{}, exit(codeData, fmt.Errorf("tune: no trial in %s has a score yet", dir))
-	}
-	return s, ranking[0], nil
-}
-
-// drawSearch draws the charts of a search into its directory.
-func (m *Main) drawSearch(s *tune.Search, results []tune.Result, dir string) {
-	m.drawOptional("the plots of the search", func() error {
-		_, err := chart.SaveSearch(dir, s, results)
-		return err
-	})
 }

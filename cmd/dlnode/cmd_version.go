@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-func (m *Main) newVersionCommand() *cobra.Command {
+func newVersionCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version, and the kernels for this CPU",
@@ -22,9 +22,9 @@ func (m *Main) newVersionCommand() *cobra.Command {
 			"in speed, not in their results.",
 		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(m.Stdout, "dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\n",
+			m.stdout.printf("dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\n",
 				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, kernels())
-			return err
+			return nil
 		},
 	}
 }

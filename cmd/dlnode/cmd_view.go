@@ -19,15 +19,16 @@ import (
 	"github.com/dlnode/dlnode/observe/web"
 )
 
-// viewFlags are the flags of dlnode view.
-type viewFlags struct {
+// viewCommand is dlnode view.
+type viewCommand struct {
+	*Main
 	http     httpFlags
 	access   accessFlags
 	insecure bool
 }
 
-func (m *Main) newViewCommand() *cobra.Command {
-	var f viewFlags
+func newViewCommand(m *Main) *cobra.Command {
+	cmd := &viewCommand{Main: m}
 	c := &cobra.Command{
 		Use:   "view RUN...",
 		Short: "Show runs or a search in a browser",
@@ -35,33 +36,31 @@ func (m *Main) newViewCommand() *cobra.Command {
 			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n" +
 			runHelp,
 		Args: takes("RUN..."),
-		RunE: func(c *cobra.Command, args []string) error { return m.view(c.Context(), args, f) },
+		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().StringVar(&f.http.addr, "http", "", "`host:port` of the page (default a free port on loopback)")
-	c.Flags().StringVar(&f.http.advertise, "advertise-http", "", advertiseHTTPUsage)
-	c.Flags().BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	f.access.add(c)
+	c.Flags().StringVar(&cmd.http.addr, "http", "", "`host:port` of the page (default a free port on loopback)")
+	c.Flags().StringVar(&cmd.http.advertise, "advertise-http", "", advertiseHTTPUsage)
+	c.Flags().BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	cmd.access.add(c)
 	return c
 }
 
-func (m *Main) view(ctx context.Context, dirs []string, f viewFlags) error {
-	log := slog.New(slog.NewTextHandler(m.Stderr, nil))
+func (cmd *viewCommand) run(ctx context.Context, dirs []string) error {
+	log := slog.New(slog.NewTextHandler(cmd.stderr, nil))
 	source, err := openViews(dirs, log)
 	if err != nil {
 		return err
 	}
-	f.http.addr = cmp.Or(f.http.addr, loopbackPage())
-	s, err := m.servePage(f.http, f.access, f.insecure, web.Config{Source: source, Log: log})
+	cmd.http.addr = cmp.Or(cmd.http.addr, loopbackPage())
+	s, err := cmd.servePage(cmd.http, cmd.access, cmd.insecure, web.Config{Source: source, Log: log})
 	if err != nil {
 		return err
 	}
-	link := s.URL(cmp.Or(f.http.advertise, reachable(s.Addr())))
+	link := s.URL(cmp.Or(cmd.http.advertise, reachable(s.Addr())))
 	if token := s.Token(); token != "" {
 		link += "/#token=" + token
 	}
-	fmt.Fprintf(m.Stdout, "%s\n", link)
-	ctx, stop := interruptible(ctx)
-	defer stop()
+	cmd.stdout.printf("%s\n", link)
 	<-ctx.Done()
 	return s.Close()
 }
@@ -111,10 +110,7 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 
 // openRunView opens a run directory.
 func openRunView(dir string, log *slog.Logger) (*web.File, error) {
-	h, err := observe.Open(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, exit(codeData, fmt.Errorf("view: %w", suggestRun(err)))
-	}
+	h, err := openHistory(dir)
 	if err != nil {
 		return nil, fmt.Errorf("view: %w", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -16,11 +15,11 @@ import (
 	"github.com/dlnode/dlnode/internal/node/startup"
 )
 
-func (m *Main) newWeightsCommand() *cobra.Command {
-	return group("weights", "Inspect pretrained weights", m.newWeightsShowCommand())
+func newWeightsCommand(m *Main) *cobra.Command {
+	return group("weights", "Inspect pretrained weights", newWeightsShowCommand(m))
 }
 
-func (m *Main) newWeightsShowCommand() *cobra.Command {
+func newWeightsShowCommand(m *Main) *cobra.Command {
 	var asJSON bool
 	var jobFile string
 	c := &cobra.Command{
@@ -30,11 +29,7 @@ func (m *Main) newWeightsShowCommand() *cobra.Command {
 			"or ONNX. FILE may also be a run directory. With --job, also list which layers of the job load\n" +
 			"them, according to its weights section. Tensor values are not read.",
 		Args: takes("FILE"),
-		RunE: func(c *cobra.Command, args []string) error {
-			ctx, stop := interruptible(c.Context())
-			defer stop()
-			return m.showWeights(ctx, args[0], jobFile, asJSON)
-		},
+		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return showWeights(ctx, m, args[0], jobFile, asJSON) }),
 	}
 	c.Flags().StringVar(&jobFile, "job", "", "job `file` whose layers load the tensors")
 	c.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
@@ -57,36 +52,30 @@ type shownTensor struct {
 	Takes string `json:"takes,omitempty"` // the model tensor that it is loaded into
 }
 
-func (m *Main) showWeights(ctx context.Context, path, jobFile string, asJSON bool) (err error) {
+func showWeights(ctx context.Context, m *Main, path, jobFile string, asJSON bool) (err error) {
 	if path, err = startup.WeightsFile(path); err != nil {
-		return exit(codeData, loadError(ctx, err))
+		return exit(codeData, err)
 	}
 	var plan *fit.Plan
 	var f *weights.File
 	if jobFile == "" {
 		f, err = weights.Open(path)
 	} else {
-		f, plan, err = m.planWeights(ctx, path, jobFile)
+		f, plan, err = planWeights(ctx, m, path, jobFile)
 	}
 	if f == nil {
 		return exit(codeData, err)
 	}
-	misfit := exit(codeData, err) // the table says more about it
-	defer func() { err = errors.Join(err, f.Close()) }()
-	shown := describeWeights(path, f, plan)
-	if asJSON {
-		err = m.printJSON(shown)
+	if shown := describeWeights(path, f, plan); asJSON {
+		m.stdout.json(shown)
 	} else {
-		err = m.printWeights(shown)
+		printWeights(m.stdout, shown)
 	}
-	if err != nil {
-		return err
-	}
-	return misfit
+	return errors.Join(exit(codeData, err), f.Close()) // the table says more about tensors that don't fit
 }
 
 // planWeights opens a file and determines what the layers of a job load from it. See Task.PlanWeights for the errors.
-func (m *Main) planWeights(ctx context.Context, path, jobFile string) (*weights.File, *fit.Plan, error) {
+func planWeights(ctx context.Context, m *Main, path, jobFile string) (*weights.File, *fit.Plan, error) {
 	j, err := loadJob(jobFile)
 	if err != nil {
 		return nil, nil, err
@@ -117,23 +106,19 @@ func describeWeights(path string, f *weights.File, plan *fit.Plan) shownWeights 
 	return s
 }
 
-func (m *Main) printWeights(s shownWeights) error {
-	fmt.Fprintf(m.Stdout, "%s: %s, %s with %d parameters\n", s.Path, s.Format, ui.Plural(len(s.Tensors), "tensor"), s.Parameters)
-	for _, line := range s.Job {
-		fmt.Fprintln(m.Stdout, line)
-	}
-	w := tabwriter.NewWriter(m.Stdout, 0, 8, 2, ' ', 0)
-	header := "TENSOR\tSHAPE\tTYPE"
+func printWeights(out *printer, s shownWeights) {
+	out.printf("%s: %s, %s with %d parameters\n", s.Path, s.Format, ui.Plural(len(s.Tensors), "tensor"), s.Parameters)
+	out.lines(s.Job...)
+	t := table{{"TENSOR", "SHAPE", "TYPE"}}
 	if s.Job != nil {
-		header += "\tLOADED INTO"
+		t[0] = append(t[0], "LOADED INTO")
 	}
-	fmt.Fprintln(w, header)
-	for _, t := range s.Tensors {
-		row := fmt.Sprintf("%s\t%s\t%s", t.Name, strings.Trim(fmt.Sprint(t.Shape), "[]"), t.Type)
-		if t.Takes != "" {
-			row += "\t" + t.Takes
+	for _, tensor := range s.Tensors {
+		row := []any{tensor.Name, strings.Trim(fmt.Sprint(tensor.Shape), "[]"), tensor.Type}
+		if tensor.Takes != "" {
+			row = append(row, tensor.Takes)
 		}
-		fmt.Fprintln(w, row)
+		t.add(row...)
 	}
-	return w.Flush()
+	out.table(t)
 }

@@ -1,16 +1,16 @@
 package main
 
 import (
-	"encoding/json"
-	"errors"
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // console is the output of 'dlnode run': the log on standard error, and the reports of the node. With --events the reports are
@@ -19,34 +19,31 @@ type console struct {
 	log     *slog.Logger
 	display *ui.Display // nil with --events
 	live    bool        // the display is a terminal, and shows the log
-
-	mu   sync.Mutex
-	json *json.Encoder // nil without --events
-	err  error         // the first of json; nothing is written after it
+	events  *printer    // nil without --events
 }
 
 // openConsole validates the logging flags. The caller must close the console.
-func (m *Main) openConsole(f runFlags) (*console, error) {
+func (cmd *runCommand) openConsole() (*console, error) {
 	var level slog.Level
-	if err := level.UnmarshalText([]byte(f.logLevel)); err != nil {
-		return nil, usage("--log-level: %q is not allowed (want debug, info, warn or error)", f.logLevel)
+	if err := level.UnmarshalText([]byte(cmd.logLevel)); err != nil {
+		return nil, usage("--log-level: %q is not allowed (want debug, info, warn or error)", cmd.logLevel)
 	}
-	c, o := &console{live: !f.events && !f.logFormatSet && m.interactive(m.Stderr)}, &slog.HandlerOptions{Level: level}
+	c, o := &console{live: !cmd.events && !cmd.logFormatSet && cmd.stderr.interactive()}, &slog.HandlerOptions{Level: level}
 	switch {
 	case c.live:
-		c.display, c.log = m.display(m.Stderr), slog.New(plainHandler{level: level, handle: c.show})
+		c.display, c.log = cmd.stderr.display(), slog.New(plainHandler{level: level, handle: c.show})
 		return c, nil
-	case f.logFormat == "json":
-		c.log = slog.New(slog.NewJSONHandler(m.Stderr, o))
-	case f.logFormat == "text":
-		c.log = slog.New(slog.NewTextHandler(m.Stderr, o))
+	case cmd.logFormat == "json":
+		c.log = slog.New(slog.NewJSONHandler(cmd.stderr, o))
+	case cmd.logFormat == "text":
+		c.log = slog.New(slog.NewTextHandler(cmd.stderr, o))
 	default:
-		return nil, usage("--log-format: %q is not allowed (want text or json)", f.logFormat)
+		return nil, usage("--log-format: %q is not allowed (want text or json)", cmd.logFormat)
 	}
-	if f.events {
-		c.json = json.NewEncoder(m.Stdout)
+	if cmd.events {
+		c.events = cmd.stdout
 	} else {
-		c.display = m.display(logLines{c.log})
+		c.display = plainDisplay(logLines{c.log})
 	}
 	return c, nil
 }
@@ -65,7 +62,7 @@ func (l logLines) Write(lines []byte) (int, error) {
 func (c *console) line(l train.Line) {
 	switch {
 	case c.display == nil:
-		c.encode(l)
+		c.events.jsonLine(l)
 	case l.Progress != nil:
 		c.display.Progress(fleet.DisplayProgress(l.Progress))
 	case l.Epoch != nil:
@@ -73,24 +70,79 @@ func (c *console) line(l train.Line) {
 	}
 }
 
-func (c *console) encode(l train.Line) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err != nil {
-		return
+// close ends the progress and returns the first error of writing. The log can still be written to. It may be called again.
+func (c *console) close() error {
+	if c.display != nil {
+		return c.display.Close()
 	}
-	if err := c.json.Encode(l); err != nil {
-		c.err = fmt.Errorf("standard output: %w", err)
+	if err := c.events.failure(); err != nil {
+		return fmt.Errorf("standard output: %w", err)
 	}
+	return nil
 }
 
-// close ends the progress and returns the first error of writing. The log can still be written to. It may be
-// called again.
-func (c *console) close() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.display == nil {
-		return c.err
+// plainHandler is a slog.Handler that passes each record to a function. It ignores groups and the attributes of the logger.
+type plainHandler struct {
+	level  slog.Level
+	handle func(slog.Record)
+}
+
+// Enabled implements slog.Handler.
+func (h plainHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.level }
+
+// WithAttrs implements slog.Handler.
+func (h plainHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+
+// WithGroup implements slog.Handler.
+func (h plainHandler) WithGroup(string) slog.Handler { return h }
+
+// Handle implements slog.Handler.
+func (h plainHandler) Handle(_ context.Context, r slog.Record) error {
+	h.handle(r)
+	return nil
+}
+
+// show prints a log record as launch prints an event: without time and level, but marked if it is a warning or an error.
+func (c *console) show(r slog.Record) {
+	text, details := r.Message, ""
+	if r.Level >= slog.LevelError {
+		text = "error: " + text
+	} else if r.Level >= slog.LevelWarn {
+		text = "warning: " + text
 	}
-	return errors.Join(c.err, c.display.Close())
+	for a := range r.Attrs {
+		switch a.Key {
+		case "event": // its text is complete
+			if a.Value.String() != string(report.EventViewRejected) { // a normal part of the protocol
+				c.display.Event(text)
+			}
+			return
+		case "error", "err", "url":
+			text += fmt.Sprintf(": %v", a.Value)
+		default:
+			details += " " + a.String()
+		}
+	}
+	c.display.Event(text + details)
+}
+
+// eventLog returns the logger for a component that runs beside the node and outlives it. With --events, its warnings and errors
+// are also events of the given kind, so that a supervisor shows them. So is the first record after them, which reports the recovery.
+func (c *console) eventLog(kind report.EventKind) *slog.Logger {
+	var warned atomic.Bool // by the last record
+	return slog.New(slog.NewMultiHandler(c.log.Handler(), plainHandler{handle: func(r slog.Record) {
+		text, warns := r.Message, r.Level >= slog.LevelWarn
+		if !warned.Swap(warns) && !warns {
+			return
+		}
+		if warns {
+			text = "warning: " + text
+		}
+		for a := range r.Attrs {
+			if a.Key == "error" {
+				text += fmt.Sprintf(": %v", a.Value)
+			}
+		}
+		c.line(train.Line{Event: &train.Event{Time: r.Time, Kind: string(kind), Text: text}})
+	}}))
 }

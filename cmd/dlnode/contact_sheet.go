@@ -18,6 +18,19 @@ const (
 	sheetCell    = 64 // pixels: smaller images are enlarged to about this size
 )
 
+// sheetOf returns a contact sheet of the first n images of a dataset, augmented if a job says how. j may be nil.
+func sheetOf(d dataset.Dataset, j *job.Job, n int) (image.Image, error) {
+	images, err := firstImages(d, n)
+	if err == nil && j != nil && j.Augment != nil {
+		images, err = augmentedImages(d, j, images)
+	}
+	if err != nil {
+		return nil, err
+	}
+	shape, _ := d.Info().Images()
+	return contactSheet(shape, images)
+}
+
 // firstImages returns the first n samples of d, or the image input of each.
 func firstImages(d dataset.Dataset, n int) (all [][]float32, err error) {
 	y := make([]float32, d.Info().Target)

@@ -17,25 +17,19 @@ func TestAugmentedImagesAreThoseOfTraining(t *testing.T) {
 		x[i] = float32(i%19) / 19
 	}
 	d, err := dataset.NewMemory(dataset.Info{Input: []int{5, 5}, Target: 1}, []uint64{7, 3, 9}, x, y)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	j := job.Default()
 	s := augment.Default()
 	s.RotationRange, s.HorizontalFlip = 40, true
 	j.Seed, j.Augment = 11, &s
 	images, err := firstImages(d, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	all, err := augmentedImages(d, j, images)
 	if err != nil || len(all) != 2*sheetColumns {
 		t.Fatalf("%d images, %v", len(all), err)
 	}
 	a, err := augment.New(s, []int{5, 5})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	want := make([]float32, 25)
 	for i, id := range []uint64{7, 3} {
 		row := all[i*sheetColumns:]

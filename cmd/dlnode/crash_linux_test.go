@@ -14,15 +14,11 @@ import (
 func startWaitingNode(t *testing.T, attr *syscall.SysProcAttr) *exec.Cmd {
 	dir := t.TempDir()
 	const job = "{data: synthetic, model: [{dense: {units: 4, activation: softmax}}], loss: sparse_categorical_crossentropy, min_nodes: 2}"
-	if err := os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(job), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check(t, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(job), 0o600))
 	node := exec.CommandContext(t.Context(), "dlnode", "run", "--events", "--threads", "1", "--left-code", "75", "job.yaml") // see TestMain
 	node.Dir, node.SysProcAttr = dir, attr
 	out, err := node.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if err := node.Start(); err != nil && attr != nil {
 		t.Skip("no namespaces here: ", err)
 	} else if err != nil {
@@ -51,9 +47,7 @@ func TestACrashIsNoUsageError(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node := startWaitingNode(t, c.attr)
-			if err := node.Process.Signal(c.signal); err != nil {
-				t.Fatal(err)
-			}
+			check(t, node.Process.Signal(c.signal))
 			if err := node.Wait(); err == nil || strings.TrimSuffix(err.Error(), " (core dumped)") != c.want {
 				t.Errorf("got %v, want %s", err, c.want)
 			}

@@ -30,17 +30,13 @@ func TestPackageTrainResumesARunOfTheCommand(t *testing.T) {
 	command := func(epochs, dir string) string {
 		text := "data: {synthetic: {samples: 64, features: 4, classes: 2}}\nmodel: [dense: {units: 2, activation: softmax}]\n" +
 			"loss: sparse_categorical_crossentropy\nepochs: " + epochs
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.WriteFile(file, []byte(text), 0o644))
 		return commandOutput(t, "run", "--dir", dir, file)
 	}
 	command("2", dir)
 	want := command("5", t.TempDir())
 	j, err := job.Load(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	got, err := train.Run(t.Context(), train.Config{Job: j, Dir: dir})
 	if err != nil || !got.Finished || !strings.Contains(want, "model_sha256="+got.ModelSHA256) {
 		t.Errorf("model %s (%v), but the command prints\n%s", got.ModelSHA256, err, want)
@@ -54,9 +50,7 @@ func TestPackageSearchGivesTheResultsOfTheCommand(t *testing.T) {
 	t.Parallel()
 	const file = "../../tune/search/testdata/search.yaml"
 	got, err := search.Run(t.Context(), file, search.Config{Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, state := range []tune.State{tune.Finished, tune.Stopped, tune.Failed} {
 		if !slices.ContainsFunc(got.Trials, func(r tune.Result) bool { return r.State == state }) {
 			t.Errorf("no trial is %v", state)

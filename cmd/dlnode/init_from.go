@@ -29,15 +29,10 @@ var jsonFile = regexp.MustCompile(`(?i)\.(json|jsonl|ndjson)(\.gz)?$`)
 type baseModel struct {
 	*family.Model
 	files *hub.Model
-	meter *progressMeter
 }
 
 // openBase reads the settings of a published model. It does not download the weights.
-func (m *Main) openBase(ctx context.Context, name string) (b baseModel, err error) {
-	b.meter = m.newMeter()
-	defer b.meter.end()
-	env := m.dataEnv()
-	env.Progress = b.meter.show
+func openBase(ctx context.Context, name string, env dataset.Env) (b baseModel, err error) {
 	if b.files, err = hub.Open(ctx, name, env); err == nil {
 		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier})
 	}
@@ -46,21 +41,23 @@ func (m *Main) openBase(ctx context.Context, name string) (b baseModel, err erro
 
 // job downloads the weights, and returns the text of a job that fine-tunes the model.
 func (b baseModel) job(ctx context.Context, d draft.Data) (string, error) {
-	defer b.meter.end()
 	_, err := b.files.Weights(ctx)
 	return draft.FineTuning(d, filepath.ToSlash(b.files.Name), b.Model), exit(codeData, err)
 }
 
 // draftFineTuning returns the text of a job that fine-tunes a published model on files. The weights are downloaded last, when the
 // model is known to fit the data.
-func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (string, error) {
-	base, err := m.openBase(ctx, f.from)
+func (cmd *initCommand) draftFineTuning(ctx context.Context, data string) (string, error) {
+	base, err := openBase(ctx, cmd.from, cmd.dataEnv())
 	if err != nil {
 		return "", err
 	}
-	d, err := m.readData(ctx, data, f, func(ctx context.Context, env *dataset.Env) (*dataset.Guess, error) {
-		return base.detect(ctx, data, f, env)
-	})
+	env := cmd.dataEnv()
+	g, err := base.detect(ctx, data, cmd, &env)
+	if err != nil {
+		return "", dataError(ctx, err)
+	}
+	d, err := cmd.readData(ctx, data, g, env)
 	if err != nil {
 		return "", err
 	}
@@ -68,12 +65,12 @@ func (m *Main) draftFineTuning(ctx context.Context, data string, f initFlags) (s
 	if err != nil {
 		return "", err
 	}
-	return draft.ForMachines(text, d.Samples, f.machines)
+	return draft.ForMachines(text, d.Samples, cmd.machines)
 }
 
 // detect returns the spec with which the model reads files, and sets its preprocessing in env.
-func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *dataset.Env) (*dataset.Guess, error) {
-	g, err := b.guess(ctx, data, f, *env)
+func (b baseModel) detect(ctx context.Context, data string, cmd *initCommand, env *dataset.Env) (*dataset.Guess, error) {
+	g, err := b.guess(ctx, data, cmd, *env)
 	if err != nil {
 		return nil, err
 	}
@@ -88,9 +85,9 @@ func (b baseModel) detect(ctx context.Context, data string, f initFlags, env *da
 }
 
 // guess detects the format of files. It fails if the model cannot be trained on them.
-func (b baseModel) guess(ctx context.Context, data string, f initFlags, env dataset.Env) (*dataset.Guess, error) {
+func (b baseModel) guess(ctx context.Context, data string, cmd *initCommand, env dataset.Env) (*dataset.Guess, error) {
 	mismatch := func(kind string) error {
-		return fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[kind], f.from, modelNeeds[b.input()])
+		return fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[kind], cmd.from, modelNeeds[b.input()])
 	}
 	if b.input() == languageInput {
 		switch file := cmp.Or(guess.TableIn(data), data); {
@@ -100,7 +97,7 @@ func (b baseModel) guess(ctx context.Context, data string, f initFlags, env data
 			return nil, mismatch("csv")
 		}
 	}
-	g, err := dataset.GuessSpec(ctx, data, dataset.Hints{Target: string(f.target), Encoding: string(f.encoding), Input: b.input()}, env)
+	g, err := dataset.GuessSpec(ctx, data, cmd.hints(b.input()), env)
 	if err == nil && !b.adapt(g.Spec) {
 		err = mismatch(g.Spec.Kind())
 	}

@@ -30,9 +30,7 @@ var encoders = map[string]func(io.Writer, image.Image) error{
 func writeImages(t *testing.T, dir string, side, each int) {
 	t.Helper()
 	for class, name := range []string{"blue", "red"} {
-		if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.MkdirAll(filepath.Join(dir, name), 0o755))
 		for ext, encode := range encoders {
 			for i := range each {
 				img := image.NewRGBA(image.Rect(0, 0, side, side))
@@ -40,15 +38,9 @@ func writeImages(t *testing.T, dir string, side, each int) {
 					img.Set(p%side, p/side, color.RGBA{uint8(100 + 60*class + 7*i), uint8(p % 251), uint8(160 - 60*class + 5*i), 255})
 				}
 				file, err := os.Create(filepath.Join(dir, name, fmt.Sprintf("%d.%s", i, ext)))
-				if err != nil {
-					t.Fatal(err)
-				}
-				if err := encode(file, img); err != nil {
-					t.Fatal(err)
-				}
-				if err := file.Close(); err != nil {
-					t.Fatal(err)
-				}
+				check(t, err)
+				check(t, encode(file, img))
+				check(t, file.Close())
 			}
 		}
 	}
@@ -61,30 +53,20 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	writeImages(t, filepath.Join(dir, "photos"), side, each)
 	env := dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")}
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, env)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	data, test, err := g.Open(ctx, env)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer dataset.Close(data, test)
 	if in := data.Info().Input; in[0] != side || data.Len()+test.Len() != 2*each*len(encoders) {
 		t.Fatalf("%d samples of %v to train on, %d to test", data.Len(), in, test.Len())
 	}
 	j, err := job.Parse("job.yaml", []byte(draft.Job(draft.Data{Name: "photos", Spec: g.Spec, Info: data.Info(), Samples: data.Len()})))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	j.Epochs = 4
 	task, err := train.NewTask(j, data, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	fitted, err := train.Fit(ctx, task, 0, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if last := fitted.History[len(fitted.History)-1]; last.Train[0] > 0.25 {
 		t.Errorf("after %d steps the loss is %v, want one well below that of guessing, 0.69", fitted.Steps, last.Train[0])
 	}
@@ -95,16 +77,12 @@ func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
 	writeImages(t, filepath.Join(dir, "photos"), 300, 1)
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if g.Photos != 2*len(encoders) {
 		t.Fatalf("%d photos found, want %d", g.Photos, 2*len(encoders))
 	}
 	g.Photos = 1e9
-	if err := fitPhotos(ctx, g); err != nil {
-		t.Fatal(err)
-	}
+	check(t, fitPhotos(ctx, g))
 	if size := g.Spec.(*dataset.ImageFolder).Size[0]; size != smallestSide {
 		t.Errorf("a thousand million photos are resized to %d pixels, want %d", size, smallestSide)
 	}
@@ -118,9 +96,7 @@ func TestTheTimeOfShortStepsIsKnown(t *testing.T) {
 	took, err := trainingTime(context.Background(), draft.Data{
 		Name: "table", Spec: table, Samples: 1e8, Info: dataset.Info{Name: "table", Input: []int{3}, Target: 1, Classes: 2},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Log(took)
 	if took < time.Hour/2 { // 14 microseconds for each step
 		t.Errorf("training with a hundred million rows takes %v", took)

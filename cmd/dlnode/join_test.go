@@ -8,24 +8,10 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
-
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// TestJoinScripts runs sessions on several machines, which are directories with their own configuration.
-func TestJoinScripts(t *testing.T) {
-	t.Parallel()
-	testscript.Run(t, testscript.Params{
-		Dir: filepath.Join("testdata", "join"), RequireExplicitExec: true, Setup: isolate, Condition: longtest.Condition,
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "port": port, "await": await, "lacks": lacks},
-	})
-}
-
 // lacks FILE OTHER checks that FILE doesn't contain the line in the file OTHER.
-func lacks(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: lacks FILE OTHER")
-	}
+func lacks(ts *testscript.TestScript, args []string) {
 	if strings.Contains(ts.ReadFile(args[0]), strings.TrimSpace(ts.ReadFile(args[1]))) {
 		ts.Fatalf("%s contains the text of %s", args[0], args[1])
 	}
@@ -49,9 +35,7 @@ func TestAJoinedRunRemembersTheInviterAndRecentNodes(t *testing.T) {
 	run.met([]string{"a", "b", "c"})
 	run.met([]string{"c", "d"})
 	record := recordOf(t.TempDir(), "[fd00::5]:7947")
-	if err := record.write(run); err != nil {
-		t.Fatal(err)
-	}
+	check(t, record.write(run))
 	got, err := record.read()
 	if want := []string{"a", "c", "d", "b"}; err != nil || !slices.Equal(got.Seeds, want) {
 		t.Errorf("got %+v (%v), want the seeds %v", got, err, want)
@@ -60,14 +44,10 @@ func TestAJoinedRunRemembersTheInviterAndRecentNodes(t *testing.T) {
 
 func TestServiceJoinWritesWhatItsUnitReads(t *testing.T) {
 	t.Parallel()
-	m, dir := &Main{}, t.TempDir()
-	c := m.newServiceJoinCommand()
-	if err := c.ParseFlags([]string{"--insecure", "--threads=2"}); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.writeJoinService(dir, filepath.Join(dir, "unit.d", "join.conf"), "a.lan:7947", c.Flags()); err != nil {
-		t.Fatal(err)
-	}
+	m, dir := quietMain(), t.TempDir()
+	c := newServiceJoinCommand(m)
+	check(t, c.ParseFlags([]string{"--insecure", "--threads=2"}))
+	check(t, writeJoinService(m, dir, filepath.Join(dir, "unit.d", "join.conf"), "a.lan:7947", c.Flags()))
 	for name, want := range map[string]string{
 		"join.env":         `DLNODE_FLAGS="--insecure=true --threads=2 a.lan:7947"`,
 		"unit.d/join.conf": "ExecStart=\nExecStart=/usr/bin/dlnode join --stay --dir=/var/lib/dlnode/join --left-code=75 $DLNODE_FLAGS",

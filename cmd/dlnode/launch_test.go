@@ -9,8 +9,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,44 +22,11 @@ import (
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/train"
 )
 
-// TestLaunchScripts runs sessions in which several processes train together, and some are killed.
-func TestLaunchScripts(t *testing.T) {
-	testscript.Run(t, testscript.Params{
-		Dir:                 filepath.Join("testdata", "launch"),
-		UpdateScripts:       *update,
-		RequireExplicitExec: true,
-		RequireUniqueNames:  true,
-		Setup:               isolate,
-		Condition:           longtest.Condition,
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits":     exits,
-			"forge":     forge,
-			"replace":   replace,
-			"until":     until,
-			"brake":     applyBrake,
-			"joined":    joined,
-			"release":   releaseBrake,
-			"interrupt": interruptTwice,
-			"sigkill":   sigkill,
-			"model":     model,
-			"png":       writePNG,
-			"rows":      benchRows,
-			"said":      said,
-			"stream":    stream,
-			"conforms":  conforms,
-		},
-	})
-}
-
 // said FILE LINES checks that FILE, such as a log, has the texts of the lines of LINES, in their order.
-func said(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: said FILE LINES")
-	}
+func said(ts *testscript.TestScript, args []string) {
 	text := strings.ReplaceAll(ts.ReadFile(args[0]), `\"`, `"`)
 	for want := range strings.Lines(ts.ReadFile(args[1])) {
 		want = strings.TrimSuffix(want, "\n")
@@ -73,20 +40,14 @@ func said(ts *testscript.TestScript, neg bool, args []string) {
 
 // until DIR STEP [saved] waits until the launch in a run directory has completed a step and, with saved,
 // a node has written a checkpoint.
-func until(ts *testscript.TestScript, neg bool, args []string) {
+func until(ts *testscript.TestScript, args []string) {
 	saved := len(args) == 3 && args[2] == "saved"
-	if neg || len(args) != 2 && !saved {
-		ts.Fatalf("usage: until DIR STEP [saved]")
-	}
 	step := uint64(number(ts, args[1]))
 	awaitStatus(ts, args[0], "step "+args[1], func(s *train.Status) bool { return s.Progress.Step >= step && (!saved || s.Checkpoint != "") })
 }
 
 // joined DIR NODE waits until a node of the launch in a run directory trains with others, in a view after the first.
-func joined(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: joined DIR NODE")
-	}
+func joined(ts *testscript.TestScript, args []string) {
 	awaitStatus(ts, args[0], args[1]+" to join", func(s *train.Status) bool {
 		return s.Node == args[1] && s.Progress.World > 1 && s.Progress.Generation > 1 && s.Counters.Steps > 0
 	})
@@ -94,46 +55,41 @@ func joined(ts *testscript.TestScript, neg bool, args []string) {
 
 // awaitStatus waits until a condition holds for a node of the launch in a run directory.
 func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.Status) bool) {
-	ask, err := NewMain().statusCaller(accessFlags{})
-	ts.Check(err)
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(dir)))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
+	poll(ts, what, func() bool {
+		client, err := quietMain().nodeClient(accessFlags{})
 		ts.Check(err)
-		for _, n := range r.Nodes {
-			if s, err := ask(context.Background(), n.GRPC); err == nil && holds(s) {
-				return
-			}
-		}
+		defer client.Close()
+		return slices.ContainsFunc(rosterOf(ts, dir).Nodes, func(n train.Ready) bool {
+			s, err := client.status(context.Background(), n.GRPC)
+			return err == nil && holds(s)
+		})
+	})
+}
+
+// rosterOf returns the processes of the launch in a run directory, none if it is not running.
+func rosterOf(ts *testscript.TestScript, dir string) *fleet.Roster {
+	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(dir)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return &fleet.Roster{}
 	}
-	ts.Fatalf("waiting for %s in vain", what)
+	ts.Check(err)
+	return r
 }
 
 // brake DIR FROM TO slows the next runs below a directory down until release: from step FROM on, so that they take 15 s to step TO.
-func applyBrake(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: brake DIR FROM TO")
-	}
+func applyBrake(ts *testscript.TestScript, args []string) {
 	ts.Check(brakeOf(ts).Apply(ts.MkAbs(args[0]), uint64(number(ts, args[1])), uint64(number(ts, args[2]))))
 }
 
 // release ends what brake has started.
-func releaseBrake(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 0 {
-		ts.Fatalf("usage: release")
-	}
+func releaseBrake(ts *testscript.TestScript, args []string) {
 	ts.Check(brakeOf(ts).Release())
 }
 
 func brakeOf(ts *testscript.TestScript) brake.File { return brake.File(ts.Getenv(brake.Variable)) }
 
 // interrupt DIR asks the launch in a run directory to stop, once but by two signals, as the command timeout does.
-func interruptTwice(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: interrupt DIR")
-	}
+func interruptTwice(ts *testscript.TestScript, args []string) {
 	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(args[0])))
 	ts.Check(err)
 	p, err := os.FindProcess(r.PID)
@@ -142,13 +98,8 @@ func interruptTwice(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // sigkill DIR NODE kills a node of the launch in a run directory.
-func sigkill(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: sigkill DIR NODE")
-	}
-	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(args[0])))
-	ts.Check(err)
-	for _, n := range r.Nodes {
+func sigkill(ts *testscript.TestScript, args []string) {
+	for _, n := range rosterOf(ts, args[0]).Nodes {
 		if n.Node == args[1] {
 			p, err := os.FindProcess(n.PID)
 			ts.Check(err)
@@ -160,10 +111,7 @@ func sigkill(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // model NAME sets a variable to the SHA-256 of the model that the last command printed.
-func model(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: model NAME")
-	}
+func model(ts *testscript.TestScript, args []string) {
 	found := regexp.MustCompile(`model SHA-256 +([0-9a-f]{64})`).FindStringSubmatch(ts.ReadFile("stdout"))
 	if found == nil {
 		ts.Fatalf("no SHA-256 on standard output")
@@ -173,10 +121,7 @@ func model(ts *testscript.TestScript, neg bool, args []string) {
 
 // forge FILE STEP FIELD VALUE [sealed] changes a field in the record of a step. With sealed it also
 // computes the checksums of that line and of all lines after it again, so that the journal looks intact.
-func forge(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 4 || len(args) > 5 {
-		ts.Fatalf("usage: forge FILE STEP FIELD VALUE [sealed]")
-	}
+func forge(ts *testscript.TestScript, args []string) {
 	lines := strings.SplitAfter(ts.ReadFile(args[0]), "\n")
 	record := regexp.MustCompile(`"kind":"update".*"step":` + args[1] + `,`)
 	field := regexp.MustCompile(`"` + args[2] + `":"?[0-9a-f]+"?`)
@@ -283,7 +228,7 @@ func TestStatusAsText(t *testing.T) {
 		},
 	}
 	var got bytes.Buffer
-	writeStatus(&got, s, 2, now)
+	printStatus(quietMain().newPrinter(&got), s, 2, now)
 	want := `mnist: training
 asked     node-2 at 127.0.0.1:41, process 77, up 1m05s
 run       fingerprint 0123456789abcdef
@@ -315,10 +260,7 @@ node-2, mean time per step: compute 1.50 ms, all-reduce 0.75 ms, update 0.25 ms
 }
 
 // rows FILE N checks that the JSON file of bench allreduce has N complete rows.
-func benchRows(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: rows FILE N")
-	}
+func benchRows(ts *testscript.TestScript, args []string) {
 	var r bench.Report
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile(args[0])), &r))
 	if len(r.Rows) != number(ts, args[1]) || len(r.Workers) != 2 || r.When.IsZero() {

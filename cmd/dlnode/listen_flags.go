@@ -32,32 +32,34 @@ func nodeAddress(text string) (string, error) {
 }
 
 // bindHost returns the host of --bind; "" is all interfaces.
-func (f *runFlags) bindHost() string { return strings.Trim(hostOf(cluster.Bracket(f.bind)), "[]") }
+func (cmd *runCommand) bindHost() string {
+	return strings.Trim(hostOf(cluster.Bracket(cmd.bind)), "[]")
+}
 
 // setListening sets the defaults of --listen.
-func (m *Main) setListening(f *runFlags) (err error) {
-	f.grpc = cmp.Or(f.grpc, net.JoinHostPort(f.bindHost(), grpcPort))
-	f.bind = cmp.Or(f.bind, ":"+gossipPort)
-	f.secretFile, err = m.secretToListen(f.secretFile, f.insecure)
+func (cmd *runCommand) setListening() (err error) {
+	cmd.grpc = cmp.Or(cmd.grpc, net.JoinHostPort(cmd.bindHost(), grpcPort))
+	cmd.bind = cmp.Or(cmd.bind, ":"+gossipPort)
+	cmd.secretFile, err = cmd.secretToListen(cmd.secretFile, cmd.insecure)
 	return err
 }
 
 // logHowToJoin logs the command for other machines. grpc is the address of this node.
-func (f *runFlags) logHowToJoin(log *slog.Logger, grpc string) {
+func (cmd *runCommand) logHowToJoin(log *slog.Logger, grpc string) {
 	if host, port, err := net.SplitHostPort(grpc); err == nil && port == grpcPort {
 		grpc = host
 	}
 	log.Info("to add a machine to this run, run there: " + shellText([]string{"dlnode", "join", grpc}))
-	if f.secretFile != "" {
-		log.Info("that command asks for the secret in " + f.secretFile)
+	if cmd.secretFile != "" {
+		log.Info("that command asks for the secret in " + cmd.secretFile)
 	}
 }
 
 // findPorts sets the addresses that the flags of join leave open. The usual ports come first: firewalls allow them, and other nodes
 // look for a restarted node there.
-func (f *runFlags) findPorts() {
-	f.grpc = cmp.Or(f.grpc, usualOrFree(f.bindHost(), grpcPort))
-	f.bind = cmp.Or(f.bind, usualOrFree("", gossipPort))
+func (cmd *runCommand) findPorts() {
+	cmd.grpc = cmp.Or(cmd.grpc, usualOrFree(cmd.bindHost(), grpcPort))
+	cmd.bind = cmp.Or(cmd.bind, usualOrFree("", gossipPort))
 }
 
 // joinedName returns the default name of a joined node, HOST@IP. Machines that are set up alike often have the same host name, and

@@ -4,14 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"os"
 
+	"github.com/spf13/cobra"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/observe/metrics"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"
+	"github.com/dlnode/dlnode/observe/web/page"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -19,24 +26,25 @@ import (
 type livePage struct {
 	node     *web.Node
 	server   *web.Server
-	peers    peerClient
+	peers    nodeClient
 	examples *samples.Recorder // example predictions after each epoch
 	log      *slog.Logger
 	stop     context.CancelFunc
 	done     chan struct{} // closed when node.Run has ended
 }
 
-// openPage serves the live page of a node, if --http is set. It adds the page to the observers in cfg; its predictions stop
-// when ctx ends. The caller closes the page, which may be nil. Only an invalid flag is an error: a node trains without its page if
+// openPage serves the live page of a node, if --http is set. It adds the page to the node's observers; its predictions stop
+// when ctx ends. The caller closes n.page, which may be nil. Only an invalid flag is an error: a node trains without its page if
 // the port is taken.
-func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *train.Config) (*livePage, error) {
-	if f.http.addr == "" {
-		return nil, nil
+func (n *node) openPage(ctx context.Context, past *agent.Past) error {
+	if n.http.addr == "" {
+		return nil
 	}
-	access := accessFlags{f.secretFile, f.certs}
-	peers, err := m.peerClient(access)
+	cfg := &n.cfg
+	access := accessFlags{n.secretFile, n.certs}
+	peers, err := n.nodeClient(access)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if cfg.Health == nil {
 		cfg.Health = train.NewHealth()
@@ -45,17 +53,20 @@ func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *
 	p.node = web.NewNode(web.NodeConfig{
 		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
-	p.server, err = m.servePage(f.http, access, f.insecure, web.Config{
-		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: hostOf(cmp.Or(f.http.advertise, f.advertiseGRPC)), Log: cfg.Log,
-		Metrics: newMetrics(p.node, cfg),
+	p.server, err = n.servePage(n.http, access, n.insecure, web.Config{
+		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: hostOf(cmp.Or(n.http.advertise, n.advertiseGRPC)), Log: cfg.Log,
+		Metrics: metrics.NewHandler(metrics.Config{
+			Status: func(context.Context) (*train.Status, error) { return p.node.Status(), nil },
+			Live:   cfg.Health.Live, Ready: cfg.Health.Ready, Version: release(), Kernels: kernel.Name(), Log: cfg.Log,
+		}),
 	})
 	if err != nil {
 		peers.Close()
-		if errors.As(err, new(*os.SyscallError)) {
+		if is[*os.SyscallError](err) {
 			cfg.Log.Warn("the live page cannot be served; training continues without it", "error", err)
 			err = nil
 		}
-		return nil, err
+		return err
 	}
 	running, stop := context.WithCancel(context.Background())
 	p.stop = stop
@@ -63,10 +74,11 @@ func (m *Main) openPage(ctx context.Context, f runFlags, past *agent.Past, cfg *
 		defer close(p.done)
 		p.node.Run(running)
 	}()
-	cfg.HTTP = p.server.URL(f.http.advertise)
+	cfg.HTTP = p.server.URL(n.http.advertise)
 	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.examples.Watch(ctx)})
 	past.Tell(web.PastName, p.node.Past)
-	return p, nil
+	n.page = p
+	return nil
 }
 
 // describe shows what is the same for the whole run.
@@ -89,4 +101,51 @@ func (p *livePage) close() {
 	p.stop()
 	<-p.done
 	p.peers.Close()
+}
+
+// httpFlags say where a live page is served, and to whom.
+type httpFlags struct{ addr, advertise string }
+
+const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if different"
+
+func (f *httpFlags) add(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001; other machines need the token that 'dlnode secret --http-token' prints")
+	fl.StringVar(&f.advertise, "advertise-http", "", advertiseHTTPUsage)
+}
+
+// servePage serves the live page of a source. Other machines may read it with the secret's token.
+func (m *Main) servePage(f httpFlags, access accessFlags, insecure bool, cfg web.Config) (*web.Server, error) {
+	var err error
+	if cfg.Secrets, err = m.secrets(access.secretFile); err != nil {
+		return nil, err
+	}
+	certs, err := access.certs.config(nil) // the gRPC server logs changes
+	if err != nil {
+		return nil, err
+	}
+	if certs != nil {
+		cfg.Certificate = certs.GetCertificate
+	}
+	cfg.Address, cfg.Page, cfg.Insecure, cfg.Name = f.addr, page.Document(), insecure, cmp.Or(cfg.Name, hostOf(f.advertise))
+	s, err := web.Serve(cfg)
+	if errors.Is(err, web.ErrNoSecret) {
+		return nil, usage("--http: %s needs a secret, since %w: give --secret-file, or accept the risk with --insecure", f.addr, err)
+	}
+	if is[*os.SyscallError](err) { // such as a port that another process has taken
+		return nil, fmt.Errorf("--http: %w", err)
+	}
+	if err != nil {
+		return nil, usage("--http: %w", err)
+	}
+	return s, nil
+}
+
+// hostOf returns the host of host:port.
+func hostOf(addr string) string {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr
+	}
+	return host
 }

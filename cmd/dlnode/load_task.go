@@ -5,15 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/launch/interrupt"
 	"github.com/dlnode/dlnode/internal/net/bucket"
-	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 )
@@ -34,11 +30,9 @@ func loadJob(path string) (*job.Job, error) {
 	return j, exit(codeUsage, err)
 }
 
-// loader returns a loader that prints its progress and its remarks, and also finds checkpoints in buckets.
+// loader returns a loader that prints its remarks, and also finds checkpoints in buckets.
 func (m *Main) loader(env dataset.Env, c uploads) startup.Loader {
-	meter := m.newMeter()
-	env.Progress = meter.show
-	l := startup.Loader{Env: env, Opened: meter.end, Find: m.findRunCheckpoints}
+	l := startup.Loader{Env: env, Opened: m.meter.end, Find: findRun}
 	l.Notify = func(text string) { m.notef("%s", text) }
 	if c.objects != nil {
 		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return bucketStore(ctx, c.objects) }
@@ -52,62 +46,21 @@ func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step
 	return t, loadError(ctx, err)
 }
 
-// inherited returns the dataset of a SPEC argument as a run reads it, and the preprocessing that it takes from a pretrained model or its
-// weights, or nil.
-func (m *Main) inherited(ctx context.Context, arg string, spec dataset.Spec) (dataset.Spec, *dataset.Preprocessing, error) {
-	if !isJobFile(arg) {
-		return spec, nil, nil
-	}
-	j, err := loadJob(arg)
-	if err != nil {
-		return nil, nil, err
-	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	if j.Pretrained == nil {
-		fitted, err := m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j)
-		return spec, fitted, loadError(ctx, err)
-	}
-	t, err := m.openTask(ctx, j, m.dataEnv())
-	if err != nil {
-		return nil, nil, err
-	}
-	return t.Job.Data.(dataset.Spec), dataset.PreprocessingOf(t.Train.Info()), dataset.Close(t.Train, t.Test)
+// localTask is openTask without the network.
+func (m *Main) localTask(ctx context.Context, j *job.Job) (*step.Task, error) {
+	env := m.dataEnv()
+	env.Offline = true
+	return m.openTask(ctx, j, env)
 }
 
-// loadError gives an error of package startup its exit code.
-func loadError(ctx context.Context, err error) error {
-	switch {
-	case errors.As(err, new(*agent.ConfigError)), errors.As(err, new(locate.AmbiguousError)):
-		return exit(codeUsage, err)
-	case errors.As(err, new(startup.DataError)):
-		return dataError(ctx, err)
-	case errors.As(err, new(startup.StateError)):
-		return exit(codeData, err)
+// shapesTask is like localTask, for uses that need only the shapes of the data. Those of built-in datasets are known
+// without a download.
+func (m *Main) shapesTask(ctx context.Context, j *job.Job) (*step.Task, error) {
+	t, err := m.localTask(ctx, j)
+	if spec, ok := j.Data.(dataset.Spec); ok && errors.Is(err, dataset.ErrOffline) {
+		if d, ok := dataset.Blank(spec); ok {
+			t, err = step.NewTask(j, d, nil)
+		}
 	}
-	return err
-}
-
-// dataError gives an error in reading data its exit code, unless the user has interrupted it.
-func dataError(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return fmt.Errorf("%w while reading the data; it will be read again at the next start", errInterrupted)
-	}
-	return exit(codeData, err)
-}
-
-// interruptible returns a context that Ctrl-C and SIGTERM end, so that the command can remove
-// what is half written. The second Ctrl-C ends the process at once.
-func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := untilInterrupted(ctx)
-	context.AfterFunc(ctx, cancel)
-	return ctx, cancel
-}
-
-// untilInterrupted returns a context that Ctrl-C and SIGTERM end. Further signals do nothing until
-// cancel is called.
-func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
-	ctx, end := context.WithCancelCause(ctx)
-	stop := interrupt.Watch(func(s os.Signal) { end(fmt.Errorf("%v signal received", s)) }, os.Interrupt, syscall.SIGTERM)
-	return ctx, func() { end(nil); stop() }
+	return t, exit(codeUsage, err)
 }

@@ -2,8 +2,9 @@
 // leave during a run; the final model is bit-identical to the one that a single node trains.
 // 'dlnode --help' lists the commands.
 //
-// This package has the commands, their flags and their output. No other package reads the
-// environment or exits the process. Environment variables:
+// This package has the commands, their flags and their output. Each command is a type in a file cmd_NAME.go, whose fields are its
+// flags; it embeds [Main] for the streams and the environment. No other package exits the process or reads the following variables.
+// Libraries read only those of outside conventions, such as HF_* in package hub and AWS_* for buckets.
 //
 //	DLNODE_DATA    cache directory for downloaded datasets (default dlnode in the user's cache directory)
 //	DLNODE_SECRET  cluster secret, unless --secret-file is given
@@ -26,10 +27,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"runtime/debug"
@@ -40,23 +39,12 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
-	"github.com/dlnode/dlnode/job"
 )
 
-// Exit codes, see the package comment.
-const (
-	codeDone     = 0
-	codeFailed   = 1
-	codeUsage    = 2
-	codeData     = 3
-	codeForeign  = 4
-	codeFatal    = 5
-	codeExpelled = 6
-)
-
-func main() { NewMain().runProcess() }
+func main() { NewMain(os.Stdin, os.Stdout, os.Stderr, os.Environ()).runProcess() }
 
 // runProcess runs the command line of this process and exits. A crash ends the process by a signal: by default the Go runtime
 // exits with 2, which here means that a restart is pointless.
@@ -66,26 +54,30 @@ func (m *Main) runProcess() {
 	os.Exit(m.Run(context.Background(), os.Args[1:]))
 }
 
-// Main is the program. Its fields replace the standard streams and the environment in tests.
+// Main is the process: its standard streams and its environment.
 type Main struct {
-	Stdin          io.Reader
-	Stdout, Stderr io.Writer
-	Env            []string // "KEY=value", as os.Environ gives it
+	stdin          io.Reader
+	stdout, stderr *printer
+	meter          *progressMeter // on stderr
+	env            []string       // "KEY=value", as os.Environ gives it
 
 	args  []string   // the command line, without the program's name
 	brake brake.File // of the node that this process runs; only tests have one
 }
 
-// NewMain returns the program with the streams and the environment of this process.
-func NewMain() *Main {
-	return &Main{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()}
+// NewMain returns the program with the given streams and environment.
+func NewMain(stdin io.Reader, stdout, stderr io.Writer, env []string) *Main {
+	m := &Main{stdin: stdin, env: env, meter: &progressMeter{w: stderr}}
+	m.stdout, m.stderr = m.newPrinter(stdout), m.newPrinter(stderr)
+	m.meter.terminal = m.stderr.interactive()
+	return m
 }
 
-// Run executes a command line (without the program's name), prints its error to Stderr, and
+// Run executes a command line (without the program's name), prints its error, and
 // returns the exit code.
 func (m *Main) Run(ctx context.Context, args []string) int {
 	m.args = args
-	root := m.newRootCommand()
+	root := newRootCommand(m)
 	started := false
 	beforeRun(root, func() error {
 		started = true
@@ -93,7 +85,8 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 	})
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
-	if err == nil {
+	m.meter.end()
+	if err = cmp.Or(err, m.stdout.failure()); err == nil {
 		return codeDone
 	}
 	if !started { // cobra rejected an argument or a flag
@@ -140,7 +133,7 @@ func (m *Main) prepare() error {
 // getenv returns the value of an environment variable, "" if it is not set. The last
 // definition counts, as in the environment of a process.
 func (m *Main) getenv(key string) string {
-	for _, pair := range slices.Backward(m.Env) {
+	for _, pair := range slices.Backward(m.env) {
 		if value, ok := strings.CutPrefix(pair, key+"="); ok {
 			return value
 		}
@@ -148,56 +141,19 @@ func (m *Main) getenv(key string) string {
 	return ""
 }
 
-// dataEnv returns where datasets are cached. Relative paths in a job file start at the
+// dataEnv returns where datasets are cached, and shows the progress of reading them. Relative paths in a job file start at the
 // working directory.
 func (m *Main) dataEnv() dataset.Env {
-	return dataset.Env{CacheDir: m.getenv("DLNODE_DATA"), Buckets: m.openSource}
+	return dataset.Env{CacheDir: m.getenv("DLNODE_DATA"), Progress: m.meter.show, Buckets: func(address string) (dataset.Source, error) {
+		b, err := bucket.Open(address)
+		return bucket.Source{Bucket: b}, err
+	}}
 }
 
-// exitError is an error with its exit code.
-type exitError struct {
-	code int
-	err  error
-}
-
-func (e *exitError) Error() string { return e.err.Error() }
-func (e *exitError) Unwrap() error { return e.err }
-
-// exit gives an error an exit code, unless it is nil or has one. A lack of memory keeps the code of a transient failure: the job
-// is valid, and may fit on the machine of the next start.
-func exit(code int, err error) error {
-	if err == nil || errors.As(err, new(*exitError)) || errors.As(err, new(*memlimit.Error)) {
-		return err
+// cacheDir returns the directory of downloaded datasets.
+func (m *Main) cacheDir() (string, error) {
+	if dir := m.dataEnv().CacheDir; dir != "" {
+		return dir, nil
 	}
-	return &exitError{code, err}
-}
-
-// usage returns a usage error.
-func usage(format string, args ...any) error {
-	return exit(codeUsage, fmt.Errorf(format, args...))
-}
-
-// printJSON prints a value as indented JSON.
-func (m *Main) printJSON(v any) error {
-	enc := json.NewEncoder(m.Stdout)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
-}
-
-// fail prints an error and returns its exit code. On a terminal it starts with "error:". Elsewhere, errors in a job file start
-// with file and line, for editors, and all others with the program's name.
-func (m *Main) fail(err error) int {
-	prefix := "dlnode: "
-	if m.interactive(m.Stderr) {
-		prefix = "error: "
-	} else if errors.As(err, new(*job.Error)) {
-		prefix = ""
-	}
-	if !errors.Is(err, errLeft) {
-		m.printf(m.Stderr, "%s%v\n", prefix, err)
-	}
-	if e := (*exitError)(nil); errors.As(err, &e) {
-		return e.code
-	}
-	return codeFailed
+	return dataset.DefaultCacheDir()
 }

@@ -9,11 +9,9 @@ import (
 
 func TestManualHasAPageForEachCommand(t *testing.T) {
 	t.Parallel()
-	root := NewMain().newRootCommand()
+	root := newRootCommand(quietMain())
 	dir := t.TempDir()
-	if err := writeManual(root, dir); err != nil {
-		t.Fatal(err)
-	}
+	check(t, writeManual(root, dir))
 	for _, name := range []string{"dlnode", "dlnode-run", "dlnode-checkpoint-verify"} {
 		if _, err := os.Stat(filepath.Join(dir, name+".1")); err != nil {
 			t.Error(err)
@@ -23,9 +21,7 @@ func TestManualHasAPageForEachCommand(t *testing.T) {
 		t.Error("a hidden command has a page")
 	}
 	b, err := os.ReadFile(filepath.Join(dir, "dlnode-run.1"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	page := string(b)
 	for _, want := range []string{".SH NAME\ndlnode\\-run \\- train as one node of a cluster\n", "\\fB\\-\\-threads\\fR \\fInumber\\fR\n", "(default the host name)"} {
 		if !strings.Contains(page, want) {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"strings"
 	"testing"
 
@@ -11,11 +10,9 @@ import (
 
 func TestALackOfMemoryIsNoUsageError(t *testing.T) {
 	j, err := job.Parse("job.yaml", []byte("{data: synthetic, model: [{dense: {units: 4, activation: softmax}}], loss: sparse_categorical_crossentropy}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &Main{Stderr: io.Discard}
-	_, err = m.prepareData(t.Context(), j, launchFlags{dir: t.TempDir(), nodes: 10_000_000})
+	check(t, err)
+	m := quietMain()
+	_, err = (&launchCommand{Main: m, dir: t.TempDir(), nodes: 10_000_000}).prepareData(t.Context(), j)
 	if err == nil || !strings.Contains(err.Error(), "on 10000000 local nodes") {
 		t.Fatalf("got %v", err)
 	}

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/job"
@@ -28,12 +27,11 @@ type outcome struct {
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
 }
 
-// printOutcome prints the result of a run, or how to resume it. On a terminal it ends with the command that uses the model. It
-// returns an error if a finished run may be missing from its bucket.
-func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
+// print prints the result of a run, or how to resume it. On a terminal it ends with the command that uses the model.
+func (o outcome) print(w *printer) {
 	row := func(name, value string) {
 		if value != "" {
-			m.printf(w, "%-14s %s\n", name, value)
+			w.messagef("%-14s %s\n", name, value)
 		}
 	}
 	r := o.Result
@@ -41,14 +39,12 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 	row("positive class", r.PositiveClass)
 	row("stopped early", stoppedEarly(o.job, r))
 	if !o.Finished {
-		m.printf(w, "left at step %d after %s; to resume:\n  %s\n", r.Step, took(o.Took), o.resume)
-		return nil
+		w.messagef("left at step %d after %s; to resume:\n  %s\n", r.Step, took(o.Took), o.resume)
+		return
 	}
-	m.printf(w, "finished at step %d after %s\n", r.Step, took(o.Took))
+	w.messagef("finished at step %d after %s\n", r.Step, took(o.Took))
 	row("checkpoint", r.Checkpoint) // empty if an earlier launch wrote it
-	if o.bucket != "" && o.Unconfirmed != nil {
-		notUploaded = fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", o.bucket, o.Unconfirmed, o.resume)
-	} else {
+	if o.Unconfirmed == nil {
 		row("uploaded to", o.bucket)
 	}
 	row("model SHA-256", r.ModelSHA256)
@@ -70,16 +66,16 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 		row("speedup", speedup.Summary())
 		row("advice", speedup.Advice())
 	}
-	err := writeConfusions(w, r.History, r.ClassNames)
+	printConfusions(w, r.History, r.ClassNames)
 	if a := o.assessment; a != nil {
 		for _, c := range a.Comparisons {
 			row("saved model", c.String())
 		}
 		for _, text := range a.Warnings {
-			m.printf(w, "warning: %s\n", text)
+			w.messagef("warning: %s\n", text)
 		}
 	}
-	if m.interactive(w) {
+	if w.interactive() {
 		use, command := "run inference", "predict %s FILE..."
 		switch {
 		case o.isChatModel():
@@ -87,9 +83,8 @@ func (m *Main) printOutcome(w io.Writer, o outcome) (notUploaded error) {
 		case o.isLanguageModel():
 			use, command = "generate text", "generate %s"
 		}
-		m.printf(w, "\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, shellText([]string{o.model}))
+		w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, shellText([]string{o.model}))
 	}
-	return errors.Join(err, notUploaded)
 }
 
 // isLanguageModel reports whether the run trained on a corpus, which may be packed.
@@ -110,4 +105,72 @@ func took(t time.Duration) string {
 		return fmt.Sprintf("%.1fs", t.Seconds())
 	}
 	return ui.Span(t)
+}
+
+// bestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation loss, or
+// else by the training loss. The log may have skipped that epoch's line. It returns "" if there is none.
+func bestEpoch(j *job.Job, r train.Result) string {
+	monitor, maximize, warmup := "loss", false, 0
+	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples
+		monitor = "val_loss"
+	}
+	if e := j.EarlyStopping; e != nil {
+		monitor, maximize, warmup = e.Monitor, e.Maximizes(), e.StartFromEpoch
+	}
+	name, validated := strings.CutPrefix(monitor, "val_")
+	column, best, least := slices.Index(r.Scalars, name), -1, 0.0
+	for i, e := range r.History {
+		values := e.Train
+		if validated {
+			values = e.Validation
+		}
+		if column < 0 || column >= len(values) || e.Epoch <= warmup || e.WithinRound { // within a round, it has the figures of a later epoch
+			continue
+		}
+		x := float64(values[column])
+		if maximize {
+			x = -x
+		}
+		if x == x && (best < 0 || x < least) {
+			best, least = i, x
+		}
+	}
+	restored := r.Finished && j.EarlyStopping != nil && j.EarlyStopping.RestoreBest
+	if restored && r.SavedEpoch > 0 { // early stopping ignores improvements below min_delta
+		best = r.SavedEpoch - 1
+	}
+	if best < 0 {
+		return ""
+	}
+	e := r.History[best]
+	prefix, values := "val_", e.Validation
+	if values == nil {
+		prefix, values = "", e.Train
+	}
+	figures := make([]string, len(values))
+	for i, v := range values {
+		figures[i] = ui.Value{Name: prefix + r.Scalars[i], Value: float64(v)}.String()
+	}
+	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), strings.Join(figures, ", "))
+	switch {
+	case !r.Finished:
+	case restored:
+		text += "; its weights were restored"
+	case best < len(r.History)-1:
+		text += "; the saved model is from the last epoch"
+	}
+	return text
+}
+
+// stoppedEarly returns why a run finished before its last epoch, or "" if it did not.
+func stoppedEarly(j *job.Job, r train.Result) string {
+	e := j.EarlyStopping
+	if e == nil || !r.Finished || len(r.History) >= j.Epochs {
+		return ""
+	}
+	text := fmt.Sprintf("after epoch %d of %d: %s did not improve in %d epochs (early_stopping.patience)", len(r.History), j.Epochs, e.Monitor, max(1, e.Patience))
+	if within := len(step.EpochsWithin(r.History)); within > 0 {
+		text += fmt.Sprintf("; the last %d epochs were one round of local steps, with one validation", within+1)
+	}
+	return text
 }

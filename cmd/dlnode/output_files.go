@@ -39,3 +39,11 @@ func writeNew(path string, text []byte) error {
 func existsAlready(path string) error {
 	return usage("%s already exists: specify another file with --output, or - for standard output", path)
 }
+
+// writeInPlace is like writeOutput for a path that may also be a device or a pipe, such as /dev/stdout.
+func writeInPlace(path string, content []byte) error {
+	if err := makeFolderOf(path); err != nil {
+		return err
+	}
+	return os.WriteFile(path, content, 0o644)
+}

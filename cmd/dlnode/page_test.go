@@ -15,11 +15,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/observe/web"
@@ -28,25 +26,16 @@ import (
 )
 
 // stream DIR NODE PATTERN... waits until what a new reader of a node's live page gets matches all patterns.
-func stream(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 3 {
-		ts.Fatalf("usage: stream DIR NODE PATTERN...")
-	}
-	var line string
-	lacks := func(pattern string) bool { return !regexp.MustCompile(pattern).MatchString(line) }
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(args[0])))
-		ts.Check(err)
-		for _, n := range r.Nodes {
+func stream(ts *testscript.TestScript, args []string) {
+	poll(ts, fmt.Sprintf("%q on the page of %s", args[2:], args[1]), func() bool {
+		var line string
+		for _, n := range rosterOf(ts, args[0]).Nodes {
 			if n.Node == args[1] {
 				line, _ = firstLine(context.Background(), n.HTTP) // the node may still be starting
 			}
 		}
-		if !slices.ContainsFunc(args[2:], lacks) {
-			return
-		}
-	}
-	ts.Fatalf("the page of %s lacks one of %q: %s", args[1], args[2:], line)
+		return !slices.ContainsFunc(args[2:], func(pattern string) bool { return !regexp.MustCompile(pattern).MatchString(line) })
+	})
 }
 
 // firstLine returns what a new reader of a page gets.
@@ -68,24 +57,18 @@ func TestViewShowsARunUntilItIsStopped(t *testing.T) {
 	file, run := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "small")
 	job := "name: small\ndata: {synthetic: {samples: 100, test_samples: 10, features: 6, classes: 3}}\n" +
 		"model: [{dense: {units: 3, activation: softmax}}]\nloss: sparse_categorical_crossentropy\noptimizer: adam\nepochs: 2\n"
-	if err := os.WriteFile(file, []byte(job), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m := NewMain()
-	m.Stderr = io.Discard
+	check(t, os.WriteFile(file, []byte(job), 0o600))
+	out, printed := io.Pipe()
+	m := NewMain(nil, printed, io.Discard, nil)
 	if code := m.Run(t.Context(), []string{"run", "--name", "n", "--dir", run, "--http", "127.0.0.1:0", file}); code != codeDone {
 		t.Fatalf("training ends with code %d", code)
 	}
 
-	out, printed := io.Pipe()
-	m.Stdout = printed
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan int, 1)
 	go func() { ended <- m.Run(ctx, []string{"view", run}) }()
 	link, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	line, err := firstLine(ctx, strings.TrimSpace(link))
 	for _, want := range []string{`"name":"small"`, `"state":"finished"`, `"epoch":2`, `"kind":"dense"`, `"optimizer.learning_rate":0.001`, `"predictions":{"epoch":2,"part":"training"`, `"confusion":{"epoch":2`} {
 		if !strings.Contains(line, want) {
@@ -100,12 +83,10 @@ func TestViewShowsARunUntilItIsStopped(t *testing.T) {
 
 func TestATakenPortOfAPageIsNoWrongFlag(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer taken.Close()
 	for addr, wrong := range map[string]bool{taken.Addr().String(): false, "127.0.0.1": true, "127.0.0.1:x": true} {
-		_, err := NewMain().servePage(httpFlags{addr: addr}, accessFlags{}, false, web.Config{})
+		_, err := quietMain().servePage(httpFlags{addr: addr}, accessFlags{}, false, web.Config{})
 		if e := (*exitError)(nil); err == nil || errors.As(err, &e) != wrong {
 			t.Errorf("%s: %v", addr, err)
 		}
@@ -118,23 +99,17 @@ func TestAPageShowsOneSearch(t *testing.T) {
 		"tune: {objective: val_loss, trials: 2}\n"
 	dirs := []string{t.TempDir(), t.TempDir()}
 	for _, dir := range dirs {
-		if err := os.WriteFile(filepath.Join(dir, "search.yaml"), []byte(search), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, dir, "search.yaml", search)
 	}
 	source, err := openViews(dirs[:1], nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if s := source.Read(t.Context()).Search; s.Objective != "val_loss" || s.Planned != 2 || len(s.Trials) != 0 {
 		t.Errorf("the search is %+v", s)
 	}
-	_, err = openViews(dirs, nil)
-	if e := (*exitError)(nil); !errors.As(err, &e) || e.code != codeUsage {
+	if _, err = openViews(dirs, nil); codeOf(err) != codeUsage {
 		t.Errorf("two searches: %v", err)
 	}
-	_, err = openViews([]string{t.TempDir()}, nil)
-	if e := (*exitError)(nil); !errors.As(err, &e) || e.code != codeData {
+	if _, err = openViews([]string{t.TempDir()}, nil); codeOf(err) != codeData {
 		t.Errorf("an empty directory: %v", err)
 	}
 }
@@ -144,29 +119,19 @@ func TestAPageShowsTrialsThatHaveEndedAndThoseInProgress(t *testing.T) {
 		"loss: sparse_categorical_crossentropy\noptimizer: {adam: {learning_rate: {choice: [0.1, 0.01]}}}\nepochs: 2\nvalidation: {split: 0.1}\n" +
 		"tune: {objective: val_loss, trials: 3}\n"
 	s, err := tune.Parse("search.yaml", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	dir := tuner.Dir(t.TempDir())
-	write := func(path string, text []byte) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	write := func(path string, text []byte) { check(t, writeInPlace(path, text)) }
 	write(dir.Search(), []byte(text))
 	values := s.Suggest(0, nil)
 	job, err := s.JobFile(values)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	ended := s.Outcome(0, values, []float64{3, 1}, tune.Finished, strings.Repeat("ab", 32))
 	write(filepath.Join(string(dir.Trial(0)), "result.json"), ended.Canonical())
 	write(dir.Job(1), job)
 
 	v, err := openSearchView(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if len(v.shown.Trials) != 2 {
 		t.Fatalf("the trials are %+v, want two", v.shown.Trials)
 	}
@@ -183,21 +148,19 @@ func TestAPageShowsTrialsThatHaveEndedAndThoseInProgress(t *testing.T) {
 
 func TestANodeTrainsWithoutItsPageIfThePortIsTaken(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer taken.Close()
 	var log strings.Builder
 	cfg := train.Config{Dir: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))}
-	page, err := (&Main{}).openPage(t.Context(), runFlags{http: httpFlags{addr: taken.Addr().String()}}, agent.NewPast(), &cfg)
-	if page != nil || err != nil || !strings.Contains(log.String(), "training continues without it") {
-		t.Errorf("page %v, error %v, log:\n%s", page, err, &log)
+	n := &node{runCommand: runCommand{Main: quietMain(), http: httpFlags{addr: taken.Addr().String()}}, cfg: cfg}
+	if err := n.openPage(t.Context(), agent.NewPast()); n.page != nil || err != nil || !strings.Contains(log.String(), "training continues without it") {
+		t.Errorf("page %v, error %v, log:\n%s", n.page, err, &log)
 	}
 }
 
 func TestLaunchPrintsThePageOfTheFirstNode(t *testing.T) {
 	var out strings.Builder
-	d := (&Main{}).display(&out)
+	d := plainDisplay(&out)
 	ready := printPage(d)
 	for _, node := range []string{"2", "1", "1"} {
 		ready(train.Ready{Node: "node-" + node, HTTP: "http://127.0.0.1:700" + node})

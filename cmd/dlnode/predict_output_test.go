@@ -80,13 +80,9 @@ func written(t *testing.T, format string, all ...infer.Prediction) string {
 	var out strings.Builder
 	w := predictionWriters[format](&out, []string{"line"})
 	for _, p := range all {
-		if err := errors.Join(w.write(&p), w.flush(false)); err != nil {
-			t.Fatal(err)
-		}
+		check(t, errors.Join(w.write(&p), w.flush(false)))
 	}
-	if err := w.flush(true); err != nil {
-		t.Fatal(err)
-	}
+	check(t, w.flush(true))
 	return out.String()
 }
 

@@ -9,6 +9,7 @@ import (
 	"image"
 	"image/color"
 	"image/png"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,7 +35,7 @@ func newSession(t *testing.T) *session {
 func (s *session) run(args ...string) string {
 	s.t.Helper()
 	var out, errs bytes.Buffer
-	m := &Main{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Env: s.env}
+	m := NewMain(strings.NewReader(""), &out, &errs, s.env)
 	if code := m.Run(context.Background(), args); code != codeDone {
 		s.t.Fatalf("dlnode %s: exit code %d\n%s", strings.Join(args, " "), code, errs.String())
 	}
@@ -47,9 +48,7 @@ func (s *session) predictions(args ...string) (all []prediction) {
 	dec := json.NewDecoder(strings.NewReader(s.run(append([]string{"predict", "--format", "json"}, args...)...)))
 	for dec.More() {
 		var p prediction
-		if err := dec.Decode(&p); err != nil {
-			s.t.Fatal(err)
-		}
+		check(s.t, dec.Decode(&p))
 		all = append(all, p)
 	}
 	return all
@@ -58,23 +57,15 @@ func (s *session) predictions(args ...string) (all []prediction) {
 // outputs returns the outputs of a run's model for the samples of its dataset, by sample id.
 func (s *session) outputs(run, jobFile string) (all []prediction) {
 	s.t.Helper()
-	m := &Main{Stderr: &bytes.Buffer{}, Env: s.env}
+	m := NewMain(nil, io.Discard, io.Discard, s.env)
 	j, err := loadJob(jobFile)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	check(s.t, err)
 	task, err := m.openTask(s.t.Context(), j, m.dataEnv())
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	snap, _, err := m.loadCheckpoint(run)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	params, err := task.LoadModel(snap)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	check(s.t, err)
+	opened, err := m.openRun(run)
+	check(s.t, err)
+	params, err := task.LoadModel(opened.Snapshot)
+	check(s.t, err)
 	type numbered struct {
 		id uint64
 		p  prediction
@@ -88,13 +79,9 @@ func (s *session) outputs(run, jobFile string) (all []prediction) {
 		x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 		for i := range d.Len() {
 			id, err := d.Read(i, x, y)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			check(s.t, err)
 			out, err := task.Predict(s.t.Context(), params, x)
-			if err != nil {
-				s.t.Fatal(err)
-			}
+			check(s.t, err)
 			p := prediction{answer: answer{Name: info.ClassNames[int(y[0])]}}
 			for _, v := range out {
 				p.Output = append(p.Output, real(v))
@@ -114,23 +101,9 @@ func (s *session) job(text string) (run, jobFile string) {
 	s.t.Helper()
 	dir := s.t.TempDir()
 	run, jobFile = filepath.Join(dir, "run"), filepath.Join(dir, "job.yaml")
-	if err := os.WriteFile(jobFile, []byte(text), 0o644); err != nil {
-		s.t.Fatal(err)
-	}
+	check(s.t, os.WriteFile(jobFile, []byte(text), 0o644))
 	s.run("run", "--name", "n", "--log-level", "error", "--dir", run, jobFile)
 	return run, jobFile
-}
-
-// write writes a file below a directory.
-func (s *session) write(dir, name string, b []byte) {
-	s.t.Helper()
-	path := filepath.Join(dir, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, b, 0o644); err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // same checks that the outputs for files and samples are bit-identical.
@@ -165,7 +138,7 @@ func TestImageFilesArePreprocessedAsInTraining(t *testing.T) {
 	s := newSession(t)
 	photos := t.TempDir()
 	for i := range 24 {
-		s.write(photos, fmt.Sprintf("%s/%02d.png", []string{"lines", "dots"}[i%2], i), stripes(9+i, 30-i, i))
+		writeFile(t, photos, fmt.Sprintf("%s/%02d.png", []string{"lines", "dots"}[i%2], i), string(stripes(9+i, 30-i, i)))
 	}
 	run, jobFile := s.job(`name: photos
 data: {image_folder: {path: ` + photos + `, size: [8, 10], color: gray}}
@@ -178,9 +151,7 @@ validation: {split: 0.25}
 	want := s.outputs(run, jobFile)
 	s.same(s.predictions(run, photos), want) // ids are in the order of names, and so is a directory
 	files, err := filepath.Glob(filepath.Join(photos, "*", "*.png"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	slices.Reverse(files)
 	slices.Reverse(want)
 	s.same(s.predictions(append([]string{run}, files...)...), want)
@@ -196,7 +167,7 @@ func TestTextFilesArePreprocessedAsInTraining(t *testing.T) {
 			text.WriteString(words[(i*i+3*k)%len(words)] + " ")
 		}
 		part := []string{"train", "test"}[i/24]
-		s.write(reviews, fmt.Sprintf("%s/%s/%02d.txt", part, []string{"neg", "pos"}[i%2], i), []byte(text.String()))
+		writeFile(t, reviews, fmt.Sprintf("%s/%s/%02d.txt", part, []string{"neg", "pos"}[i%2], i), text.String())
 	}
 	run, jobFile := s.job(`name: reviews
 data: {text_folder: {path: ` + reviews + `, num_words: 9, maxlen: 5, oov_token: "<oov>"}}
@@ -221,8 +192,8 @@ func TestTableRowsArePreprocessedAsInTraining(t *testing.T) {
 		fmt.Fprintf(&rows, "%d.25,%s,%s\n", i*i%17, town, []string{"flat", "house"}[i/2%2])
 		fmt.Fprintf(&bare, "%s,%d,%d.25\n", town, i, i*i%17)
 	}
-	s.write(dir, "rows.csv", []byte(rows.String()))
-	s.write(dir, "bare.csv", []byte(bare.String()))
+	writeFile(t, dir, "rows.csv", rows.String())
+	writeFile(t, dir, "bare.csv", bare.String())
 	run, jobFile := s.job(`name: houses
 data: {csv: {path: ` + filepath.Join(dir, "rows.csv") + `, target: kind}}
 model: [{dense: {units: 2, activation: softmax}}]
@@ -251,7 +222,7 @@ batch: {global: 8, microbatch: 2}
 	for i := range n {
 		fmt.Fprintf(&rows, "[%d, %d]\n", i%7, i%11)
 	}
-	s.write(dir, "rows.json", []byte(rows.String()))
+	writeFile(t, dir, "rows.json", rows.String())
 	got := s.predictions(run, filepath.Join(dir, "rows.json"))
 	if len(got) != n {
 		t.Fatalf("%d predictions of %d", len(got), n)
@@ -271,8 +242,8 @@ func TestPackageInferGivesTheNumbersOfTheCommand(t *testing.T) {
 	for i := range 40 {
 		rows += fmt.Sprintf("%d.5,%s,%d\n", i%6, []string{"Ulm", "Bonn"}[i%2], 150000+40000*(i%6)+137*i)
 	}
-	s.write(dir, "houses.csv", []byte(rows))
-	s.write(dir, "one.csv", []byte("town,rooms\nBonn,3.5\n"))
+	writeFile(t, dir, "houses.csv", rows)
+	writeFile(t, dir, "one.csv", "town,rooms\nBonn,3.5\n")
 	run, _ := s.job(`name: houses
 data: {csv: {path: ` + filepath.Join(dir, "houses.csv") + `, target: price}}
 model: [{dense: {units: 1}}]
@@ -286,12 +257,7 @@ epochs: 10
 		t.Fatalf("the command predicts %v, want a price near 273000", want)
 	}
 	model, err := infer.Load(run)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, at, err := (&Main{}).loadCheckpoint(run); err != nil || model.Checkpoint != at {
-		t.Errorf("infer loads %s, the command %s (%v)", model.Checkpoint, at, err)
-	}
+	check(t, err)
 	for _, input := range []infer.Input{
 		infer.Row{"rooms": 3.5, "town": "Bonn"}, infer.Row{"rooms": "3.5", "town": "Bonn", "price": nil}, infer.File(filepath.Join(dir, "one.csv")),
 	} {

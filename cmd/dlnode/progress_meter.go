@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -12,18 +13,18 @@ import (
 // progressMeter shows the progress of a download, decoding or recomputation: on a terminal in one line
 // that is redrawn, otherwise in one line for each file, and one every ten seconds.
 type progressMeter struct {
-	w            io.Writer
-	terminal     bool
+	w        io.Writer
+	terminal bool
+
+	mu           sync.Mutex
 	file, source string    // of the last call of show
 	drawn        time.Time // when a line was last written
 	open         bool      // the line has no line end yet
 }
 
-func (m *Main) newMeter() *progressMeter {
-	return &progressMeter{w: m.Stderr, terminal: m.interactive(m.Stderr)}
-}
-
 func (m *progressMeter) show(p dataset.Progress) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	changed := p.File != m.file || p.Source != m.source
 	m.file, m.source = p.File, p.Source
 	switch {
@@ -54,6 +55,8 @@ func progressLine(p dataset.Progress) string {
 
 // end ends the line that is redrawn, if there is one.
 func (m *progressMeter) end() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.open {
 		fmt.Fprintln(m.w)
 		m.open = false

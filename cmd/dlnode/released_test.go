@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -48,9 +47,7 @@ func checkReleased(t *testing.T, name string, offered []string) {
 	all := slices.Concat(released, offered)
 	slices.Sort(all)
 	all = slices.DeleteFunc(slices.Compact(all), func(line string) bool { return line == "" })
-	if err := os.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	check(t, os.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644))
 }
 
 // Each line is a command and one of its flags, with the short form and the type of its value.
@@ -76,7 +73,7 @@ func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 			visit(sub)
 		}
 	}
-	visit((&Main{}).newRootCommand())
+	visit(newRootCommand(quietMain()))
 	checkReleased(t, "flags.list", offered)
 }
 
@@ -180,8 +177,7 @@ func TestReleasedExitCodesOfARun(t *testing.T) {
 		{&train.FatalError{Err: errors.New("a loss that is not a number")}, 5},
 		{&train.ExpelledError{}, 6},
 	} {
-		m := &Main{Stderr: io.Discard}
-		if got := m.fail(runError(fmt.Errorf("wrapped: %w", c.err))); got != c.code {
+		if got := quietMain().fail(fmt.Errorf("wrapped: %w", c.err)); got != c.code {
 			t.Errorf("%T: exit code %d, released as %d", c.err, got, c.code)
 		}
 	}

@@ -2,19 +2,24 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/launch/interrupt"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
-// newRootCommand returns the tree of commands. Each command has a file of its own, cmd_NAME.go.
-func (m *Main) newRootCommand() *cobra.Command {
+// newRootCommand returns the tree of commands.
+func newRootCommand(m *Main) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "dlnode",
 		Short: "Fault-tolerant, data-parallel, reproducible deep learning on CPUs",
@@ -38,10 +43,10 @@ func (m *Main) newRootCommand() *cobra.Command {
 		SilenceErrors: true, // Run prints them
 		SilenceUsage:  true,
 	}
-	root.SetIn(m.Stdin)
-	root.SetOut(m.Stdout)
-	root.SetErr(m.Stderr)
-	m.wrapHelp(root)
+	root.SetIn(m.stdin)
+	root.SetOut(m.stdout)
+	root.SetErr(m.stderr)
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) { printHelp(m.stdout, c) })
 	root.CompletionOptions.HiddenDefaultCmd = true
 	section := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
@@ -50,28 +55,44 @@ func (m *Main) newRootCommand() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	section("Get started", m.newDemoCommand(), m.newInitCommand(), m.newImportCommand())
-	section("Prepare data and jobs", m.newDataCommand(), m.newJobCommand(), m.newTokenizerCommand(), m.newWeightsCommand())
-	section("Train", m.newLaunchCommand(), m.newRunCommand(), m.newJoinCommand(), m.newTuneCommand())
-	section("Monitor runs", m.newStatusCommand(), m.newViewCommand(), m.newPlotCommand(), m.newHistoryCommand(), m.newExplainCommand())
+	section("Get started", newDemoCommand(m), newInitCommand(m), newImportCommand(m))
+	section("Prepare data and jobs", newDataCommand(m), newJobCommand(m), newTokenizerCommand(m), newWeightsCommand(m))
+	section("Train", newLaunchCommand(m), newRunCommand(m), newJoinCommand(m), newTuneCommand(m))
+	section("Monitor runs", newStatusCommand(m), newViewCommand(m), newPlotCommand(m), newHistoryCommand(m), newExplainCommand(m))
 	section("Evaluate and run inference",
-		m.newEvalCommand(), m.newPredictCommand(), m.newGenerateCommand(), m.newEmbedCommand(), m.newExportCommand())
-	section("Verify runs", m.newCheckpointCommand(), m.newReplayCommand(), m.newAuditCommand())
-	section("Operate a cluster", m.newSecretCommand(), m.newServiceCommand(), m.newBenchCommand())
-	root.AddCommand(m.newVersionCommand(), m.newManualCommand())
+		newEvalCommand(m), newPredictCommand(m), newGenerateCommand(m), newEmbedCommand(m), newExportCommand(m))
+	section("Verify runs", newCheckpointCommand(m), newReplayCommand(m), newAuditCommand(m))
+	section("Operate a cluster", newSecretCommand(m), newServiceCommand(m), newBenchCommand(m))
+	root.AddCommand(newVersionCommand(m), newManualCommand(m))
 	return root
 }
 
 // softBreak matches a line break within a paragraph of a help text.
 var softBreak = regexp.MustCompile(`(\S)\n(\S)`)
 
-// wrapHelp fits the help of all commands to the width of the terminal, up to 110 columns.
-func (m *Main) wrapHelp(root *cobra.Command) {
-	width, help := min(cmp.Or(m.style(m.Stdout).Width, 110), 110), root.HelpFunc()
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "Flags.FlagUsages ", fmt.Sprintf("Flags.FlagUsagesWrapped %d ", width)))
-	root.SetHelpFunc(func(c *cobra.Command, args []string) {
-		c.Long = ui.Style{Width: width}.Format(softBreak.ReplaceAllString(c.Long, "$1 $2"))
-		help(c, args)
+// printHelp prints the help of a command, fitted to the width of the terminal, up to 110 columns. It uses none of cobra's templates:
+// package text/template calls methods by name, which makes the linker keep all exported methods of the program.
+func printHelp(out *printer, c *cobra.Command) {
+	width, flags := min(cmp.Or(out.style().Width, 110), 110), c.LocalFlags()
+	about := ui.Style{Width: width}.Format(softBreak.ReplaceAllString(c.Long, "$1 $2"))
+	usage := strings.Replace(c.UsageString(), flags.FlagUsages(), flags.FlagUsagesWrapped(width), 1)
+	out.printf("%s\n\n%s", strings.TrimSpace(cmp.Or(about, c.Short)), usage)
+}
+
+// An action is what a command does with its arguments.
+type action func(ctx context.Context, args []string) error
+
+// does returns an action in the form that cobra calls.
+func does(do action) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error { return do(c.Context(), args) }
+}
+
+// untilCtrlC is like does, with an interruptible context.
+func untilCtrlC(do action) func(*cobra.Command, []string) error {
+	return does(func(ctx context.Context, args []string) error {
+		ctx, stop := interruptible(ctx)
+		defer stop()
+		return do(ctx, args)
 	})
 }
 
@@ -122,3 +143,34 @@ func takes(names ...string) cobra.PositionalArgs {
 
 // pathOf returns the names of a command and of those above it, without the program's.
 func pathOf(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), "dlnode ") }
+
+// interruptible returns a context that Ctrl-C and SIGTERM end, so that the command can remove
+// what is half written. The second Ctrl-C ends the process at once.
+func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := untilInterrupted(ctx)
+	context.AfterFunc(ctx, cancel)
+	return ctx, cancel
+}
+
+// untilInterrupted returns a context that Ctrl-C and SIGTERM end. Further signals do nothing until
+// cancel is called.
+func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
+	ctx, end := context.WithCancelCause(ctx)
+	stop := interrupt.Watch(func(s os.Signal) { end(fmt.Errorf("%v signal received", s)) }, os.Interrupt, syscall.SIGTERM)
+	return ctx, func() { end(nil); stop() }
+}
+
+// untilStopped returns a context that ends when the process is asked to stop: by SIGTERM, by Ctrl-C
+// or, if it is supervised, by the end of its supervisor.
+func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Context, context.CancelFunc) {
+	ctx, stop := untilInterrupted(ctx)
+	if !supervised {
+		return ctx, stop
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	go func() { // ends with standard input: a read of it can't be interrupted
+		supervise.AwaitParent(m.stdin)
+		cancel()
+	}()
+	return ctx, stop
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -33,44 +35,80 @@ func TestMain(m *testing.M) {
 
 // mainWithBrake is main with a brake that scripts can apply.
 func mainWithBrake() {
-	m := NewMain()
+	m := NewMain(os.Stdin, os.Stdout, os.Stderr, os.Environ())
 	m.brake = brake.File(m.getenv(brake.Variable))
 	m.runProcess()
 }
 
-// TestScripts runs sessions of users. They need no network: there is no go command to fetch modules,
-// and no cache.
-func TestScripts(t *testing.T) { runScripts(t, "script") }
+// TestScripts runs sessions of users. They need no network: there is no go command to fetch modules, and no cache. The directories of
+// testdata are:
+//
+//	script    single commands
+//	released  a command for each cause of an exit code
+//	launch    several processes that train together, of which some are killed
+//	join      several machines, which are directories with their own configuration
+//	tune      searches with several workers
+func TestScripts(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob("testdata/*/*.txtar")
+	check(t, err)
+	p := testscript.Params{Files: files, UpdateScripts: *update, RequireExplicitExec: true, RequireUniqueNames: true, Setup: isolate, Condition: longtest.Condition}
+	p.Cmds = map[string]func(*testscript.TestScript, bool, []string){}
+	for use, do := range scriptCommands {
+		words := strings.Fields(use)
+		least, most := len(words)-1-strings.Count(use, "["), len(words)-1
+		p.Cmds[words[0]] = func(ts *testscript.TestScript, neg bool, args []string) {
+			if neg || len(args) < least || len(args) > most && !strings.HasSuffix(use, "...") {
+				ts.Fatalf("usage: %s", use)
+			}
+			do(ts, args)
+		}
+	}
+	testscript.Run(t, p)
+}
 
-// TestReleasedExitCodes runs a command for each cause of a failure.
-func TestReleasedExitCodes(t *testing.T) { runScripts(t, "released") }
+// scriptCommands are the commands of scripts, by their usage.
+var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
+	// Files.
+	"idx FILE SHAPE MODULUS": writeIDX, "npy FILE SHAPE MODULUS": writeNPY, "png FILE SIZE SEED": writePNG, "published NAME DIR": copyModel,
+	"flip FILE OFFSET": flip, "truncate FILE LENGTH": truncate, "replace FILE OLD NEW TO": replace, "encode FILE ENCODING TO": encode,
+	"restamp CHECKPOINT VERSION STEP [STORE]": restamp, "forge FILE STEP FIELD VALUE [sealed]": forge,
+	// Variables and checks.
+	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
+	"exits CODE COMMAND...": exits, "same A B...": same, "said FILE LINES": said, "lacks FILE OTHER": lacks, "rows FILE N": benchRows, "conforms FILE": conforms,
+	// Waiting.
+	"await FILE": await, "until DIR STEP [saved]": until, "joined DIR NODE": joined, "ended RUN N": ended, "stream DIR NODE PATTERN...": stream,
+	// Servers and faults.
+	"bucket NAME [DIR]": startBucket, "listen": listen, "hold DIR WHAT": hold, "brake DIR FROM TO": applyBrake, "release": releaseBrake,
+	"interrupt DIR": interruptTwice, "sigkill DIR NODE": sigkill, "harass OUT RUN KILLS SEED ARGUMENT...": harass,
+}
 
-func runScripts(t *testing.T, dir string) {
-	testscript.Run(t, testscript.Params{
-		Dir:                 filepath.Join("testdata", dir),
-		UpdateScripts:       *update,
-		RequireExplicitExec: true,
-		RequireUniqueNames:  true,
-		Setup:               isolate,
-		Condition:           longtest.Condition,
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits":    exits,
-			"idx":      writeIDX,
-			"npy":      writeNPY,
-			"png":      writePNG,
-			"model":    copyModel,
-			"flip":     flip,
-			"truncate": truncate,
-			"replace":  replace,
-			"encode":   encode,
-			"restamp":  restamp,
-			"saved":    saved,
-			"listen":   listen,
-			"hold":     hold,
-			"bucket":   startBucket,
-			"await":    await,
-		},
-	})
+// poll waits until a condition holds.
+func poll(ts *testscript.TestScript, what string, holds func() bool) {
+	for end := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			ts.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+// quietMain returns the program without input, output and environment.
+func quietMain() *Main { return NewMain(strings.NewReader(""), io.Discard, io.Discard, nil) }
+
+// check ends a test if there is an error.
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeFile writes a file below a directory, and returns its path.
+func writeFile(t *testing.T, dir, name, content string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	check(t, writeInPlace(path, []byte(content)))
+	return path
 }
 
 // isolate removes all other programs from the PATH. GORACE removes the second for which the race
@@ -88,10 +126,7 @@ func isolate(env *testscript.Env) error {
 }
 
 // exits CODE COMMAND... runs a command and checks its exit code.
-func exits(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: exits CODE COMMAND...")
-	}
+func exits(ts *testscript.TestScript, args []string) {
 	err := ts.Exec(args[1], args[2:]...)
 	code := 0
 	if e := (*exec.ExitError)(nil); errors.As(err, &e) {
@@ -106,10 +141,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 
 // idx FILE SHAPE MODULUS writes an IDX file of a shape such as 20x4x4, in which
 // byte i is i*i mod MODULUS. It is compressed if FILE ends in .gz.
-func writeIDX(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: idx FILE SHAPE MODULUS")
-	}
+func writeIDX(ts *testscript.TestScript, args []string) {
 	dims := strings.Split(args[1], "x")
 	b, n := []byte{0, 0, 8, byte(len(dims))}, 1
 	for _, d := range dims {
@@ -133,10 +165,7 @@ func writeIDX(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // npy FILE SHAPE MODULUS writes an array of bytes as NumPy does, with the numbers of idx.
-func writeNPY(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: npy FILE SHAPE MODULUS")
-	}
+func writeNPY(ts *testscript.TestScript, args []string) {
 	n := 1
 	for d := range strings.SplitSeq(args[1], "x") {
 		n *= number(ts, d)
@@ -147,48 +176,35 @@ func writeNPY(ts *testscript.TestScript, neg bool, args []string) {
 	for i := range n {
 		b = append(b, byte(i*i%number(ts, args[2])))
 	}
-	path := ts.MkAbs(args[0])
-	ts.Check(os.MkdirAll(filepath.Dir(path), 0o755))
-	ts.Check(os.WriteFile(path, b, 0o644))
+	ts.Check(writeInPlace(ts.MkAbs(args[0]), b))
 }
 
 // png FILE SIZE SEED writes an image with a size such as 20x30, with a pattern that depends on the seed.
-func writePNG(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: png FILE SIZE SEED")
-	}
+func writePNG(ts *testscript.TestScript, args []string) {
 	w, h, _ := strings.Cut(args[1], "x")
-	path := ts.MkAbs(args[0])
-	ts.Check(os.MkdirAll(filepath.Dir(path), 0o755))
-	ts.Check(os.WriteFile(path, stripes(number(ts, w), number(ts, h), number(ts, args[2])), 0o644))
+	ts.Check(writeInPlace(ts.MkAbs(args[0]), stripes(number(ts, w), number(ts, h), number(ts, args[2]))))
 }
 
-// model NAME DIR copies one of the tiny published models of package family.
-func copyModel(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: model NAME DIR")
-	}
+// published NAME DIR copies one of the tiny published models of package family.
+func copyModel(ts *testscript.TestScript, args []string) {
 	ts.Check(os.CopyFS(ts.MkAbs(args[1]), os.DirFS(filepath.Join("..", "..", "internal", "family", "testdata", args[0]))))
 }
 
 // flip FILE OFFSET flips the lowest bit of a byte; a negative offset counts from
 // the end.
-func flip(ts *testscript.TestScript, neg bool, args []string) {
-	edit(ts, neg, args, "flip FILE OFFSET", func(b []byte, at int) []byte {
+func flip(ts *testscript.TestScript, args []string) {
+	edit(ts, args, func(b []byte, at int) []byte {
 		b[at] ^= 1
 		return b
 	})
 }
 
 // truncate FILE LENGTH shortens a file; a negative length counts from the end.
-func truncate(ts *testscript.TestScript, neg bool, args []string) {
-	edit(ts, neg, args, "truncate FILE LENGTH", func(b []byte, at int) []byte { return b[:at] })
+func truncate(ts *testscript.TestScript, args []string) {
+	edit(ts, args, func(b []byte, at int) []byte { return b[:at] })
 }
 
-func edit(ts *testscript.TestScript, neg bool, args []string, use string, change func([]byte, int) []byte) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: %s", use)
-	}
+func edit(ts *testscript.TestScript, args []string, change func([]byte, int) []byte) {
 	b, at := []byte(ts.ReadFile(args[0])), number(ts, args[1])
 	if at < 0 {
 		at += len(b)
@@ -197,10 +213,7 @@ func edit(ts *testscript.TestScript, neg bool, args []string, use string, change
 }
 
 // replace FILE OLD NEW TO writes a copy of a file, with each OLD in it replaced.
-func replace(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 4 {
-		ts.Fatalf("usage: replace FILE OLD NEW TO")
-	}
+func replace(ts *testscript.TestScript, args []string) {
 	text := ts.ReadFile(args[0])
 	if !strings.Contains(text, args[1]) {
 		ts.Fatalf("%s has no %q", args[0], args[1])
@@ -210,10 +223,7 @@ func replace(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // encode FILE ENCODING TO writes a copy of a text in another encoding.
-func encode(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: encode FILE ENCODING TO")
-	}
+func encode(ts *testscript.TestScript, args []string) {
 	e, err := charset.Lookup(args[1])
 	ts.Check(err)
 	b, err := e.NewEncoder().Bytes([]byte(ts.ReadFile(args[0])))
@@ -223,10 +233,7 @@ func encode(ts *testscript.TestScript, neg bool, args []string) {
 
 // saved RUN sets variables for the newest checkpoint in a run directory: T and N to the last parts of
 // its path, M to the SHA-256 of its model.
-func saved(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: saved RUN")
-	}
+func saved(ts *testscript.TestScript, args []string) {
 	found, err := findCheckpoints(ts.MkAbs(args[0]))
 	ts.Check(err)
 	newest := found.Entries[len(found.Entries)-1]
@@ -237,10 +244,7 @@ func saved(ts *testscript.TestScript, neg bool, args []string) {
 
 // restamp CHECKPOINT VERSION STEP [STORE] saves a copy of a checkpoint with another state version and
 // step, beside it or in another store.
-func restamp(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 3 || len(args) > 4 {
-		ts.Fatalf("usage: restamp CHECKPOINT VERSION STEP [STORE]")
-	}
+func restamp(ts *testscript.TestScript, args []string) {
 	path := ts.MkAbs(args[0])
 	dir := filepath.Dir(filepath.Dir(path))
 	if len(args) == 4 {
@@ -256,10 +260,7 @@ func restamp(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // listen binds a port until the script ends, and sets ADDR to the address and PORT to the port.
-func listen(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 0 {
-		ts.Fatalf("usage: listen")
-	}
+func listen(ts *testscript.TestScript, args []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	ts.Defer(func() { l.Close() }) // has no connections
@@ -268,10 +269,7 @@ func listen(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // hold DIR WHAT locks a run directory until the script ends.
-func hold(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: hold DIR WHAT")
-	}
+func hold(ts *testscript.TestScript, args []string) {
 	lock, err := rundir.Acquire(ts.MkAbs(args[0]), args[1])
 	ts.Check(err)
 	ts.Defer(func() { ts.Check(lock.Release()) })

@@ -11,10 +11,8 @@ import (
 
 func serviceCommand(t *testing.T, args ...string) *cobra.Command {
 	t.Helper()
-	c := (&Main{}).newServiceCommand()
-	if err := c.ParseFlags(args); err != nil {
-		t.Fatal(err)
-	}
+	c := newServiceCommand(quietMain())
+	check(t, c.ParseFlags(args))
 	return c
 }
 
@@ -22,9 +20,7 @@ func TestServicePassesTheFlagsOfRun(t *testing.T) {
 	t.Parallel()
 	c := serviceCommand(t, "--join", "10.0.0.1,10.0.0.2", "--join=c", "--secret-file", "s", "--data", "peers", "--checkpoints", "shared", "--threads", "3")
 	here, err := filepath.Abs("shared")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	want := "--checkpoints=" + here + " --data=peers --join=10.0.0.1,10.0.0.2,c --threads=3"
 	if got := strings.Join(serviceFlags(c.Flags()), " "); got != want {
 		t.Errorf("flags %s, want %s", got, want)
@@ -54,18 +50,10 @@ func TestServiceQuotesForSystemd(t *testing.T) {
 func TestServiceWritesWhatItsUnitReads(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	job := filepath.Join(dir, "from.yaml")
-	if err := os.WriteFile(job, []byte("epochs: 5\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	for _, epochs := range []string{"5", "6"} { // the second call replaces the first one's files
-		if err := os.WriteFile(job, []byte("epochs: "+epochs+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		job := writeFile(t, dir, "from.yaml", "epochs: "+epochs+"\n")
 		c := serviceCommand(t, "--insecure", "--expect="+epochs)
-		if err := (&Main{}).writeService(filepath.Join(dir, "etc"), "mnist", job, c.Flags()); err != nil {
-			t.Fatal(err)
-		}
+		check(t, writeService(quietMain(), filepath.Join(dir, "etc"), "mnist", job, c.Flags()))
 		for name, want := range map[string]string{"mnist.yaml": "epochs: " + epochs, "mnist.env": `DLNODE_FLAGS="--expect=` + epochs + ` --insecure=true"`} {
 			b, err := os.ReadFile(filepath.Join(dir, "etc", name))
 			if err != nil || !strings.Contains(string(b), want+"\n") {
@@ -94,9 +82,7 @@ func TestServiceNames(t *testing.T) {
 func TestUnitKnowsTheExitCodes(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile("../../deploy/systemd/dlnode@.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, want := range []string{
 		"Restart=on-failure", "RestartPreventExitStatus=2 3 4 5 6", "--left-code=75 ", "RestartForceExitStatus=75", "SuccessExitStatus=75",
 		serviceDir + "/%i.yaml", serviceDir + "/%i.env", serviceDir + "/%i.aws",

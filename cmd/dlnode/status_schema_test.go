@@ -30,9 +30,7 @@ func TestTheStatusSchemaIsCurrent(t *testing.T) {
 			{Type: "number"}, {Enum: []any{"NaN", "+Inf", "-Inf"}},
 		}},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	s.Schema = "https://json-schema.org/draft/2020-12/schema"
 	s.Title = "Status of a dlnode node"
 	reportComments(t).describe(s, reflect.TypeFor[train.Status]())
@@ -40,13 +38,9 @@ func TestTheStatusSchemaIsCurrent(t *testing.T) {
 	enc := json.NewEncoder(want)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
-	if err := enc.Encode(s); err != nil {
-		t.Fatal(err)
-	}
+	check(t, enc.Encode(s))
 	if *update {
-		if err := os.WriteFile("status.schema.json", want.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.WriteFile("status.schema.json", want.Bytes(), 0o644))
 	} else if diff := cmp.Diff(want.String(), string(statusSchema)); diff != "" {
 		t.Errorf("status.schema.json is not current: run go test ./cmd/dlnode -run Schema -update\n%s", diff)
 	}
@@ -59,14 +53,10 @@ type comments map[string]string
 func reportComments(t *testing.T) comments {
 	all, names := comments{}, map[string]string{}
 	files, err := filepath.Glob("../../train/report/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, path := range files {
 		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		ast.Inspect(f, func(n ast.Node) bool {
 			if spec, ok := n.(*ast.TypeSpec); ok {
 				all.read("report."+spec.Name.Name, spec.Type, names)
@@ -131,10 +121,7 @@ func (c comments) describe(s *jsonschema.Schema, t reflect.Type) {
 }
 
 // conforms FILE checks that the status in FILE is as its schema says, and has nothing that is not in the schema.
-func conforms(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: conforms FILE")
-	}
+func conforms(ts *testscript.TestScript, args []string) {
 	s := &jsonschema.Schema{}
 	ts.Check(json.Unmarshal(statusSchema, s))
 	resolved, err := s.Resolve(nil)

@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"image"
 	"slices"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
@@ -76,14 +75,12 @@ func addLayerSettings(all map[string]any, i int, layer map[string]any) {
 // epochImages draws the TensorBoard images of an epoch: after the first one, augmented versions of a few samples,
 // and after each the confusion matrix.
 func epochImages(e train.EpochState) (all []tensorboard.Picture, err error) {
-	if e.Epoch.Epoch == 1 {
-		sheet, err := augmentedSamples(e.Task)
+	if shape, _ := e.Task.Train.Info().Images(); e.Epoch.Epoch == 1 && isImage(shape) {
+		sheet, err := sheetOf(e.Task.Train, e.Task.Job, sheetSamples)
 		if err != nil {
 			return nil, err
 		}
-		if sheet != nil {
-			all = append(all, tensorboard.Picture{Tag: "samples/augmented", Image: sheet})
-		}
+		all = append(all, tensorboard.Picture{Tag: "samples/augmented", Image: sheet})
 	}
 	if n := len(e.Confusion); n > 0 && n <= maxClasses {
 		p, err := chart.Confusion(fmt.Sprintf("epoch %d", e.Epoch.Epoch), e.Confusion, e.Task.ClassNames())
@@ -93,22 +90,6 @@ func epochImages(e train.EpochState) (all []tensorboard.Picture, err error) {
 		all = append(all, tensorboard.Picture{Validation: true, Tag: "confusion_matrix", Image: p.Image()})
 	}
 	return all, nil
-}
-
-// augmentedSamples returns nil if the samples are not images.
-func augmentedSamples(t *train.Task) (image.Image, error) {
-	shape, _ := t.Train.Info().Images()
-	if !isImage(shape) {
-		return nil, nil
-	}
-	images, err := firstImages(t.Train, sheetSamples)
-	if err == nil && t.Job.Augment != nil {
-		images, err = augmentedImages(t.Train, t.Job, images)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return contactSheet(shape, images)
 }
 
 // isImage reports whether samples of a shape look like images. Two dimensions can also be time steps and features.

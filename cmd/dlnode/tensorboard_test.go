@@ -26,13 +26,9 @@ epochs: 2
 func TestHyperparametersForTensorBoard(t *testing.T) {
 	t.Parallel()
 	j, err := job.Parse("job", []byte(imagesJob))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	got, err := hyperparameters(j.Canonical())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for name, want := range map[string]any{
 		"optimizer": "adam", "optimizer.learning_rate": 0.01, "batch.global": 4.0, "epochs": 2.0,
 		"model[1].rate": 0.25, "model[2].units": 2.0, "model[2].activation": "softmax",
@@ -59,17 +55,11 @@ func TestImagesForTensorBoard(t *testing.T) {
 		x[i*side*side] = 1
 	}
 	data, err := dataset.NewMemory(dataset.Info{Name: "dots", Input: []int{side, side, 1}, Target: 1, Classes: 2}, nil, x, y)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	j, err := job.Parse("job", []byte(imagesJob))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	task, err := train.NewTask(j, data, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	var tags []string
 	sizes := map[string]image.Point{}
 	if _, err := train.FitStates(t.Context(), task, 1, func(e train.EpochState) {

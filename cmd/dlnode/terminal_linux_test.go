@@ -24,23 +24,17 @@ func onTerminal(t *testing.T, dir, command string) string {
 		t.Skipf("no pseudo-terminal: %v", err)
 	}
 	defer master.Close()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	fd := int(master.Fd())
-	check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
-	check(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: terminalColumns}))
+	check(t, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
+	check(t, unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: terminalColumns}))
 	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
-	check(err)
+	check(t, err)
 	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	check(err)
+	check(t, err)
 	c := exec.Command("/bin/sh", "-c", command)
 	c.Dir, c.Stdout, c.Stderr = dir, tty, tty
 	c.Env = append(os.Environ(), "TERM=xterm", "NO_COLOR=", "GORACE=atexit_sleep_ms=0", "DLNODE_DATA="+filepath.Join(dir, "cache"))
-	check(c.Start())
+	check(t, c.Start())
 	tty.Close()
 	out, _ := io.ReadAll(master) // ends with EIO when the command has exited
 	_ = c.Wait()                 // some commands are meant to fail
@@ -81,9 +75,7 @@ func TestTerminalOutput(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			for name, text := range files {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 			}
 			out := onTerminal(t, dir, c.command)
 			shown := regexp.MustCompile(`[^\n]*\r(\x1b\[K)?`).ReplaceAllString(out, "")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"io/fs"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -16,42 +15,12 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// TestTuneScripts runs searches with several workers, in which processes are killed.
-func TestTuneScripts(t *testing.T) {
-	testscript.Run(t, testscript.Params{
-		Dir:                 filepath.Join("testdata", "tune"),
-		UpdateScripts:       *update,
-		RequireExplicitExec: true,
-		RequireUniqueNames:  true,
-		Setup:               isolate,
-		Condition:           longtest.Condition,
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits":   exits,
-			"replace": replace,
-			"found":   found,
-			"harass":  harass,
-			"same":    same,
-			"port":    port,
-			"ended":   ended,
-			"until":   until,
-			"joined":  joined,
-			"brake":   applyBrake,
-			"release": releaseBrake,
-		},
-	})
-}
-
 // found NAME FILE sets NAME to the lines in which a search printed its trials' and its best model's SHA-256.
-func found(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: found NAME FILE")
-	}
+func found(ts *testscript.TestScript, args []string) {
 	sums := regexp.MustCompile(`(?:trials|model) SHA-256 +[0-9a-f]{64}`).FindAllString(ts.ReadFile(args[1]), -1)
 	if len(sums) != 2 {
 		ts.Fatalf("%d SHA-256 in %s, want 2", len(sums), args[1])
@@ -60,10 +29,7 @@ func found(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // port NAME sets NAME to a port of loopback that is free.
-func port(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: port NAME")
-	}
+func port(ts *testscript.TestScript, args []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	ts.Setenv(args[0], strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
@@ -71,23 +37,15 @@ func port(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 // ended RUN N waits until so many trials of a search have ended.
-func ended(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: ended RUN N")
-	}
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if _, results, err := locate.LoadSearch(ts.MkAbs(args[0])); err == nil && len(results) >= number(ts, args[1]) {
-			return
-		}
-	}
-	ts.Fatalf("%s has fewer than %s trials", args[0], args[1])
+func ended(ts *testscript.TestScript, args []string) {
+	poll(ts, args[1]+" trials", func() bool {
+		_, results, err := locate.LoadSearch(ts.MkAbs(args[0]))
+		return err == nil && len(results) >= number(ts, args[1])
+	})
 }
 
 // same A B... checks that variables have the same value.
-func same(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 {
-		ts.Fatalf("usage: same A B...")
-	}
+func same(ts *testscript.TestScript, args []string) {
 	for _, name := range args[1:] {
 		if a, b := ts.Getenv(args[0]), ts.Getenv(name); a != b || a == "" {
 			ts.Fatalf("%s is %q, %s is %q", args[0], a, name, b)
@@ -99,10 +57,7 @@ func same(ts *testscript.TestScript, neg bool, args []string) {
 // succeeds. On the way it kills so many processes, evenly over the trials: the one of a trial or, one time in four, that of the
 // command, and all others with it. After the last kill it releases the brake, which the script applies to the last trial. The
 // output of the last command is in OUT.
-func harass(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 5 {
-		ts.Fatalf("usage: harass OUT RUN KILLS SEED ARGUMENT...")
-	}
+func harass(ts *testscript.TestScript, args []string) {
 	dir, kills, seed := tuner.Dir(ts.MkAbs(args[1])), number(ts, args[2]), number(ts, args[3])
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
 	killed := 0
@@ -164,12 +119,7 @@ func trialProcesses(ts *testscript.TestScript, dir tuner.Dir) (all []*os.Process
 	rosters, err := filepath.Glob(filepath.Join(string(dir), "trials", "*", "nodes.json"))
 	ts.Check(err)
 	for _, path := range rosters {
-		r, err := fleet.ReadRoster(fleet.Layout(filepath.Dir(path)))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it has just ended
-		}
-		ts.Check(err)
-		for _, n := range r.Nodes {
+		for _, n := range rosterOf(ts, filepath.Dir(path)).Nodes {
 			if p, err := os.FindProcess(n.PID); err == nil {
 				all = append(all, p)
 			}
@@ -179,11 +129,9 @@ func trialProcesses(ts *testscript.TestScript, dir tuner.Dir) (all []*os.Process
 }
 
 func TestTheCommandToContinueHasEachFlagThatWasGiven(t *testing.T) {
-	c := NewMain().newTuneCommand()
+	c := newTuneCommand(quietMain())
 	args := []string{"--join", "10.0.0.1:7946,10.0.0.2", "-n", "2", "--dir", "it's here"}
-	if err := c.ParseFlags(args); err != nil {
-		t.Fatal(err)
-	}
+	check(t, c.ParseFlags(args))
 	want := `tune '--dir=it'\''s here' --join=10.0.0.1:7946,10.0.0.2 --workers=2 'my search.yaml'`
 	if got := commandLine(c, "my search.yaml"); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)

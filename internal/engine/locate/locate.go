@@ -1,5 +1,4 @@
-// Package locate resolves a path that a user gives, such as a run directory, to checkpoints, and picks the one to load. Package
-// infer and the command share it, so that both choose the same checkpoint.
+// Package locate resolves a path that a user gives, such as a run directory, to checkpoints, and picks the one to load.
 package locate
 
 import (
@@ -171,4 +170,13 @@ func Corruption(path string, err error) string {
 		return d.Error()
 	}
 	return path + ": " + err.Error()
+}
+
+// FindRun is like [Find] for a path that must refer to a single run.
+func FindRun(path string) (*Checkpoints, error) {
+	found, err := Find(path)
+	if err != nil {
+		return nil, err
+	}
+	return found, found.SelectRun()
 }

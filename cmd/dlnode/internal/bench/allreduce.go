@@ -3,18 +3,16 @@ package bench
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 )
 
-// Sweep lists the measurements: each kind, size and number of ranks.
+// Sweep lists the measurements: each kind and size.
 type Sweep struct {
-	Worlds []int   // numbers of ranks, 2 or more
 	Sizes  []int64 // of the float32 vector in bytes, multiples of 4
 	Kinds  []Kind
 	Time   time.Duration // for each kind and size, over all rounds
@@ -68,27 +66,22 @@ const (
 	mostOps  = 5000
 )
 
-// Run performs all measurements. After an error, the report has the results so far.
-func (c *Conductor) Run(ctx context.Context, s Sweep) (*Report, error) {
-	r := &Report{When: time.Now(), TLS: s.TLS || c.protected, Rate: s.Rate, Workers: c.Workers}
-	for _, world := range s.Worlds {
-		w, err := c.Open(ctx, world, s.TLS, slices.Contains(s.Kinds, Unix), s.Local)
-		if err != nil {
-			return r, err
-		}
-		for _, bytes := range s.Sizes {
-			s.Progress(fmt.Sprintf("%d ranks, %s", world, Size(bytes)))
-			rows, err := w.sizeOf(ctx, &s, bytes)
-			if err != nil {
-				return r, err
-			}
-			r.Rows = append(r.Rows, rows...)
-		}
-		if err := w.Close(ctx); err != nil {
-			return r, err
-		}
+// Run performs all measurements with a number of ranks, 2 or more, and adds them to r. After an error, r has the results so far.
+func (c *Conductor) Run(ctx context.Context, s Sweep, world int, r *Report) error {
+	r.TLS, r.Rate, r.Workers = s.TLS || c.protected, s.Rate, c.Workers
+	if err := c.open(ctx, &s, world); err != nil {
+		return err
 	}
-	return r, nil
+	for _, bytes := range s.Sizes {
+		s.Progress(fmt.Sprintf("%d ranks, %s", world, Size(bytes)))
+		rows, err := c.sizeOf(ctx, &s, world, bytes)
+		if err != nil {
+			return err
+		}
+		r.Rows = append(r.Rows, rows...)
+	}
+	_, err := askAll[struct{}](ctx, c, world, same(request{Close: &struct{}{}}))
+	return err
 }
 
 // tally adds up the turns of a kind.
@@ -101,20 +94,20 @@ type tally struct {
 }
 
 // sizeOf measures all kinds in turns for one size.
-func (w *World) sizeOf(ctx context.Context, s *Sweep, bytes int64) ([]Row, error) {
+func (c *Conductor) sizeOf(ctx context.Context, s *Sweep, world int, bytes int64) ([]Row, error) {
 	elements := int(bytes / 4)
 	tallies := make([]tally, len(s.Kinds))
 	for i, kind := range s.Kinds {
-		trial, err := w.measure(ctx, measureRequest{Kind: kind, Elements: elements, Warm: 2, Ops: 3})
+		trial, err := c.measure(ctx, world, measureRequest{Kind: kind, Elements: elements, Warm: 2, Ops: 3})
 		if err != nil {
 			return nil, err
 		}
-		tallies[i] = tally{ops: opsFor(s, trial), times: make([][]time.Duration, w.size)}
+		tallies[i] = tally{ops: opsFor(s, trial), times: make([][]time.Duration, world)}
 	}
 	for range s.Rounds {
 		for i, kind := range s.Kinds {
 			t := &tallies[i]
-			all, err := w.measure(ctx, measureRequest{Kind: kind, Elements: elements, Warm: 1, Ops: t.ops})
+			all, err := c.measure(ctx, world, measureRequest{Kind: kind, Elements: elements, Warm: 1, Ops: t.ops})
 			if err != nil {
 				return nil, err
 			}
@@ -126,7 +119,16 @@ func (w *World) sizeOf(ctx context.Context, s *Sweep, bytes int64) ([]Row, error
 			}
 		}
 	}
-	return w.rows(s, bytes, tallies), nil
+	rows := make([]Row, len(s.Kinds))
+	for i, kind := range s.Kinds {
+		rows[i] = tallies[i].row(s, bytes, kind)
+	}
+	if tcp := slices.Index(s.Kinds, TCP); tcp >= 0 {
+		for i := range rows {
+			rows[i].ShareOfTCP = ratio(rows[i].AlgBW, rows[tcp].AlgBW)
+		}
+	}
+	return rows, nil
 }
 
 // opsFor returns the number of ops for a turn, from the times of a trial.
@@ -136,37 +138,20 @@ func opsFor(s *Sweep, trial []measured) int {
 	return (ops + s.Rounds - 1) / s.Rounds
 }
 
-func (w *World) rows(s *Sweep, bytes int64, tallies []tally) (rows []Row) {
-	var tcp float64
-	for i, kind := range s.Kinds {
-		row := w.row(s, bytes, kind, &tallies[i])
-		if kind == TCP {
-			tcp = row.AlgBW
-		}
-		rows = append(rows, row)
-	}
-	for i := range rows {
-		rows[i].ShareOfTCP = ratio(rows[i].AlgBW, tcp)
-	}
-	return rows
-}
-
-func (w *World) row(s *Sweep, bytes int64, kind Kind, t *tally) Row {
-	var medians []time.Duration
-	for _, times := range t.times[1:] {
+func (t *tally) row(s *Sweep, bytes int64, kind Kind) Row {
+	var medians []float64
+	for _, times := range t.times {
 		medians = append(medians, QuantilesOf(times).Median)
 	}
-	q := QuantilesOf(t.times[0])
-	medians = append(medians, q.Median)
-	ops := len(t.times[0])
-	mean := Mean(t.times[0])
+	world, ops := len(t.times), len(t.times[0])
+	q, mean := QuantilesOf(t.times[0]), Mean(t.times[0])
 	row := Row{
-		World: w.size, Bytes: bytes, Kind: kind, Over: overCell(kind, t.over), Ops: ops,
-		MeanUS: micros(mean), MedianUS: micros(q.Median), P10US: micros(q.P10), P90US: micros(q.P90),
-		AlgBW: AlgorithmBandwidth(bytes, mean), BusBW: BusBandwidth(bytes, mean, w.size),
+		World: world, Bytes: bytes, Kind: kind, Over: overCell(kind, t.over), Ops: ops,
+		MeanUS: micros(mean), MedianUS: q.Median, P10US: q.P10, P90US: q.P90,
+		AlgBW: AlgorithmBandwidth(bytes, mean), BusBW: BusBandwidth(bytes, mean, world),
 		CPUPerGB:  ratio(t.cpu.Seconds(), float64(bytes)*float64(ops)/1e9),
-		SentBytes: int64(t.bytes / uint64(ops*w.size)),
-		Spread:    ratio(float64(slices.Max(medians)), float64(slices.Min(medians))),
+		SentBytes: int64(t.bytes / uint64(ops*world)),
+		Spread:    ratio(slices.Max(medians), slices.Min(medians)),
 	}
 	row.BoundUS = ratio(float64(row.SentBytes)*8*1e6, s.Rate)
 	row.ShareOfBus = ratio(row.BoundUS, row.MeanUS)
@@ -188,26 +173,23 @@ func overCell(kind Kind, links []rpc.Transport) string {
 
 func micros(d time.Duration) float64 { return float64(d) / 1e3 }
 
-// WriteTable writes the results as a table.
-func (r *Report) WriteTable(out io.Writer) error {
-	head := []string{"ranks", "size", "what", "over", "ops", "mean", "median", "p10", "p90", "algbw GB/s", "busbw GB/s", "CPU s/GB", "sent", "of TCP"}
+// Table returns a header and the results, formatted.
+func (r *Report) Table() [][]any {
+	t := [][]any{{"ranks", "size", "what", "over", "ops", "mean", "median", "p10", "p90", "algbw GB/s", "busbw GB/s", "CPU s/GB", "sent", "of TCP"}}
 	if r.Rate > 0 {
-		head = append(head, "of link")
+		t[0] = append(t[0], "of link")
 	}
-	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, strings.Join(head, "\t")+"\t")
 	for _, row := range r.Rows {
-		cells := []string{
-			fmt.Sprint(row.World), Size(row.Bytes), string(row.Kind), row.Over, fmt.Sprint(row.Ops), timeCell(row.MeanUS), timeCell(row.MedianUS), timeCell(row.P10US), timeCell(row.P90US),
-			fmt.Sprintf("%.3f", row.AlgBW), fmt.Sprintf("%.3f", row.BusBW), fmt.Sprintf("%.2f", row.CPUPerGB), Size(row.SentBytes), share(row.ShareOfTCP),
-		}
-		if r.Rate > 0 {
-			cells = append(cells, share(row.ShareOfBus))
-		}
-		fmt.Fprintln(t, strings.Join(cells, "\t")+"\t")
+		t = append(t, []any{
+			row.World, Size(row.Bytes), row.Kind, row.Over, row.Ops, timeCell(row.MeanUS), timeCell(row.MedianUS), timeCell(row.P10US), timeCell(row.P90US),
+			fixed(row.AlgBW, 3), fixed(row.BusBW, 3), fixed(row.CPUPerGB, 2), Size(row.SentBytes), share(row.ShareOfTCP), share(row.ShareOfBus),
+		}[:len(t[0])])
 	}
-	return t.Flush()
+	return t
 }
+
+// fixed formats a number with so many decimals.
+func fixed(x float64, decimals int) string { return strconv.FormatFloat(x, 'f', decimals, 64) }
 
 // timeCell formats microseconds, or milliseconds from 1000 on.
 func timeCell(us float64) string {

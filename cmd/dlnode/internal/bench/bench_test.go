@@ -3,11 +3,9 @@ package bench
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"math"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,18 +22,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestQuantilesAreTimesThatWereMeasured(t *testing.T) {
 	var times []time.Duration
 	for i := range 101 {
-		times = append(times, time.Duration((i*37)%101))
+		times = append(times, time.Duration((i*37)%101)*time.Microsecond)
 	}
 	if q := QuantilesOf(times); q != (Quantiles{Median: 50, P10: 10, P90: 90}) {
 		t.Errorf("of 0 to 100: %+v", q)
 	}
-	if m := Mean(times); m != 50 {
+	if m := Mean(times); m != 50*time.Microsecond {
 		t.Errorf("the mean of 0 to 100: %v", m)
 	}
 	if m := Mean(nil); m != 0 {
 		t.Errorf("the mean of none: %v", m)
 	}
-	if q := QuantilesOf([]time.Duration{7}); q != (Quantiles{7, 7, 7}) {
+	if q := QuantilesOf([]time.Duration{7000}); q != (Quantiles{7, 7, 7}) {
 		t.Errorf("of one: %+v", q)
 	}
 	if q := QuantilesOf(nil); q != (Quantiles{}) {
@@ -127,25 +125,26 @@ func workers(t *testing.T, n int) (all []Worker, stop []context.CancelFunc) {
 	return all, stop
 }
 
-func conduct(t *testing.T, all []Worker) *Conductor {
-	t.Helper()
-	c, err := Conduct(t.Context(), all, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+// sweep performs a sweep in each of the worlds.
+func sweep(ctx context.Context, all []Worker, s Sweep, worlds ...int) (*Report, error) {
+	r := &Report{}
+	return r, Conduct(ctx, all, nil, func(ctx context.Context, c *Conductor) (err error) {
+		for _, world := range worlds {
+			err = errors.Join(err, c.Run(ctx, s, world, r))
+		}
+		return err
+	})
 }
 
 func TestASweepMeasuresEachKindAtEachSizeInEachWorld(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		all, _ := workers(t, 3)
-		s := Sweep{Worlds: []int{2, 3}, Sizes: []int64{4, 300000}, Kinds: Kinds, Time: time.Millisecond, Rounds: 2, TLS: secure, Rate: 1e9, Progress: func(string) {}}
-		r, err := conduct(t, all).Run(t.Context(), s)
+		s := Sweep{Sizes: []int64{4, 300000}, Kinds: Kinds, Time: time.Millisecond, Rounds: 2, TLS: secure, Rate: 1e9, Progress: func(string) {}}
+		r, err := sweep(t.Context(), all, s, 2, 3)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := len(s.Worlds) * len(s.Sizes) * len(Kinds); len(r.Rows) != want {
+		if want := 2 * len(s.Sizes) * len(Kinds); len(r.Rows) != want {
 			t.Fatalf("%d rows, want %d", len(r.Rows), want)
 		}
 		for _, row := range r.Rows {
@@ -157,42 +156,45 @@ func TestASweepMeasuresEachKindAtEachSizeInEachWorld(t *testing.T) {
 				t.Errorf("%+v: a raw ring sends %d bytes", row, raw)
 			}
 		}
-		var text strings.Builder
-		if err := r.WriteTable(&text); err != nil || strings.Count(text.String(), "\n") != len(r.Rows)+1 {
-			t.Errorf("%v\n%s", err, &text)
+		if table := r.Table(); len(table) != len(r.Rows)+1 || len(table[0]) != len(table[1]) {
+			t.Error(table)
 		}
 	}
 }
 
 func TestAWorkerThatDiesEndsTheRunAndIsNamed(t *testing.T) {
 	all, stop := workers(t, 3)
-	s := Sweep{Worlds: []int{3}, Sizes: []int64{1 << 20}, Kinds: []Kind{Train, TCP}, Time: time.Minute, Rounds: 1, Progress: func(string) {
+	s := Sweep{Sizes: []int64{1 << 20}, Kinds: []Kind{Train, TCP}, Time: time.Minute, Rounds: 1, Progress: func(string) {
 		time.AfterFunc(100*time.Millisecond, stop[1])
 	}}
-	_, err := conduct(t, all).Run(t.Context(), s)
+	_, err := sweep(t.Context(), all, s, 3)
 	if w := (*workerError)(nil); !errors.As(err, &w) || w.worker != "b" {
-		t.Errorf("b is gone, and it is examples: %v", err)
+		t.Errorf("want an error of b, got: %v", err)
 	}
 }
 
 func TestAConductorThatDisconnectsDoesNotBlockOthers(t *testing.T) {
 	all, _ := workers(t, 2)
 	ctx, cancel := context.WithCancel(t.Context())
-	s := Sweep{Worlds: []int{2}, Sizes: []int64{1 << 20}, Kinds: []Kind{Bare}, Time: time.Minute, Rounds: 1, Progress: func(string) {
+	s := Sweep{Sizes: []int64{1 << 20}, Kinds: []Kind{Bare}, Time: time.Minute, Rounds: 1, Progress: func(string) {
 		time.AfterFunc(100*time.Millisecond, cancel)
 	}}
-	if _, err := conduct(t, all).Run(ctx, s); wire.KindOf(err) != rpc.Canceled {
+	if _, err := sweep(ctx, all, s, 2); wire.KindOf(err) != rpc.Canceled {
 		t.Errorf("an interrupted run says %v", err)
 	}
 	s.Time, s.Progress = time.Millisecond, func(string) {}
-	if _, err := conduct(t, all).Run(t.Context(), s); err != nil {
+	if _, err := sweep(t.Context(), all, s, 2); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestLinksAreMeasuredInBothDirections(t *testing.T) {
 	all, _ := workers(t, 2)
-	r, err := conduct(t, all).Links(t.Context(), 20*time.Millisecond, func(string) {})
+	var r *LinkReport
+	err := Conduct(t.Context(), all, nil, func(ctx context.Context, c *Conductor) (err error) {
+		r, err = c.Links(ctx, 20*time.Millisecond, func(string) {})
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,14 +206,15 @@ func TestLinksAreMeasuredInBothDirections(t *testing.T) {
 			t.Errorf("%+v", l)
 		}
 	}
-	if err := r.WriteTable(io.Discard); err != nil {
-		t.Error(err)
+	if table := r.Table(); len(table) != 3 || len(table[0]) != len(table[1]) {
+		t.Error(table)
 	}
 }
 
 func TestAWorkerRejectsInvalidRequests(t *testing.T) {
 	all, _ := workers(t, 2)
-	c := conduct(t, all)
+	c := &Conductor{Workers: all, client: rpc.NewClient(rpc.ClientConfig{})}
+	defer c.client.Close()
 	for what, r := range map[string]request{
 		"nothing":           {},
 		"a measurement":     {Measure: &measureRequest{Kind: Bare, Elements: 1, Ops: 1}},
@@ -228,8 +231,7 @@ func TestAWorkerRejectsInvalidRequests(t *testing.T) {
 func TestTurnsSettleOnTheMedian(t *testing.T) {
 	r := &StepReport{}
 	for _, x := range []float64{3, 1, 2} {
-		r.Add(StepRow{Nodes: 1, Samples: x})
-		r.Add(StepRow{Nodes: 2, Samples: 10 * x})
+		r.Turns = append(r.Turns, StepRow{Nodes: 1, Samples: x}, StepRow{Nodes: 2, Samples: 10 * x})
 	}
 	r.Settle()
 	if len(r.Rows) != 2 || r.Rows[0].Samples != 2 || r.Rows[1].Samples != 20 || r.Rows[1].Nodes != 2 {
@@ -258,7 +260,7 @@ func TestWhoIsLostIsTheCause(t *testing.T) {
 	failed := func(worker string, kind wire.Kind, message string) error {
 		return &workerError{worker, &wire.Error{Op: "deliver", Kind: kind, Message: message}}
 	}
-	lostB := (&lostError{allreduce.ClosingNote{By: rankName(0), Blame: rankName(1), Reason: "stream reset"}}).Error()
+	lostB := noteError(allreduce.ClosingNote{By: rankName(0), Blame: rankName(1), Reason: "stream reset"}).Error()
 	for _, c := range []struct {
 		errs []error
 		want string

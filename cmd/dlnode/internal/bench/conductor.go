@@ -39,47 +39,37 @@ type Conductor struct {
 // longestAnswer bounds a request, and the silence after which a worker counts as dead.
 const longestAnswer = 10 * time.Minute
 
-// Conduct connects to workers, which must all run the same program. protection is that of the workers. The caller closes the
-// conductor.
-func Conduct(ctx context.Context, workers []Worker, protection *tls.Config) (*Conductor, error) {
+// Conduct connects to workers, which must all run the same program, and calls do. protection is that of the workers. They release
+// their resources when the next conductor connects.
+func Conduct(ctx context.Context, workers []Worker, protection *tls.Config, do func(context.Context, *Conductor) error) error {
 	c := &Conductor{Workers: workers, client: rpc.NewClient(rpc.ClientConfig{CallTimeout: longestAnswer, TLS: protection}), protected: protection != nil}
-	err := c.all(ctx, len(workers), func(ctx context.Context, i int) error {
-		w := &c.Workers[i]
-		h, err := ask[helloReply](ctx, c, i, request{Hello: &struct{}{}})
-		if err == nil {
-			w.Program, w.Threads, w.CPUs, w.Kernels, w.link = h.Program, h.Threads, h.CPUs, h.Kernels, h.Link
-		}
-		return err
-	})
-	for _, w := range c.Workers {
-		if err == nil && w.Program != c.Workers[0].Program {
-			err = fmt.Errorf("%s runs %s, but %s runs %s: all workers must run the same program", c.Workers[0].Name, c.Workers[0].Program, w.Name, w.Program)
-		}
-	}
+	defer c.client.Close()
+	replies, err := askAll[helloReply](ctx, c, len(workers), same(request{Hello: &struct{}{}}))
 	if err != nil {
-		c.Close()
-		return nil, err
+		return err
 	}
-	return c, nil
+	for i, h := range replies {
+		w := &c.Workers[i]
+		if w.Program, w.Threads, w.CPUs, w.Kernels, w.link = h.Program, h.Threads, h.CPUs, h.Kernels, h.Link; w.Program != workers[0].Program {
+			return fmt.Errorf("%s runs %s, but %s runs %s: all workers must run the same program", workers[0].Name, workers[0].Program, w.Name, w.Program)
+		}
+	}
+	return do(ctx, c)
 }
 
-// Close ends all calls. The workers release their resources when the next conductor connects.
-func (c *Conductor) Close() { c.client.Close() }
-
 // ask sends a request to a worker and returns the answer.
-func ask[T any](ctx context.Context, c *Conductor, worker int, r request) (*T, error) {
-	w := c.Workers[worker]
+func ask[T any](ctx context.Context, c *Conductor, worker int, r request) (reply T, err error) {
 	payload, err := json.Marshal(r)
 	if err != nil {
-		return nil, err
+		return reply, err
 	}
+	w := c.Workers[worker]
 	receipt, err := c.client.Deliver(ctx, w.Addr, wire.Envelope{From: "bench", Payload: payload})
-	if err != nil {
-		return nil, &workerError{w.Name, err}
+	if err == nil {
+		err = json.Unmarshal(receipt, &reply)
 	}
-	reply := new(T)
-	if err := json.Unmarshal(receipt, reply); err != nil {
-		return nil, &workerError{w.Name, err}
+	if err != nil {
+		return reply, &workerError{w.Name, err}
 	}
 	return reply, nil
 }
@@ -99,23 +89,26 @@ func (e *workerError) Error() string {
 
 func (e *workerError) Unwrap() error { return e.err }
 
-// all calls f for the first n workers in parallel and waits for all. If one fails, the others are cancelled a second later.
-// Of several errors it returns the cause.
-func (c *Conductor) all(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
+// askAll sends a request to each of the first n workers in parallel, and returns their answers. If one fails, the others are cancelled a
+// second later. Of several errors it returns the cause.
+func askAll[T any](ctx context.Context, c *Conductor, n int, requestFor func(rank int) request) ([]T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	errs := make([]error, n)
+	replies, errs := make([]T, n), make([]error, n)
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
-			if errs[i] = f(ctx, i); errs[i] != nil {
+			if replies[i], errs[i] = ask[T](ctx, c, i, requestFor(i)); errs[i] != nil {
 				time.AfterFunc(time.Second, cancel)
 			}
 		})
 	}
 	wg.Wait()
-	return cause(errs)
+	return replies, cause(errs)
 }
+
+// same returns a function that gives all ranks the same request.
+func same(r request) func(int) request { return func(int) request { return r } }
 
 // cause returns the error that explains the others; errs is by rank. A worker that dies may still report an error itself,
 // while its neighbors report that they have lost it.
@@ -138,69 +131,43 @@ func cause(errs []error) (first error) {
 	return nil
 }
 
-// blames reports whether a worker's error is a lostError about a rank.
+// blames reports whether a worker's error says that it has lost a rank; see noteError.
 func blames(err error, rank int) bool {
 	return err != nil && strings.Contains(err.Error(), " lost "+rankName(rank)+":")
 }
 
-// World is a group of the first workers of a conductor, as ranks.
-type World struct {
-	c    *Conductor
-	size int
+// open connects the first workers as the ranks of a world.
+func (c *Conductor) open(ctx context.Context, s *Sweep, world int) error {
+	var secret []byte
+	if s.TLS {
+		secret = randomBytes(32)
+	}
+	fence := randomBytes(len(allreduce.Fence{}))
+	ranks, err := askAll[addresses](ctx, c, world, func(rank int) request {
+		return request{Open: &openRequest{World: world, Rank: rank, Fence: fence, Unix: slices.Contains(s.Kinds, Unix), Secret: secret, Local: s.Local}}
+	})
+	if err == nil {
+		_, err = askAll[struct{}](ctx, c, world, same(request{Join: &joinRequest{Ranks: ranks}}))
+	}
+	return err
 }
 
-// Open connects the first size workers.
-func (c *Conductor) Open(ctx context.Context, size int, secure, unix bool, local rpc.Transport) (*World, error) {
-	var secret []byte
-	if secure {
-		secret = make([]byte, 32)
-		_, _ = rand.Read(secret) // never fails
-	}
-	fence := make([]byte, len(allreduce.Fence{}))
-	_, _ = rand.Read(fence) // never fails
-	ranks := make([]addresses, size)
-	err := c.all(ctx, size, func(ctx context.Context, i int) error {
-		a, err := ask[addresses](ctx, c, i, request{Open: &openRequest{World: size, Rank: i, Fence: fence, Unix: unix, Secret: secret, Local: local}})
-		if err == nil {
-			ranks[i] = *a
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	w := &World{c, size}
-	return w, c.all(ctx, size, func(ctx context.Context, i int) error {
-		_, err := ask[struct{}](ctx, c, i, request{Join: &joinRequest{Ranks: ranks}})
-		return err
-	})
+func randomBytes(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // never fails
+	return b
 }
 
 // measure runs the same measurement on all ranks and returns the result of each.
-func (w *World) measure(ctx context.Context, m measureRequest) ([]measured, error) {
-	all := make([]measured, w.size)
-	err := w.c.all(ctx, w.size, func(ctx context.Context, i int) error {
-		r, err := ask[measured](ctx, w.c, i, request{Measure: &m})
-		if err == nil {
-			all[i] = *r
-		}
-		return err
-	})
+func (c *Conductor) measure(ctx context.Context, world int, m measureRequest) ([]measured, error) {
+	all, err := askAll[measured](ctx, c, world, same(request{Measure: &m}))
 	if err != nil {
 		return nil, fmt.Errorf("%s, %d bytes: %w", m.Kind, 4*m.Elements, err)
 	}
 	for rank, r := range all {
 		if r.Digest != all[0].Digest {
-			return nil, fmt.Errorf("%s, %d bytes: %s and %s have different results", m.Kind, 4*m.Elements, w.c.Workers[0].Name, w.c.Workers[rank].Name)
+			return nil, fmt.Errorf("%s, %d bytes: %s and %s have different results", m.Kind, 4*m.Elements, c.Workers[0].Name, c.Workers[rank].Name)
 		}
 	}
 	return all, nil
-}
-
-// Close makes the workers leave the world.
-func (w *World) Close(ctx context.Context) error {
-	return w.c.all(ctx, w.size, func(ctx context.Context, i int) error {
-		_, err := ask[struct{}](ctx, w.c, i, request{Close: &struct{}{}})
-		return err
-	})
 }

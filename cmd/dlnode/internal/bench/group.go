@@ -96,12 +96,5 @@ func noteError(note allreduce.ClosingNote) error {
 	if note.Blame == "" {
 		return errors.New(note.Reason + " (reported by " + note.By + ")")
 	}
-	return &lostError{note}
-}
-
-// lostError reports that a rank has lost another one.
-type lostError struct{ note allreduce.ClosingNote }
-
-func (e *lostError) Error() string {
-	return fmt.Sprintf("%s lost %s: %s", e.note.By, e.note.Blame, e.note.Reason)
+	return fmt.Errorf("%s lost %s: %s", note.By, note.Blame, note.Reason)
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
@@ -27,9 +28,9 @@ type LocalConfig struct {
 	Threads int // of each worker
 }
 
-// Local calls f with new workers of this machine, and ends them when f returns. If a worker dies meanwhile, f's context ends, and
+// Local is like Conduct for new workers of this machine, which it ends when f returns. If a worker dies meanwhile, f's context ends, and
 // the result is an error about that worker.
-func Local(ctx context.Context, cfg LocalConfig, f func(ctx context.Context, workers []Worker) error) (err error) {
+func Local(ctx context.Context, cfg LocalConfig, f func(context.Context, *Conductor) error) (err error) {
 	dir, err := os.MkdirTemp("", "dlnode-bench-")
 	if err != nil {
 		return err
@@ -73,8 +74,7 @@ func Local(ctx context.Context, cfg LocalConfig, f func(ctx context.Context, wor
 	}
 	defer s.Close()
 	defer close(over)
-	workers := make([]Worker, 0, len(names))
-	at := map[string]string{}
+	workers := make([]Worker, len(names))
 	for range names {
 		select {
 		case h := <-ready:
@@ -82,15 +82,12 @@ func Local(ctx context.Context, cfg LocalConfig, f func(ctx context.Context, wor
 			if err := json.Unmarshal(h.line, &r); err != nil {
 				return fmt.Errorf("unexpected output from %s: %q: %w", h.name, h.line, err)
 			}
-			at[h.name] = r.Addr
+			workers[slices.Index(names, h.name)] = Worker{Name: h.name, Addr: r.Addr}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	for _, name := range names {
-		workers = append(workers, Worker{Name: name, Addr: at[name]})
-	}
-	err = f(ctx, workers)
+	err = Conduct(ctx, workers, nil, f)
 	if died := (*diedError)(nil); err != nil && errors.As(context.Cause(ctx), &died) {
 		return died // f's error is a consequence
 	}

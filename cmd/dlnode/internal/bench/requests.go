@@ -38,9 +38,8 @@ type openRequest struct {
 
 // addresses is the answer to an openRequest: where a rank listens.
 type addresses struct {
-	Group string `json:"group"`
-	TCP   string `json:"tcp"`
-	Unix  string `json:"unix,omitempty"`
+	Group string          `json:"group"`
+	Rings map[Kind]string `json:"rings"`
 }
 
 // joinRequest has the addresses of all ranks. It is answered after a first, empty op.
@@ -84,12 +83,4 @@ type linkRequest struct {
 	Addr   string        `json:"addr"` // of the other worker
 	Raw    farAddr       `json:"raw"`  // helloReply.Link of the other worker
 	During time.Duration `json:"during"`
-}
-
-// linkReply has the results.
-type linkReply struct {
-	TCPRoundTrips  []time.Duration `json:"tcp_round_trips"`
-	GRPCRoundTrips []time.Duration `json:"grpc_round_trips"`
-	TCPBytes       float64         `json:"tcp_bytes"` // a second
-	GRPCBytes      float64         `json:"grpc_bytes"`
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math"
 	"net"
 	"slices"
@@ -24,7 +25,8 @@ type session struct {
 	threads int
 	tls     *tls.Config
 	server  *rpc.Server // for the group
-	rings   []*ringEnd
+	rings   map[Kind]*ringEnd
+	at      addresses   // of server and rings
 	group   *group      // nil before join
 	drill   *step.Drill // for the size that was measured last; nil at first
 	size    int         // of drill
@@ -32,7 +34,6 @@ type session struct {
 
 // ringEnd is a socket ring with its listener.
 type ringEnd struct {
-	kind   Kind
 	l      net.Listener
 	remove func()
 	ring   *socketRing // nil before join
@@ -43,7 +44,7 @@ func openSession(w *worker, o *openRequest) (*session, error) {
 	if o.World < 2 || o.Rank < 0 || o.Rank >= o.World || len(o.Fence) != len(allreduce.Fence{}) {
 		return nil, fmt.Errorf("invalid request: rank %d of %d, fence of %d bytes", o.Rank, o.World, len(o.Fence))
 	}
-	s := &session{open: o, threads: w.cfg.Threads}
+	s := &session{open: o, threads: w.cfg.Threads, rings: map[Kind]*ringEnd{}}
 	var err error
 	if s.tls = w.cfg.TLS; s.tls == nil && len(o.Secret) > 0 {
 		if s.tls, err = mutualtls.Config(o.Secret); err != nil {
@@ -55,31 +56,19 @@ func openSession(w *worker, o *openRequest) (*session, error) {
 		return nil, err
 	}
 	s.server = rpc.Serve(rpc.ServerConfig{Listener: l, Local: o.Local, GroupWait: setupTimeout, TLS: s.tls, Log: w.cfg.Log})
+	s.at = addresses{s.server.Addr(), map[Kind]string{}}
 	for _, kind := range []Kind{TCP, Unix} {
 		if kind == Unix && !o.Unix {
 			continue
 		}
-		e := &ringEnd{kind: kind}
+		e := &ringEnd{}
 		if e.l, e.remove, err = listenRing(string(kind), w.host); err != nil {
 			s.close()
 			return nil, err
 		}
-		s.rings = append(s.rings, e)
+		s.rings[kind], s.at.Rings[kind] = e, e.l.Addr().String()
 	}
 	return s, nil
-}
-
-func (s *session) addresses() addresses {
-	a := addresses{Group: s.server.Addr()}
-	for _, e := range s.rings {
-		switch e.kind {
-		case TCP:
-			a.TCP = e.l.Addr().String()
-		case Unix:
-			a.Unix = e.l.Addr().String()
-		}
-	}
-	return a
 }
 
 // join connects to the other ranks.
@@ -88,13 +77,10 @@ func (s *session) join(ctx context.Context, ranks []addresses) error {
 		return fmt.Errorf("invalid request: wrong number of addresses (%d for world size %d), or this worker has already joined", len(ranks), s.open.World)
 	}
 	right := ranks[(s.open.Rank+1)%s.open.World]
-	for _, e := range s.rings {
-		addr := right.TCP
-		if e.kind == Unix {
-			addr = right.Unix
-		}
+	for _, kind := range slices.Sorted(maps.Keys(s.rings)) { // in the same order on all ranks
 		var err error
-		if e.ring, err = openRaw(ctx, e.l, s.open, addr); err != nil {
+		e := s.rings[kind]
+		if e.ring, err = openRaw(ctx, e.l, s.open, right.Rings[kind]); err != nil {
 			return err
 		}
 	}
@@ -151,19 +137,18 @@ func (s *session) exchange(ctx context.Context, m *measureRequest) (op func() (t
 		}
 		return func() (time.Duration, error) { return s.bareOp(ctx) }, s.group.sent, nil
 	}
-	for _, e := range s.rings {
-		if e.kind == m.Kind {
-			var total uint64
-			return func() (time.Duration, error) {
-				total += e.ring.bytesSent(4 * m.Elements)
-				defer e.ring.within(ctx)()
-				start := time.Now()
-				err := e.ring.do(4 * m.Elements)
-				return time.Since(start), err
-			}, func() uint64 { return total }, nil
-		}
+	e := s.rings[m.Kind]
+	if e == nil {
+		return nil, nil, fmt.Errorf("this process group has no socket ring of kind %q", m.Kind)
 	}
-	return nil, nil, fmt.Errorf("this process group has no socket ring of kind %q", m.Kind)
+	var total uint64
+	return func() (time.Duration, error) {
+		total += e.ring.bytesSent(4 * m.Elements)
+		defer e.ring.within(ctx)()
+		start := time.Now()
+		err := e.ring.do(4 * m.Elements)
+		return time.Since(start), err
+	}, func() uint64 { return total }, nil
 }
 
 // prepare makes a drill for a size.

@@ -5,19 +5,21 @@ import (
 	"time"
 )
 
-// Quantiles of a list of times.
+// Quantiles of a list of times, in microseconds.
 type Quantiles struct {
-	Median, P10, P90 time.Duration
+	Median float64 `json:"median"`
+	P10    float64 `json:"p10"`
+	P90    float64 `json:"p90"`
 }
 
 // QuantilesOf returns the quantiles by nearest rank, 0 without times. It sorts times.
 func QuantilesOf(times []time.Duration) Quantiles {
 	slices.Sort(times)
-	at := func(tenths int) time.Duration {
+	at := func(tenths int) float64 {
 		if len(times) == 0 {
 			return 0
 		}
-		return times[min(len(times)*tenths/10, len(times)-1)]
+		return micros(times[min(len(times)*tenths/10, len(times)-1)])
 	}
 	return Quantiles{Median: at(5), P10: at(1), P90: at(9)}
 }

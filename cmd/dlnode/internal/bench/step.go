@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -166,9 +163,6 @@ type StepReport struct {
 	Turns []StepRow `json:"turns"` // all turns, in order
 }
 
-// Add adds the result of a turn.
-func (r *StepReport) Add(row StepRow) { r.Turns = append(r.Turns, row) }
-
 // Settle sets Rows. Numbers of nodes keep the order of their first turns.
 func (r *StepReport) Settle() {
 	byNodes := map[int][]StepRow{}
@@ -185,13 +179,15 @@ func (r *StepReport) Settle() {
 	}
 }
 
-// WriteTable writes the results as a table.
-func (r *StepReport) WriteTable(out io.Writer) error {
-	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, strings.Join([]string{"nodes", "threads", "samples/s", "speedup", "step ms", "compute", "data", "round", "reduce", "update", "cpu", "allocs", "sent"}, "\t")+"\t")
+// Table returns a header and the results, formatted.
+func (r *StepReport) Table() [][]any {
+	t := [][]any{{"nodes", "threads", "samples/s", "speedup", "step ms", "compute", "data", "round", "reduce", "update", "cpu", "allocs", "sent"}}
 	for _, row := range r.Rows {
-		fmt.Fprintf(t, "%d\t%d\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t%.0f\t%s\t\n", row.Nodes, row.Threads, row.Samples,
-			ratio(row.Samples, r.Rows[0].Samples), row.Step, row.Compute, row.Data, row.Round, row.Reduce, row.Update, row.CPU, row.Allocs, Size(int64(row.Sent)))
+		cells := []any{row.Nodes, row.Threads, fixed(row.Samples, 0)}
+		for _, x := range []float64{ratio(row.Samples, r.Rows[0].Samples), row.Step, row.Compute, row.Data, row.Round, row.Reduce, row.Update, row.CPU} {
+			cells = append(cells, fixed(x, 2))
+		}
+		t = append(t, append(cells, fixed(row.Allocs, 0), Size(int64(row.Sent))))
 	}
-	return t.Flush()
+	return t
 }

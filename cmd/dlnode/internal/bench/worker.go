@@ -90,7 +90,7 @@ func (w *worker) answer(ctx context.Context, r request) (any, error) {
 			return nil, err
 		}
 		w.session = s
-		return s.addresses(), nil
+		return s.at, nil
 	case r.Link != nil:
 		return measureLink(ctx, r.Link, w.cfg.TLS)
 	case w.session == nil:

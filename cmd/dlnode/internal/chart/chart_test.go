@@ -250,13 +250,6 @@ func TestAConfusionMatrixShowsItsCounts(t *testing.T) {
 	}
 }
 
-func TestTheWorstMistakesComeFirst(t *testing.T) {
-	got := WorstOf([]Mistake{{Sample: 0, Lead: 0.8}, {Sample: 1, Lead: 0.2}, {Sample: 2, Lead: 1}}, 2)
-	if len(got) != 2 || got[0].Sample != 2 || got[1].Sample != 0 {
-		t.Errorf("the worst are %v, want samples 2 and 0", got)
-	}
-}
-
 // The middle of each image has the color that it was given.
 func TestASheetShowsTheColoursOfItsImages(t *testing.T) {
 	photos := []Photo{{Pixels: make([]float32, 12)}, {Pixels: make([]float32, 12), Caption: [2]string{"cat as dog", "sample 7"}}}

@@ -1,31 +1,14 @@
 package chart
 
 import (
-	"cmp"
 	"fmt"
 	"image"
 	"image/color"
 	"math"
-	"slices"
 
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 )
-
-// Mistake is a misclassified sample.
-type Mistake struct {
-	Sample      int // its index
-	Class       int
-	Predicted   int     // the predicted class
-	Probability float32 // of Predicted
-	Lead        float32 // Probability minus that of Class
-}
-
-// WorstOf sorts mistakes by descending Lead and returns the first n.
-func WorstOf(all []Mistake, n int) []Mistake {
-	slices.SortStableFunc(all, func(a, b Mistake) int { return cmp.Compare(b.Lead, a.Lead) })
-	return all[:min(n, len(all))]
-}
 
 // Photo is an image with a caption.
 type Photo struct {

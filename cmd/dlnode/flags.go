@@ -1,14 +1,20 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/startup"
 )
@@ -94,3 +100,75 @@ func (s *size) String() string {
 
 // Type implements pflag.Value.
 func (s *size) Type() string { return "size" }
+
+// encodingFlag is the flag of commands that read texts without a job. It is called like the field of jobs.
+type encodingFlag string
+
+func (e *encodingFlag) add(c *cobra.Command) {
+	c.Flags().Var(e, "encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)")
+}
+
+// Set implements pflag.Value.
+func (e *encodingFlag) Set(name string) error {
+	if _, err := charset.Lookup(name); err != nil {
+		return err
+	}
+	*e = encodingFlag(name)
+	return nil
+}
+
+// String implements pflag.Value.
+func (e *encodingFlag) String() string { return string(*e) }
+
+// Type implements pflag.Value.
+func (e *encodingFlag) Type() string { return "name" }
+
+// suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
+func suggestEncoding(err error) error {
+	if errors.Is(err, dataset.ErrEncoding) {
+		err = fmt.Errorf("%w\nFor this command, use the flag, for example: --encoding shift_jis", err)
+	}
+	return err
+}
+
+// checkCount checks a flag whose value 0 stands for a default, which zero describes.
+func checkCount(flag string, n int, zero string) error {
+	return field.Check(n >= 0, flag, n, "at least 1, or 0 for %s", zero)
+}
+
+// commandLine returns the command with the flags that were given, for a shell.
+func commandLine(c *cobra.Command, args ...string) string {
+	return shellText(slices.Concat(strings.Fields(c.CommandPath()), givenFlags(c), args))
+}
+
+// givenFlags returns the flags that the command was given, as arguments, without those whose names are in but.
+func givenFlags(c *cobra.Command, but ...string) (args []string) {
+	c.Flags().Visit(func(f *pflag.Flag) {
+		if !slices.Contains(but, f.Name) {
+			args = append(args, "--"+f.Name+"="+flagText(f))
+		}
+	})
+	return args
+}
+
+// shellText joins words into a shell command, quoting them where necessary.
+func shellText(words []string) string {
+	quoted := slices.Clone(words)
+	for i, w := range words {
+		if !plainWord.MatchString(w) {
+			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}
+
+// plainWord matches words that need no quoting.
+var plainWord = regexp.MustCompile(`^[\w./:,@%+=-]+$`)
+
+// flagText returns the value of a flag as it can be given again.
+func flagText(f *pflag.Flag) string {
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		return strings.Join(list.GetSlice(), ",")
+	}
+	return f.Value.String()
+}

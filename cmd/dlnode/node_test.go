@@ -19,19 +19,16 @@ func TestASecondNodeWithTheDefaultNameSaysThatItGetsAnother(t *testing.T) {
 	j.Name = "small"
 	first := filepath.Join(runsDir, j.Name, "host")
 	lock, err := rundir.Acquire(first, "node host")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer lock.Release()
 	var log bytes.Buffer
-	cfg, release, err := (&Main{}).ownConfig(j, runFlags{name: "host"}, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := &node{runCommand: runCommand{Main: quietMain(), name: "host"}, job: j, out: &console{log: slog.New(slog.NewTextHandler(&log, nil))}}
+	release, err := n.claimName()
+	check(t, err)
 	defer release()
-	_, err = rundir.Acquire(cfg.Dir, "test")
-	if locked := errors.As(err, new(*rundir.InUseError)); cfg.Gossip.Name != "host-2" || cfg.Dir != first+"-2" || !locked {
-		t.Errorf("the second node is %s in %s, locked: %v", cfg.Gossip.Name, cfg.Dir, locked)
+	_, err = rundir.Acquire(n.cfg.Dir, "test")
+	if locked := errors.As(err, new(*rundir.InUseError)); n.cfg.Gossip.Name != "host-2" || n.cfg.Dir != first+"-2" || !locked {
+		t.Errorf("the second node is %s in %s, locked: %v", n.cfg.Gossip.Name, n.cfg.Dir, locked)
 	}
 	for _, part := range []string{"level=WARN", "dir=" + first, "(node host, since", "name=host-2"} {
 		if !strings.Contains(log.String(), part) {

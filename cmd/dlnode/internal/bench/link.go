@@ -3,10 +3,8 @@ package bench
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/subtle"
 	"crypto/tls"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -63,8 +61,7 @@ func listenFar(addr string) (*farEnd, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &farEnd{l: l, key: make([]byte, keyBytes)}
-	_, _ = rand.Read(f.key) // never fails
+	f := &farEnd{l: l, key: randomBytes(keyBytes)}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	f.tasks.Go(f.accept)
 	return f, nil
@@ -138,50 +135,51 @@ func (f *farEnd) close() {
 }
 
 // measureLink measures the link from a far end to this worker.
-func measureLink(ctx context.Context, r *linkRequest, protection *tls.Config) (*linkReply, error) {
+func measureLink(ctx context.Context, r *linkRequest, protection *tls.Config) (*LinkResult, error) {
 	if r.During <= 0 || r.During > time.Hour {
 		return nil, fmt.Errorf("the link test duration must be greater than 0 and at most 1h, got %s", r.During)
 	}
-	var reply linkReply
+	var reply LinkResult
 	var err error
 	each := r.During / 4
-	if reply.TCPRoundTrips, err = rawRoundTrips(ctx, r.Raw, each); err != nil {
+	if reply.TCP, err = rawRoundTrips(ctx, r.Raw, each); err != nil {
 		return nil, fmt.Errorf("measuring TCP round trips to %s: %w", r.Raw.Addr, err)
 	}
 	client := rpc.NewClient(rpc.ClientConfig{MaxBlobBytes: maxBlobBytes, TLS: protection})
 	defer client.Close()
-	reply.GRPCRoundTrips, err = timed(each, func() error {
+	reply.GRPC, err = timed(each, func() error {
 		_, err := client.Ping(ctx, r.Addr, 0)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if reply.TCPBytes, err = rawThroughput(ctx, r.Raw, each); err != nil {
+	if reply.TCPBandwidth, err = rawThroughput(ctx, r.Raw, each); err != nil {
 		return nil, fmt.Errorf("measuring TCP throughput from %s: %w", r.Raw.Addr, err)
 	}
-	reply.GRPCBytes, err = fetchThroughput(ctx, client, r.Addr, reply.TCPBytes, each)
+	reply.GRPCBandwidth, err = fetchThroughput(ctx, client, r.Addr, reply.TCPBandwidth, each)
 	return &reply, err
 }
 
 // warmTrips are the first calls, which are not counted.
 const warmTrips = 20
 
-// timed repeats f for a while and returns the time of each call.
-func timed(during time.Duration, f func() error) (times []time.Duration, err error) {
+// timed repeats f for a while and returns the quantiles of its time.
+func timed(during time.Duration, f func() error) (Quantiles, error) {
 	for range warmTrips {
 		if err := f(); err != nil {
-			return nil, err
+			return Quantiles{}, err
 		}
 	}
+	var times []time.Duration
 	for start := time.Now(); len(times) < warmTrips || time.Since(start) < during && len(times) < 20000; {
 		at := time.Now()
 		if err := f(); err != nil {
-			return nil, err
+			return Quantiles{}, err
 		}
 		times = append(times, time.Since(at))
 	}
-	return times, nil
+	return QuantilesOf(times), nil
 }
 
 // dialFar connects to a far end until ctx ends, and sends the key and the first byte.
@@ -198,15 +196,14 @@ func dialFar(ctx context.Context, to farAddr, what byte) (c net.Conn, release fu
 	return c, release, nil
 }
 
-func rawRoundTrips(ctx context.Context, addr farAddr, during time.Duration) ([]time.Duration, error) {
+func rawRoundTrips(ctx context.Context, addr farAddr, during time.Duration) (Quantiles, error) {
 	c, release, err := dialFar(ctx, addr, echoes)
 	if err != nil {
-		return nil, err
+		return Quantiles{}, err
 	}
 	defer release()
 	b := make([]byte, echoBytes)
 	return timed(during, func() error {
-		binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)+1)
 		if _, err := c.Write(b); err != nil {
 			return err
 		}
@@ -215,51 +212,109 @@ func rawRoundTrips(ctx context.Context, addr farAddr, during time.Duration) ([]t
 	})
 }
 
-// rawThroughput returns the bytes per second from a far end. The first half of the time is not counted, since TCP needs it to find
-// the link's rate.
+// throughput repeats receive, which returns a number of bytes, for a while and at least once. It returns the rate in GB/s.
+func throughput(during time.Duration, receive func() (int, error)) (float64, error) {
+	start, bytes := time.Now(), 0
+	for bytes == 0 || time.Since(start) < during {
+		n, err := receive()
+		if err != nil {
+			return 0, err
+		}
+		bytes += n
+	}
+	return AlgorithmBandwidth(int64(bytes), time.Since(start)), nil
+}
+
+// rawThroughput returns the rate from a far end. The first half of the time is not counted, since TCP needs it to find the link's rate.
 func rawThroughput(ctx context.Context, addr farAddr, during time.Duration) (float64, error) {
 	c, release, err := dialFar(ctx, addr, pours)
 	if err != nil {
 		return 0, err
 	}
 	defer release()
-	if _, err := take(c, during/2); err != nil {
-		return 0, err
-	}
-	return take(c, during/2)
-}
-
-// take reads for a while and returns the bytes per second.
-func take(c net.Conn, during time.Duration) (perSecond float64, err error) {
 	b := make([]byte, pieceBytes)
-	start, bytes := time.Now(), 0
-	for time.Since(start) < during {
-		n, err := c.Read(b)
-		if err != nil {
-			return 0, err
-		}
-		bytes += n
-	}
-	return float64(bytes) / time.Since(start).Seconds(), nil
-}
-
-// fetchThroughput returns the bytes per second of copying blobs. The size of a blob is what TCP sends in a third of the time; the
-// first one is not counted.
-func fetchThroughput(ctx context.Context, client *rpc.Client, addr string, guess float64, during time.Duration) (float64, error) {
-	size := uint64(min(max(guess*during.Seconds()/3, 1<<16), 64<<20))
-	fetch := func() error {
-		_, err := client.Fetch(ctx, addr, rpc.FetchRequest{Transition: size})
-		return err
-	}
-	if err := fetch(); err != nil {
+	read := func() (int, error) { return c.Read(b) }
+	if _, err := throughput(during/2, read); err != nil {
 		return 0, err
 	}
-	start, bytes := time.Now(), uint64(0)
-	for bytes == 0 || time.Since(start) < during/2 {
-		if err := fetch(); err != nil {
-			return 0, err
-		}
-		bytes += size
+	return throughput(during/2, read)
+}
+
+// fetchThroughput returns the rate of copying blobs. The size of a blob is what TCP, at the rate tcp, sends in a third of the time; the
+// first one is not counted.
+func fetchThroughput(ctx context.Context, client *rpc.Client, addr string, tcp float64, during time.Duration) (float64, error) {
+	size := int(min(max(tcp*1e9*during.Seconds()/3, 1<<16), 64<<20))
+	fetch := func() (int, error) {
+		_, err := client.Fetch(ctx, addr, rpc.FetchRequest{Transition: uint64(size)})
+		return size, err
 	}
-	return float64(bytes) / time.Since(start).Seconds(), nil
+	if _, err := fetch(); err != nil {
+		return 0, err
+	}
+	return throughput(during/2, fetch)
+}
+
+// LinkResult has the measurements of the link from one worker to another.
+type LinkResult struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+
+	// Round trips of a small message, in microseconds.
+	TCP  Quantiles `json:"tcp_round_trip_us"`
+	GRPC Quantiles `json:"grpc_round_trip_us"`
+
+	// Throughput in GB/s.
+	TCPBandwidth  float64 `json:"tcp_gb_s"`
+	GRPCBandwidth float64 `json:"grpc_gb_s"` // of copying a state, as a joining node does
+}
+
+// LinkReport has the results for all links.
+type LinkReport struct {
+	When    time.Time    `json:"when"`
+	Workers []Worker     `json:"workers"`
+	Links   []LinkResult `json:"links"`
+}
+
+// fewWorkers is the greatest number of workers for which all pairs are measured.
+const fewWorkers = 4
+
+// Links measures the links between workers one at a time, in both directions: all pairs of a few workers, neighbors in a ring
+// of many. Each takes about the time during.
+func (c *Conductor) Links(ctx context.Context, during time.Duration, progress func(text string)) (*LinkReport, error) {
+	r := &LinkReport{When: time.Now(), Workers: c.Workers}
+	for _, p := range pairs(len(c.Workers)) {
+		from, to := c.Workers[p[0]], c.Workers[p[1]]
+		progress(from.Name + " to " + to.Name)
+		link, err := ask[LinkResult](ctx, c, p[1], request{Link: &linkRequest{Addr: from.Addr, Raw: from.link, During: during}})
+		if err != nil {
+			return r, err
+		}
+		link.From, link.To = from.Name, to.Name
+		r.Links = append(r.Links, link)
+	}
+	return r, nil
+}
+
+// pairs lists the links to measure, as sender and receiver.
+func pairs(n int) (all [][2]int) {
+	for i := range n {
+		for j := i + 1; j < n; j++ {
+			if n <= fewWorkers || j == i+1 || i == 0 && j == n-1 {
+				all = append(all, [2]int{i, j}, [2]int{j, i})
+			}
+		}
+	}
+	return all
+}
+
+// Table returns a header and the results, formatted.
+func (r *LinkReport) Table() [][]any {
+	t := [][]any{{"from", "to", "TCP round trip", "p10–p90", "gRPC round trip", "p10–p90", "TCP", "gRPC", "of TCP"}}
+	for _, l := range r.Links {
+		t = append(t, []any{
+			l.From, l.To, fixed(l.TCP.Median, 0) + " µs", fixed(l.TCP.P10, 0) + "–" + fixed(l.TCP.P90, 0), fixed(l.GRPC.Median, 0) + " µs", fixed(l.GRPC.P10, 0) + "–" + fixed(l.GRPC.P90, 0),
+			fixed(8*l.TCPBandwidth, 2) + " Gbit/s", fixed(8*l.GRPCBandwidth, 2) + " Gbit/s", share(ratio(l.GRPCBandwidth, l.TCPBandwidth)),
+		})
+	}
+	return t
 }

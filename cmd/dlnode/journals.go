@@ -1,0 +1,80 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/launch/runlog"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/observe"
+)
+
+// openLog reads the journals of a run, and prints which lines can't be used.
+func (m *Main) openLog(dir string, open func(dir string) (*runlog.Log, error)) (*runlog.Log, error) {
+	l, err := open(dir)
+	if errors.Is(err, journal.ErrSeveralRuns) {
+		return nil, exit(codeForeign, err)
+	}
+	if err != nil {
+		return nil, exit(codeData, suggestRun(err))
+	}
+	m.reportLines(dir, l.Flaws, l.Torn)
+	if l.Old > 0 {
+		m.notef("%s: %s without checksums, written by an older dlnode release", dir, ui.Plural(l.Old, "journal line"))
+	}
+	return l, nil
+}
+
+// maxFlaws is the maximum number of corrupt journal lines that are printed.
+const maxFlaws = 8
+
+// reportLines prints which journal lines were changed after they were written, and how many are incomplete.
+func (m *Main) reportLines(dir string, flaws []journal.Flaw, torn int) {
+	for _, f := range flaws[:min(maxFlaws, len(flaws))] {
+		m.notef("%v", f)
+	}
+	if n := len(flaws) - maxFlaws; n > 0 {
+		m.notef("and %s more like these", ui.Plural(n, "line"))
+	}
+	if torn > 0 {
+		m.notef("%s: skipped %s left incomplete by a killed node", dir, ui.Plural(torn, "journal line"))
+	}
+}
+
+// openHistory opens the journals of a run for its curves.
+func openHistory(dir string) (*observe.History, error) {
+	h, err := observe.Open(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, exit(codeData, suggestRun(err))
+	}
+	return h, err
+}
+
+// readRuns reads the journals of runs, and prints which lines can't be used. No two of the runs have the same name.
+func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observe.History, err error) {
+	for _, dir := range dirs {
+		h, err := openHistory(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		m.reportLines(dir, h.Flaws(), h.Torn())
+		runs, histories = append(runs, new(h.Run())), append(histories, h)
+	}
+	makeNamesUnique(runs, dirs)
+	return runs, histories, nil
+}
+
+// makeNamesUnique names runs by their whole paths if their directories have the same name.
+func makeNamesUnique(runs []*observe.Run, dirs []string) {
+	count := map[string]int{}
+	for _, r := range runs {
+		count[r.Name]++
+	}
+	for i, r := range runs {
+		if count[r.Name] > 1 || strings.Trim(r.Name, ".") == "" {
+			r.Name = dirs[i]
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"text/tabwriter"
+
+	"golang.org/x/term"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+)
+
+// A printer is standard output or standard error. It records the first error of writing, which fails the command when it has ended,
+// so commands need not check what they print. It is safe for concurrent use.
+type printer struct {
+	w        io.Writer
+	terminal *os.File  // w, if that is a terminal that supports control sequences
+	look     ui.Config // of a terminal
+	meter    *progressMeter
+
+	mu  sync.Mutex // orders the calls of w
+	err atomic.Pointer[error]
+}
+
+// newPrinter returns a printer for w. See https://no-color.org for NO_COLOR.
+func (m *Main) newPrinter(w io.Writer) *printer {
+	p := &printer{w: w, meter: m.meter}
+	if f := asTerminal(w); f != nil && m.getenv("TERM") != "dumb" {
+		locale := strings.ToLower(cmp.Or(m.getenv("LC_ALL"), m.getenv("LC_CTYPE"), m.getenv("LANG")))
+		utf8 := strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8")
+		p.terminal, p.look = f, ui.Config{ASCII: !utf8, Color: m.getenv("NO_COLOR") == ""}
+	}
+	return p
+}
+
+// asTerminal returns the file of a stream if it is a terminal, and nil otherwise.
+func asTerminal(stream any) *os.File {
+	if f, ok := stream.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return f
+	}
+	return nil
+}
+
+// interactive reports whether the output goes to a terminal that supports control sequences. All other output has a fixed format,
+// which programs may parse.
+func (p *printer) interactive() bool { return p.terminal != nil }
+
+// Write implements io.Writer. It first ends a line of progress.
+func (p *printer) Write(b []byte) (int, error) {
+	p.meter.end()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n, err := p.w.Write(b)
+	p.record(err)
+	return n, err
+}
+
+func (p *printer) record(err error) {
+	if err != nil {
+		p.err.CompareAndSwap(nil, &err)
+	}
+}
+
+// failure returns the first error of writing, or nil.
+func (p *printer) failure() error { return *cmp.Or(p.err.Load(), new(error)) }
+
+func (p *printer) printf(format string, args ...any) { fmt.Fprintf(p, format, args...) }
+
+// lines prints each text on a line.
+func (p *printer) lines(all ...string) {
+	for _, line := range all {
+		fmt.Fprintln(p, line)
+	}
+}
+
+// style returns how messages are formatted.
+func (p *printer) style() ui.Style {
+	if !p.interactive() {
+		return ui.Style{}
+	}
+	return ui.Style{Width: ui.TerminalWidth(p.terminal), Color: p.look.Color}
+}
+
+// messagef is like printf, but wraps and colors the text on a terminal.
+func (p *printer) messagef(format string, args ...any) {
+	fmt.Fprint(p, p.style().Format(fmt.Sprintf(format, args...)))
+}
+
+// notef prints a line to standard error, after the program's name.
+func (m *Main) notef(format string, args ...any) {
+	m.stderr.messagef("dlnode: %s\n", fmt.Sprintf(format, args...))
+}
+
+// noteLine returns a note as a line for people.
+func noteLine(n dataset.Note) string {
+	if n.Warning {
+		return "warning: " + n.Text
+	}
+	return n.Text
+}
+
+// json prints a value as indented JSON.
+func (p *printer) json(v any) {
+	enc := json.NewEncoder(p)
+	enc.SetIndent("", "  ")
+	p.record(enc.Encode(v))
+}
+
+// jsonLine prints a value as one line of JSON. It prints nothing after an error, so that a stream of lines has no gap.
+func (p *printer) jsonLine(v any) {
+	if p.failure() == nil {
+		p.record(json.NewEncoder(p).Encode(v))
+	}
+}
+
+// A table holds rows of cells, which are formatted as by fmt.Sprint. Rows may differ in length.
+type table [][]any
+
+func (t *table) add(cells ...any) { *t = append(*t, cells) }
+
+// table prints left-aligned columns.
+func (p *printer) table(t table) { p.columns(t, 0, "\n") }
+
+// numbers prints right-aligned columns.
+func (p *printer) numbers(t table) { p.columns(t, tabwriter.AlignRight, "\t\n") }
+
+func (p *printer) columns(t table, align uint, end string) {
+	w := tabwriter.NewWriter(p, 0, 0, 2, ' ', align)
+	for _, row := range t {
+		fmt.Fprint(w, joinFunc(row, "\t", func(cell any) string { return ui.Clean(fmt.Sprint(cell)) }), end)
+	}
+	p.record(w.Flush())
+}
+
+// display returns a display, which redraws its last line on a terminal. The caller must close it.
+func (p *printer) display() *ui.Display {
+	if p.meter.end(); p.interactive() {
+		return ui.Open(p.terminal, p.look)
+	}
+	return plainDisplay(p)
+}
+
+// plainDisplay returns a display that only appends lines.
+func plainDisplay(w io.Writer) *ui.Display { return ui.Start(w, ui.Config{}, func() int { return 0 }) }

@@ -1,0 +1,74 @@
+package predict
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/family"
+)
+
+// IsPublished reports whether path refers to a published model and not to checkpoints: it is a name on the Hugging Face Hub, or a
+// directory with a model's configuration. A run stays a run if its user keeps a config.json in it.
+func IsPublished(path string) bool {
+	if _, err := os.Stat(filepath.Join(path, family.ConfigFile)); err != nil {
+		return hub.IsName(path, "")
+	}
+	_, noRun := locate.Find(path)
+	return noRun != nil
+}
+
+// published opens a published model with its own head and labels. The weights are downloaded only if the settings are supported.
+func (o Opener) published(ctx context.Context, name string) (*Run, error) {
+	files, err := hub.Open(ctx, name, o.Env)
+	if err != nil {
+		return nil, err
+	}
+	model, err := family.Open(files.Dir, family.Options{})
+	if err != nil {
+		return nil, err
+	}
+	if model.Head == family.Embedding && model.Length > 0 {
+		return nil, fmt.Errorf("%s is a text encoder without a head that classifies whole texts: compute embeddings with dlnode embed or "+
+			"infer.LoadEncoder, or train a classifier with dlnode init DATA --from %[1]s", name)
+	}
+	weights, err := files.Weights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	snap, err := model.Snapshot(weights)
+	if err == nil && len(model.Dropped) > 0 {
+		o.Notify(dataset.Note{Warning: true, Text: fmt.Sprintf("%s: unused tensors in the file: %s", name, diag.List(model.Dropped))}, nil)
+	}
+	return &Run{Path: files.Name, Snapshot: snap}, err
+}
+
+// ErrRun is matched by the error of [Encoder] for the directory of a run.
+var ErrRun = errors.New("this is a dlnode run, not a Hugging Face model directory")
+
+// Encoder returns the directory of a published model that is to compute embeddings. For a name on the Hub, it downloads the weights, but
+// only if the model's configuration is supported.
+func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err error) {
+	files, err := hub.Open(ctx, name, env)
+	if err != nil {
+		if _, noRun := locate.Find(name); noRun == nil {
+			err = fmt.Errorf("%s: %w", name, ErrRun)
+		}
+		return "", err
+	}
+	config, err := os.ReadFile(filepath.Join(files.Dir, family.ConfigFile))
+	if err != nil {
+		return "", err
+	}
+	if _, err := family.FromConfig(config, family.Options{Head: family.Embedding}); err != nil {
+		return "", fmt.Errorf("%s: %s: %w", name, family.ConfigFile, err)
+	}
+	_, err = files.Weights(ctx)
+	return files.Dir, err
+}
