@@ -12,7 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -156,7 +156,7 @@ func specOn(on string) (dataset.Spec, error) {
 	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
 		return nil, nil
 	}
-	if files, err := tabular.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
+	if files, err := source.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
 		return nil, nil
 	}
 	arg, err := parseSpec(on)

@@ -5,14 +5,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/hub"
-	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/family"
 )
 
@@ -21,9 +19,6 @@ const (
 	textLength = 256
 	chatLength = 1024
 )
-
-// jsonFile matches the names of files that can contain chats.
-var jsonFile = regexp.MustCompile(`(?i)\.(json|jsonl|ndjson)(\.gz)?$`)
 
 // baseModel is a published model in the form in which a job trains it.
 type baseModel struct {
@@ -90,10 +85,10 @@ func (b baseModel) guess(ctx context.Context, data string, cmd *initCommand, env
 		return fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[kind], cmd.from, modelNeeds[b.input()])
 	}
 	if b.input() == languageInput {
-		switch file := cmp.Or(guess.TableIn(data), data); {
-		case jsonFile.MatchString(file):
+		switch file := cmp.Or(source.TableIn(data), data); {
+		case source.KindOf(file) == source.JSON:
 			return &dataset.Guess{Spec: b.chats(data)}, nil
-		case tabular.IsTable(file):
+		case source.IsTable(file):
 			return nil, mismatch("csv")
 		}
 	}
