@@ -16,21 +16,13 @@ import (
 
 // adaptedTask returns a task in which adapters of some layers and the last layer learn.
 func adaptedTask(t *testing.T, layers ...string) *Task {
-	t.Helper()
-	j, train, test, err := testjobs.Stopping()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Numerics = numerics.Newest
-	j.Model = []job.Section{
-		nn.NewDense(200, "tanh"), nn.NewDense(12, "relu"), nn.NewReshape(3, 4), nn.NewMultiHeadAttention(2, 3), nn.NewFlatten(), nn.NewDense(3, "softmax"),
-	}
-	j.Lora = &nn.Lora{Rank: 2, Alpha: 3, Layers: layers, Trainable: []string{"dense_2"}}
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
+	return changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.Numerics = numerics.Newest
+		j.Model = []job.Section{
+			nn.NewDense(200, "tanh"), nn.NewDense(12, "relu"), nn.NewReshape(3, 4), nn.NewMultiHeadAttention(2, 3), nn.NewFlatten(), nn.NewDense(3, "softmax"),
+		}
+		j.Lora = &nn.Lora{Rank: 2, Alpha: 3, Layers: layers, Trainable: []string{"dense_2"}}
+	})
 }
 
 // States hold only the trainable tensors, and the model is that of a run whose states have all tensors.
@@ -48,14 +40,8 @@ func TestStatesHaveOnlyAdapters(t *testing.T) {
 		if n := task.Trained.NumParams(); n != c.learn || (task.Backbone != nil) != c.backbone {
 			t.Errorf("adapters of %v: a state has %d parameters, want %d; there is a backbone: %v", c.layers, n, c.learn, task.Backbone != nil)
 		}
-		got, err := Fit(t.Context(), task, 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		want, err := Fit(t.Context(), withoutBackboneRun(t, task), 2, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must(Fit(t.Context(), task, 2, nil))(t)
+		want := must(Fit(t.Context(), withoutBackboneRun(t, task), 2, nil))(t)
 		if got.Model != want.Model || !slices.Equal(got.Params, want.Params) {
 			t.Errorf("adapters of %v: model %x, want %x", c.layers, got.Model[:4], want.Model[:4])
 		}
@@ -86,34 +72,21 @@ func TestTheModelOfAnEpochSharesItsFrozenTensors(t *testing.T) {
 
 func TestACheckpointHasTheFrozenTensors(t *testing.T) {
 	t.Parallel()
-	task := adaptedTask(t)
-	s := task.Start()
-	for i := range s.params {
-		s.params[i] = float32(i)
-	}
-	snap := Snapshot(task, s)
-	names := func(all []checkpoint.Tensor) (names []string) {
-		for _, x := range all {
-			names = append(names, x.Name)
+	for name, task := range map[string]*Task{"adapters": adaptedTask(t), "backbone": backboneTask(t)} {
+		fit := must(Fit(t.Context(), task, 1, nil))(t)
+		s := must(FromSnapshot(task, fit.Snapshot()))(t)
+		snap := Snapshot(task, s)
+		whole := tensors.Of(task.Model, "", fit.Params)
+		if !slices.EqualFunc(snap.Model, whole, func(a, b checkpoint.Tensor) bool { return a.Name == b.Name && slices.Equal(a.Data, b.Data) }) {
+			t.Errorf("%s: the checkpoint does not have the tensors of the whole model", name)
 		}
-		return names
-	}
-	if got, want := names(snap.Model), names(tensors.Of(task.Model, "", make([]float32, task.Model.NumParams()))); !slices.Equal(got, want) {
-		t.Errorf("a checkpoint has %v, want %v", got, want)
-	}
-	back, err := FromSnapshot(task, snap)
-	if err != nil || !slices.Equal(back.params, s.params) {
-		t.Errorf("the state comes back as another one (%v)", err)
-	}
-	p, err := inference.NewPredictor(snap, task.Train.Info().Input)
-	if err != nil {
-		t.Fatal(err)
-	}
-	x := make([]float32, task.Model.InputLen())
-	if _, err := task.Train.Read(0, x, make([]float32, task.Model.TargetLen())); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := must(p.Predict(t.Context(), x))(t), must(task.Predict(t.Context(), task.WholeParams(s.params), x))(t); !slices.Equal(got, want) {
-		t.Errorf("the model of the checkpoint predicts %v, that of the state %v", got, want)
+		if checkpoint.ModelDigest(snap) != fit.Model || Digest(task, s) != fit.State {
+			t.Errorf("%s: the state comes back as another one", name)
+		}
+		x, _ := inputs(t, task.Test)
+		p := must(inference.NewPredictor(snap, task.Test.Info().Input))(t)
+		if !slices.Equal(must(p.Predict(t.Context(), x))(t), must(task.Predict(t.Context(), must(task.LoadModel(snap))(t), x))(t)) {
+			t.Errorf("%s: the predictor and the task predict differently", name)
+		}
 	}
 }

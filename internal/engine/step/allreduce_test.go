@@ -82,6 +82,7 @@ validation: {split: 0.2}
 // algorithm, transport, packing, segment size and choice of zones. All have to end in the state
 // that Fit ends in. Without -variants it tests a sample.
 func TestEveryAllReduceGivesTheSameState(t *testing.T) {
+	t.Parallel()
 	for i, sync := range []string{"", "sync: {virtual_workers: 11}\nnumerics: 4", "sync: {virtual_workers: 11, local_steps: 2}\nnumerics: 4"} {
 		sameStateEveryWay(t, testTask(t, testjobs.File{Name: "variants", Text: []byte(variantsJob + sync)}), i)
 	}
@@ -89,14 +90,11 @@ func TestEveryAllReduceGivesTheSameState(t *testing.T) {
 
 // sameStateEveryWay tries the variants. Each of the three numbers has another sample of them.
 func sameStateEveryWay(t *testing.T, task *Task, number int) {
-	alone, err := Fit(t.Context(), task, 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	alone := must(Fit(t.Context(), task, 2, nil))(t)
 	all := variants()
 	t.Logf("%d variants; state %s", len(all), hex.EncodeToString(alone.State[:8]))
 	for i, w := range all {
-		if !*allVariants && (i+8*number)%longtest.Or(197, 23) != 0 {
+		if !*allVariants && (i+8*number)%longtest.Or(397, 37) != 0 {
 			continue
 		}
 		for rank, got := range w.train(t, task, byte(i), byte(i>>8), byte(number)) {

@@ -1,16 +1,13 @@
 package step
 
 import (
-	"context"
 	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -21,20 +18,12 @@ import (
 // backboneTask returns a task whose first layers are frozen, and early stopping that restores the best weights.
 func backboneTask(t *testing.T) *Task {
 	t.Helper()
-	j, train, test, err := testjobs.Stopping()
-	if err != nil {
-		t.Fatal(err)
-	}
-	frozen := nn.NewDense(200, "tanh")
-	frozen.Trainable = false
-	small := nn.NewDense(8, "relu")
-	small.Trainable = false
-	j.Numerics = numerics.Newest
-	j.Model = []job.Section{frozen, small, nn.NewDropout(0.2), nn.NewDense(16, "relu"), nn.NewDense(3, "softmax")}
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	frozen, small := nn.NewDense(200, "tanh"), nn.NewDense(8, "relu")
+	frozen.Trainable, small.Trainable = false, false
+	task := changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.Numerics = numerics.Newest
+		j.Model = []job.Section{frozen, small, nn.NewDropout(0.2), nn.NewDense(16, "relu"), nn.NewDense(3, "softmax")}
+	})
 	if task.Backbone == nil {
 		t.Fatal("the task has no backbone")
 	}
@@ -60,17 +49,11 @@ const entryHead = 13 // bytes of a sample in Backbone.Export, besides label and 
 func TestCachedFeaturesGiveIdenticalResults(t *testing.T) {
 	t.Parallel()
 	task := backboneTask(t)
-	want, err := Fit(t.Context(), withoutBackboneRun(t, task), 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must(Fit(t.Context(), withoutBackboneRun(t, task), 2, nil))(t)
 	for _, room := range []int64{1 << 30, 5000, 0} { // the second is full after some samples
 		task := backboneTask(t)
 		task.Backbone.Limit(room)
-		got, err := Fit(t.Context(), task, 3, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must(Fit(t.Context(), task, 3, nil))(t)
 		if got.Model != want.Model || got.Steps != want.Steps || !slices.Equal(got.Params, want.Params) {
 			t.Errorf("with %d bytes for features: model %x after %d steps, want %x after %d", room, got.Model[:4], got.Steps, want.Model[:4], want.Steps)
 		}
@@ -81,52 +64,10 @@ func TestCachedFeaturesGiveIdenticalResults(t *testing.T) {
 	}
 }
 
-func TestACheckpointHasTheBackbone(t *testing.T) {
-	t.Parallel()
-	task := backboneTask(t)
-	fit, err := Fit(context.Background(), task, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := task.Start()
-	copy(s.params, fit.Params[task.Backbone.Model.NumParams():])
-	snap := Snapshot(task, s)
-	if got := checkpoint.ModelDigest(snap); got != fit.Model {
-		t.Errorf("the model of the last state is %x, want %x", got[:4], fit.Model[:4])
-	}
-	back, err := FromSnapshot(task, snap)
-	if err != nil || !slices.Equal(back.params, s.params) {
-		t.Errorf("the state comes back as another one (%v)", err)
-	}
-	p, err := inference.NewPredictor(snap, task.Test.Info().Input)
-	if err != nil {
-		t.Fatal(err)
-	}
-	x := make([]float32, p.Model.InputLen())
-	if _, err := task.Test.Read(0, x, make([]float32, 1)); err != nil {
-		t.Fatal(err)
-	}
-	params, err := task.LoadModel(snap)
-	if err != nil {
-		t.Fatal(err)
-	}
-	one, err := p.Predict(t.Context(), x)
-	if err != nil {
-		t.Fatal(err)
-	}
-	other, err := task.Predict(t.Context(), params, x)
-	if err != nil || !slices.Equal(one, other) {
-		t.Errorf("the predictor says %v, the task %v (%v)", one, other, err)
-	}
-}
-
 func TestImportedFeaturesAreVerifiedAndCached(t *testing.T) {
 	t.Parallel()
 	one, other := backboneTask(t), backboneTask(t)
-	want, err := Fit(t.Context(), one, 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must(Fit(t.Context(), one, 2, nil))(t)
 	all := one.Train.Len() + one.Validation.Len()
 	var n int
 	for batches := 0; ; batches++ { // in batches of about twenty samples
@@ -138,10 +79,7 @@ func TestImportedFeaturesAreVerifiedAndCached(t *testing.T) {
 		if _, err := other.Backbone.Import(t.Context(), wrong); len(b) > 0 && err == nil {
 			t.Fatal("corrupt features were accepted")
 		}
-		took, err := other.Backbone.Import(t.Context(), b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		took := must(other.Backbone.Import(t.Context(), b))(t)
 		if n += took; took == 0 {
 			if n != all || batches < 3 {
 				t.Errorf("features of %d samples in %d batches, want %d", n, batches, all)
@@ -149,10 +87,7 @@ func TestImportedFeaturesAreVerifiedAndCached(t *testing.T) {
 			break
 		}
 	}
-	got, err := Fit(t.Context(), other, 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must(Fit(t.Context(), other, 2, nil))(t)
 	if got.Model != want.Model || cached(other) != 0 {
 		t.Errorf("with the features of another process: model %x, want %x; %d samples were computed again", got.Model[:4], want.Model[:4], cached(other))
 	}

@@ -4,10 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/job"
 )
 
 // A process that is alone sums large dense layers band by band: directly with one or two microbatches, and in integers with more.
@@ -32,39 +29,19 @@ func TestBandsDoNotChangeABit(t *testing.T) {
 				if testing.Short() && (name != "one unit" || micro != 4) {
 					t.Skip("an emulator takes minutes for all")
 				}
-				if micro != 4 {
+				if micro != 4 || name == "very wide" || name == "adapter" || name == "branches" {
 					longtest.Only(t)
 				}
-				j, err := job.Parse("wide.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 21, test_samples: 4, features: %d, classes: 3}}
+				t.Parallel()
+				task := textTask(t, `data: {synthetic: {samples: 21, test_samples: 4, features: %d, classes: 3}}
 model: [%s]
 loss: sparse_categorical_crossentropy
 batch: {global: 8, microbatch: %d}
 epochs: 1
-`, c.features, c.model, micro))
-				if err != nil {
-					t.Fatal(err)
-				}
-				data, _, err := task.OpenData(t.Context(), j, dataset.Env{})
-				if err != nil {
-					t.Fatal(err)
-				}
-				task, err := NewTask(j, data, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				whole, err := NewRecomputer(task, nil, 1)
-				if err != nil {
-					t.Fatal(err)
-				}
+`, c.features, c.model, micro)
+				whole := must(NewRecomputer(task, nil, 1))(t)
 				defer whole.Close()
-				want, err := whole.fit(t.Context(), nil)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got, err := Fit(t.Context(), task, 3, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				got, want := must(Fit(t.Context(), task, 3, nil))(t), must(whole.fit(t.Context(), nil))(t)
 				if got.State != want.State {
 					t.Errorf("the state is %x, and %x without bands", got.State, want.State)
 				}

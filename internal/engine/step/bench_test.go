@@ -34,20 +34,13 @@ func BenchmarkStep(b *testing.B) {
 }
 
 func benchmarkStep(b *testing.B, t *Task, threads int) {
-	f := newSolo(t, t.Start(), threads)
-	defer f.pool.Close()
-	step := func() {
-		if err := f.next(b.Context()); err != nil {
-			b.Fatal(err)
-		}
-		f.Commit()
-	}
+	f := solo(b, t, threads)
 	for range 20 {
-		step()
+		f.advance(b)
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		step()
+		f.advance(b)
 	}
 	b.ReportMetric(float64(t.Plan.Global)*float64(b.N)/b.Elapsed().Seconds(), "samples/s")
 }
@@ -68,9 +61,6 @@ func mnistTask(tb testing.TB, units []int, global, micro int) *Task {
 	j.Model = append(j.Model, nn.NewDense(10, "softmax"))
 	j.Optimizer, _ = optim.NewSpec("adam")
 	j.Batch, j.Epochs = job.Batch{Global: global, Microbatch: micro}, 1<<20
-	t, err := NewTask(j, train, nil)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	t := must(NewTask(j, train, nil))(tb)
 	return t
 }

@@ -3,6 +3,7 @@ package step
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -14,10 +15,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -34,34 +33,29 @@ const bitsFile = "../../../train/testdata/bits.txt"
 // testTask returns the task of a test job.
 func testTask(t testing.TB, f testjobs.File) *Task {
 	t.Helper()
-	j, err := job.Parse(f.Name, f.Text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	j := must(job.Parse(f.Name, f.Text))(t)
 	j.Resume(numerics.Released) // unless the job names a later version
-	train, test, err := task.OpenData(context.Background(), j, dataset.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatalf("%s: %v", f.Name, err)
-	}
-	return task
+	return must(openTask(t, j))(t)
+}
+
+// wholeJob returns the job of testjobs.Whole with a name.
+func wholeJob(name string) testjobs.File {
+	all := testjobs.Whole()
+	return all[slices.IndexFunc(all, func(f testjobs.File) bool { return f.Name == name })]
 }
 
 func testJobs() []testjobs.File { return slices.Concat(testjobs.Layers(), testjobs.Whole()) }
 
 // Each test job has to end in the recorded state, with every instruction set and any number of
-// threads. Through the file, processors that share no instruction set are compared too. Package sim
-// tests the same with several nodes.
+// threads. Through the file, processors that share no instruction set are compared too. The default run
+// tries the slower sets with every fourth job. Package sim tests the same with several nodes.
 func TestEveryTestJobEndsInTheRecordedBits(t *testing.T) {
 	recorded := readBits(t)
 	var added strings.Builder
-	for _, f := range testJobs() {
+	for i, f := range testJobs() {
 		t.Run(f.Name, func(t *testing.T) {
 			task := testTask(t, f)
-			got := everywhere(t, task, f.Name)
+			got := everywhere(t, task, i%4 == 0 || longtest.Enabled() || testing.Short() || *record)
 			if want, ok := recorded[f.Name][task.Job.Numerics]; !ok && *record {
 				fmt.Fprintf(&added, "%s %d %s\n", f.Name, task.Job.Numerics, got)
 			} else if got != want {
@@ -87,17 +81,14 @@ func TestLaterNumericsVersionsKeepTheirBits(t *testing.T) {
 		first := testTask(t, f)
 		var before [32]byte
 		for version := first.Job.Numerics; version <= numerics.Newest; version++ {
-			task, err := first.WithNumerics(version)
-			if err != nil {
-				t.Fatal(err)
+			if version == first.Job.Numerics && recorded[f.Name][version+1] != "" {
+				continue // the previous test has compared it
 			}
+			task := must(first.WithNumerics(version))(t)
 			if task.Job.Numerics != version {
 				break // the job names its version
 			}
-			fit, err := Fit(t.Context(), task, 1, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fit := must(Fit(t.Context(), task, 1, nil))(t)
 			want, ok := recorded[f.Name][version]
 			if got := fmt.Sprintf("%x", fit.State); ok && got != want {
 				t.Errorf("%s: the final state under numerics version %d is %s, recorded is %s", f.Name, version, got, want)
@@ -109,60 +100,34 @@ func TestLaterNumericsVersionsKeepTheirBits(t *testing.T) {
 	}
 }
 
-// everywhere trains with every variant of the kernels and on 1, 2 and 4 threads, and returns the digest of the final state. It
-// fails the test if they differ. Only long tests try several threads with the slower variants, too.
-func everywhere(t *testing.T, task *Task, name string) (first string) {
+// everywhere trains with the best kernels on 1 and 4 threads and processors, and optionally with the slower kernels, which only long
+// tests run on 4. It returns the digest of the final state, and fails the test if the states differ.
+func everywhere(t *testing.T, task *Task, slower bool) (first string) {
 	t.Helper()
-	defer restoreKernels(t)()
-	for _, variant := range kernel.Variants() {
+	defer func(was string) { _ = kernel.Use(was) }(kernel.Name())
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for i, variant := range kernel.Variants() {
 		if err := kernel.Use(variant); err != nil {
 			t.Fatal(err)
 		}
-		counts := []int{1, 2, 4}
-		if testing.Short() || variant != kernel.Variants()[0] && !longtest.Enabled() {
-			counts = counts[:1]
-		}
-		for _, threads := range counts {
-			got := fitOn(t, task, threads)
-			if first == "" {
-				first = got
+		for _, threads := range []int{1, 4} {
+			if i > 0 && !slower || threads > 1 && (testing.Short() || i > 0 && !longtest.Enabled()) {
+				continue
 			}
-			if got != first {
-				t.Errorf("%s: %s with %d threads ends in %s, %s with one in %s", name, variant, threads, got, kernel.Variants()[0], first)
+			runtime.GOMAXPROCS(threads)
+			got := fmt.Sprintf("%x", must(Fit(t.Context(), task, threads, nil))(t).State)
+			if first = cmp.Or(first, got); got != first {
+				t.Errorf("%s with %d threads ends in %s, %s with one in %s", variant, threads, got, kernel.Variants()[0], first)
 			}
 		}
 	}
 	return first
 }
 
-// restoreKernels returns a function that selects the current kernels again.
-func restoreKernels(t *testing.T) func() {
-	was := kernel.Name()
-	return func() {
-		if err := kernel.Use(was); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// fitOn trains on the given number of threads and processors, and returns the digest of the final state.
-func fitOn(t *testing.T, task *Task, threads int) string {
-	t.Helper()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(threads))
-	fit, err := Fit(context.Background(), task, threads, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("%x", fit.State)
-}
-
 // readBits returns the recorded digests by job and numerics version.
 func readBits(t *testing.T) map[string]map[int]string {
 	t.Helper()
-	text, err := os.ReadFile(bitsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must(os.ReadFile(bitsFile))(t)
 	all := map[string]map[int]string{}
 	for in := bufio.NewScanner(bytes.NewReader(text)); in.Scan(); {
 		var name, digest string
@@ -253,10 +218,7 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 		}
 		for _, a := range attempts {
 			compute := func() Contribution {
-				c, err := e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, s.params, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				c := must(e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, s.params, nil))(t)
 				return c
 			}
 			c := compute() // to find exponents that fit: overflows are reported

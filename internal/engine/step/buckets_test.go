@@ -17,10 +17,7 @@ func TestBucketsAreReadyOnceAndFinal(t *testing.T) {
 	s := task.Start()
 	a := NextAttempt(task, s)
 	all := shard.Range{Hi: Microbatches(task, a)}
-	want, err := NewEngine(task, 1).Compute(t.Context(), a, all, s.Params(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must(NewEngine(task, 1).Compute(t.Context(), a, all, s.Params(), nil))(t)
 	sums := slices.Clone(want.Grad.Acc())
 	for threads := 1; threads <= 3; threads++ {
 		p := NewPool(NewEngine(task, threads))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -28,16 +29,11 @@ func TestReduceOnPlateauMatchesKeras(t *testing.T) {
 }
 
 func TestPlateauIsPartOfTheState(t *testing.T) {
-	j := *simTask(t).Job
-	j.EarlyStopping, j.Epochs = nil, 6
-	j.ReduceOnPlateau = &job.ReduceOnPlateau{Monitor: "val_loss", Factor: 0.5, Patience: 1, MinDelta: 10, Mode: "auto", MinLR: 0.0002}
-	with := layerTaskOf(t, &j)
-	f := newSolo(with, with.Start(), 1)
-	defer f.pool.Close()
-	if _, err := f.fit(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	s := f.state
+	with := changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.EarlyStopping, j.Epochs = nil, 6
+		j.ReduceOnPlateau = &job.ReduceOnPlateau{Monitor: "val_loss", Factor: 0.5, Patience: 1, MinDelta: 10, Mode: "auto", MinLR: 0.0002}
+	})
+	s := finalState(t, with)
 	var rates []report.Number
 	for _, e := range s.History {
 		rates = append(rates, e.LR)
@@ -54,5 +50,32 @@ func TestPlateauIsPartOfTheState(t *testing.T) {
 	s.Plateau.Wait++
 	if WatchSum(s, Sequential) == before {
 		t.Error("WatchSum misses a change of the plateau")
+	}
+}
+
+// After early stopping, the last Progress has the last epoch as the current one, and all its steps are done.
+func TestProgressAfterEarlyStopping(t *testing.T) {
+	task := simTask(t)
+	perEpoch, total := task.StepsPerEpoch(), task.TotalSteps()
+	for _, tc := range []struct {
+		epochs int // done
+		next   Kind
+		epoch  int
+		steps  uint64
+	}{
+		{0, Update, 1, total},
+		{3, Evaluate, 3, total},
+		{3, Update, 4, total},
+		{3, Restore, 3, 3 * perEpoch},
+		{3, Finish, 3, 3 * perEpoch},
+		{3, Done, 3, 3 * perEpoch},
+		{task.Job.Epochs, Done, task.Job.Epochs, total},
+	} {
+		s := task.Start()
+		s.Next, s.Step, s.History = tc.next, uint64(tc.epochs)*perEpoch, make([]report.Epoch, tc.epochs)
+		if epoch, steps := Progress(task, s); epoch != tc.epoch || steps != tc.steps {
+			t.Errorf("%d epochs done, %s next: epoch %d of a job of %d steps, want %d of %d",
+				tc.epochs, tc.next, epoch, steps, tc.epoch, tc.steps)
+		}
 	}
 }

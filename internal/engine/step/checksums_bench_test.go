@@ -5,10 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/nn"
-	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -18,20 +14,11 @@ import (
 //
 //	go test ./internal/engine/step -run '^$' -bench Checksums -benchtime 20x
 func BenchmarkChecksums(b *testing.B) {
-	data := &dataset.Synthetic{Samples: 4000, TestSamples: 10, Features: 784, Classes: 10, Seed: 1}
-	train, test, err := data.Generate()
-	if err != nil {
-		b.Fatal(err)
-	}
-	j := job.Default()
-	j.Loss, j.Data = "sparse_categorical_crossentropy", data
-	j.Model = []job.Section{nn.NewDense(512, "relu"), nn.NewDense(256, "relu"), nn.NewDense(10, "softmax")}
-	adam, _ := optim.NewSpec("adam")
-	j.Optimizer, j.Batch = adam, job.Batch{Global: 384, Microbatch: 8}
-	t, err := NewTask(j, train, test)
-	if err != nil {
-		b.Fatal(err)
-	}
+	t := textTask(b, `data: {synthetic: {samples: 4000, test_samples: 10, features: 784, classes: 10}}
+model: [dense: {units: 512, activation: relu}, dense: {units: 256, activation: relu}, dense: {units: 10, activation: softmax}]
+loss: sparse_categorical_crossentropy
+optimizer: adam
+batch: {global: 384, microbatch: 8}`)
 	s, e, copied := t.Start(), NewEngine(t, 1), NewState(t)
 	share := shard.Range{Hi: t.Plan.Microbatches(0) / 3}
 	timed := func(sum *time.Duration, f func()) {
@@ -43,9 +30,7 @@ func BenchmarkChecksums(b *testing.B) {
 	for b.Loop() {
 		a := NextAttempt(t, s)
 		timed(&step, func() {
-			if _, err := e.Compute(context.Background(), a, share, s.params, nil); err != nil {
-				b.Fatal(err)
-			}
+			must(e.Compute(context.Background(), a, share, s.params, nil))(b)
 			u := t.Optimizer.Begin(t.rate(s, 0), s.params, e.workers[0].grads, s.slots, 0)
 			Sequential(u.Len(), u.Do)
 		})

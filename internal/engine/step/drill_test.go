@@ -18,9 +18,7 @@ func drillRound(t *testing.T, drills [2]*Drill, sums [2]*allreduce.Reducer, ops 
 		}
 	}
 	for rank := range sums {
-		if _, err := sums[rank].Start(ops[rank], emit(1-rank)); err != nil {
-			t.Fatal(err)
-		}
+		must(sums[rank].Start(ops[rank], emit(1-rank)))(t)
 		if ops[rank].Open {
 			drills[rank].Give(func(lo, hi int) { sums[rank].Ready(lo, hi, emit(1-rank)) }, func(h []byte) { sums[rank].Head(h, emit(1-rank)) })
 		}

@@ -15,19 +15,13 @@ import (
 // With one step an epoch and plain gradient descent, each epoch's parameters follow from those before and the gradient.
 func TestEpochStatesHaveTheGradientOfTheLastStep(t *testing.T) {
 	t.Parallel()
-	j, data, test, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
 	const rate = 0.125
-	j.Batch, j.Epochs, j.Validation = job.Batch{Global: 200, Microbatch: 8}, 4, &job.Validation{Split: 0.2}
-	j.Optimizer = &optim.SGD{LearningRate: optim.Constant(rate)}
-	task, err := NewTask(j, data, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := changedTask(t, testjobs.Small, func(j *job.Job) {
+		j.Batch, j.Epochs, j.Validation = job.Batch{Global: 200, Microbatch: 8}, 4, &job.Validation{Split: 0.2}
+		j.Optimizer = &optim.SGD{LearningRate: optim.Constant(rate)}
+	})
 	before, epochs := task.Start().params, 0
-	_, err = FitStates(t.Context(), task, 2, func(e EpochState) {
+	_, err := FitStates(t.Context(), task, 2, func(e EpochState) {
 		epochs++
 		for i, w := range e.Tensors() {
 			window := task.Model.Tensors()[i]
@@ -42,8 +36,8 @@ func TestEpochStatesHaveTheGradientOfTheLastStep(t *testing.T) {
 		}
 		before = slices.Clone(e.params)
 	})
-	if err != nil || epochs != j.Epochs {
-		t.Errorf("%d epochs, want %d (%v)", epochs, j.Epochs, err)
+	if err != nil || epochs != 4 {
+		t.Errorf("%d epochs, want 4 (%v)", epochs, err)
 	}
 }
 
@@ -51,24 +45,16 @@ func TestEpochStatesHaveTheGradientOfTheLastStep(t *testing.T) {
 func TestEpochsOfAnyLengthHaveTheSameSteps(t *testing.T) {
 	t.Parallel()
 	trained := func(epochs, stepsPerEpoch, wantSteps int) []float32 {
-		j, data, test, err := testjobs.Small()
-		if err != nil {
-			t.Fatal(err)
-		}
-		j.Batch, j.Optimizer = job.Batch{Global: 30, Microbatch: 8}, &optim.SGD{LearningRate: optim.Constant(0.1)}
-		j.Validation, j.EarlyStopping, j.ReduceOnPlateau = nil, nil, nil
-		j.Epochs, j.StepsPerEpoch = epochs, stepsPerEpoch
-		task, err := NewTask(j, data, test)
-		if err != nil {
-			t.Fatal(err)
-		}
+		task := changedTask(t, testjobs.Small, func(j *job.Job) {
+			j.Batch, j.Optimizer = job.Batch{Global: 30, Microbatch: 8}, &optim.SGD{LearningRate: optim.Constant(0.1)}
+			j.Validation, j.EarlyStopping, j.ReduceOnPlateau = nil, nil, nil
+			j.Epochs, j.StepsPerEpoch = epochs, stepsPerEpoch
+		})
 		if task.TotalSteps() != uint64(wantSteps) {
 			t.Fatalf("%d epochs of %d steps: %d steps, want %d", epochs, stepsPerEpoch, task.TotalSteps(), wantSteps)
 		}
 		var last []float32
-		if _, err := FitStates(t.Context(), task, 2, func(e EpochState) { last = slices.Clone(e.params) }); err != nil {
-			t.Fatal(err)
-		}
+		must(FitStates(t.Context(), task, 2, func(e EpochState) { last = slices.Clone(e.params) }))(t)
 		return last
 	}
 	if want := trained(3, 0, 21); !slices.Equal(trained(7, 3, 21), want) { // 200 samples in steps of 30
@@ -113,17 +99,10 @@ func TestAnEpochStatePredictsAsItsCheckpoint(t *testing.T) {
 
 func TestOnlyGradientsOfWeightsAreShown(t *testing.T) {
 	t.Parallel()
-	j, data, test, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
-	norm := nn.NewBatchNormalization()
-	j.Model = slices.Insert(j.Model, 1, job.Section(norm))
-	j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 8}, 1
-	task, err := NewTask(j, data, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := changedTask(t, testjobs.Small, func(j *job.Job) {
+		j.Model = slices.Insert(j.Model, 1, job.Section(nn.NewBatchNormalization()))
+		j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 8}, 1
+	})
 	if _, err := FitStates(t.Context(), task, 1, func(e EpochState) {
 		for _, w := range e.Tensors() {
 			if learns := w.Name != "moving_mean" && w.Name != "moving_variance"; learns != (w.Gradient != nil) {

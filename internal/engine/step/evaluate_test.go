@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -12,8 +13,6 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -24,9 +23,7 @@ func inputs(t testing.TB, d dataset.Dataset) (x, y []float32) {
 	nx, ny := info.InputLen(), info.Target
 	x, y = make([]float32, d.Len()*nx), make([]float32, d.Len()*ny)
 	for i := range d.Len() {
-		if _, err := d.Read(i, x[i*nx:(i+1)*nx], y[i*ny:(i+1)*ny]); err != nil {
-			t.Fatal(err)
-		}
+		must(d.Read(i, x[i*nx:(i+1)*nx], y[i*ny:(i+1)*ny]))(t)
 	}
 	return x, y
 }
@@ -40,22 +37,23 @@ func bitsOf(values []float64) (bits []uint64) {
 }
 
 func TestEvaluationDoesNotDependOnThreadsOrMicrobatches(t *testing.T) {
-	task := simTask(t)
-	want, err := task.Evaluate(t.Context(), task.Start().params, task.Train)
-	if err != nil {
-		t.Fatal(err)
+	task := countsTask(t)
+	params := task.Start().params
+	want := must(task.Evaluate(t.Context(), params, task.Train))(t)
+	var counted uint64
+	for _, n := range slices.Concat(want.Confusion...) {
+		counted += n
+	}
+	if counted != uint64(task.Train.Len()) {
+		t.Errorf("the confusion matrix counts %d of %d samples", counted, task.Train.Len())
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for _, procs := range []int{1, 2, 5} {
 		runtime.GOMAXPROCS(procs)
-		for _, micro := range []int{1, 3, 8, 40} {
+		for _, micro := range []int{1, 3, 8, 50} {
 			other := *task
 			other.Plan.Micro = micro
-			got, err := other.Evaluate(t.Context(), task.Start().params, task.Train)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !slices.Equal(bitsOf(got.Scalars), bitsOf(want.Scalars)) {
+			if got := must(other.Evaluate(t.Context(), params, task.Train))(t); !reflect.DeepEqual(got, want) {
 				t.Errorf("%d cores, microbatches of %d: got %v, want %v", procs, micro, got, want)
 			}
 		}
@@ -65,10 +63,7 @@ func TestEvaluationDoesNotDependOnThreadsOrMicrobatches(t *testing.T) {
 func TestEvaluationReturnsTheMeansOfTheSamples(t *testing.T) {
 	task := simTask(t)
 	params := task.Start().params
-	got, err := task.Evaluate(t.Context(), params, task.Test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must(task.Evaluate(t.Context(), params, task.Test))(t)
 	x, y := inputs(t, task.Test)
 	n := task.Test.Len()
 	w := task.Model.NewWorkspace(n)
@@ -90,10 +85,7 @@ func TestEvaluationOfNonFiniteLosses(t *testing.T) {
 	for i := range params {
 		params[i] = 1e30
 	}
-	got, err := task.Evaluate(t.Context(), params, task.Test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must(task.Evaluate(t.Context(), params, task.Test))(t)
 	if got := got.Scalars; !math.IsNaN(got[0]) || !(got[1] >= 0 && got[1] <= 1) {
 		t.Errorf("loss and accuracy are %v, want NaN and a number from 0 to 1", got)
 	}
@@ -126,44 +118,23 @@ func TestEvaluationCanBeCancelled(t *testing.T) {
 	}
 }
 
-func TestPredictionDependsOnItsSampleOnly(t *testing.T) {
-	task := simTask(t)
-	params := task.Start().params
-	x, _ := inputs(t, task.Train)
-	all, err := task.Predict(t.Context(), params, x)
-	if err != nil {
-		t.Fatal(err)
-	}
-	in, out := task.Model.InputLen(), task.Model.OutputLen()
-	for i := range task.Train.Len() {
-		one, err := task.Predict(t.Context(), params, x[i*in:(i+1)*in])
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !slices.Equal(one, all[i*out:(i+1)*out]) {
-			t.Fatalf("sample %d: predicted alone %v, with others %v", i, one, all[i*out:(i+1)*out])
-		}
-	}
-}
-
 func TestPredictorNeedsNoDataset(t *testing.T) {
-	for _, loss := range []string{"sparse_categorical_crossentropy", "categorical_crossentropy", "binary_crossentropy", "mean_squared_error"} {
-		t.Run(loss, func(t *testing.T) {
-			task := taskWithLoss(t, loss)
+	for _, c := range []struct {
+		loss, end      string
+		classes, units int
+	}{
+		{"sparse_categorical_crossentropy", "softmax", 3, 3}, {"categorical_crossentropy", "softmax", 3, 3},
+		{"binary_crossentropy", "sigmoid", 2, 1}, {"mean_squared_error", "linear", 0, 1},
+	} {
+		t.Run(c.loss, func(t *testing.T) {
+			task := textTask(t, `data: {synthetic: {samples: 50, test_samples: 20, features: 6, classes: %d}}
+model: [dense: {units: 8, activation: relu}, dense: {units: %d, activation: %s}]
+loss: %s`, c.classes, c.units, c.end, c.loss)
 			x, _ := inputs(t, task.Test)
-			want, err := task.Predict(t.Context(), task.Start().params, x)
-			if err != nil {
-				t.Fatal(err)
-			}
+			want := must(task.Predict(t.Context(), task.Start().params, x))(t)
 			blob := checkpoint.Marshal(Snapshot(task, task.Start()))
-			snap, err := checkpoint.Unmarshal(blob)
-			if err != nil {
-				t.Fatal(err)
-			}
-			p, err := inference.NewPredictor(snap, []int{6})
-			if err != nil {
-				t.Fatal(err)
-			}
+			snap := must(checkpoint.Unmarshal(blob))(t)
+			p := must(inference.NewPredictor(snap, []int{6}))(t)
 			got, err := p.Predict(t.Context(), x)
 			if err != nil || !slices.Equal(got, want) {
 				t.Errorf("got %v, %v, want %v", got, err, want)
@@ -173,29 +144,4 @@ func TestPredictorNeedsNoDataset(t *testing.T) {
 			}
 		})
 	}
-}
-
-// taskWithLoss returns a small task with a loss.
-func taskWithLoss(t *testing.T, loss string) *Task {
-	t.Helper()
-	classes, units, end := 3, 3, "softmax"
-	switch loss {
-	case "binary_crossentropy":
-		classes, units, end = 2, 1, "sigmoid"
-	case "mean_squared_error":
-		classes, units, end = 0, 1, "linear"
-	}
-	j := job.Default()
-	j.Loss, j.Data = loss, &dataset.Synthetic{Samples: 50, TestSamples: 20, Features: 6, Classes: classes, Seed: 5}
-	j.Model = []job.Section{nn.NewDense(8, "relu"), nn.NewDense(units, end)}
-	j.Optimizer = simTask(t).Job.Optimizer
-	train, test, err := task.OpenData(t.Context(), j, dataset.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
 }

@@ -15,39 +15,24 @@ import (
 type end struct{ epochs, patience int }
 
 func endingTask(t *testing.T, version int, validates bool, e end) *Task {
-	t.Helper()
-	j, train, test, err := testjobs.Stopping()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Numerics, j.Epochs = version, e.epochs
-	if !validates {
-		j.Validation, j.EarlyStopping.Monitor = nil, "loss"
-	}
-	if j.EarlyStopping.Patience = e.patience; e.patience == 0 {
-		j.EarlyStopping = nil
-	}
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
+	return changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.Numerics, j.Epochs = version, e.epochs
+		if !validates {
+			j.Validation, j.EarlyStopping.Monitor = nil, "loss"
+		}
+		if j.EarlyStopping.Patience = e.patience; e.patience == 0 {
+			j.EarlyStopping = nil
+		}
+	})
 }
 
 // statesOf returns a snapshot of each state of a run, by version, as if read from a disk.
 func statesOf(t *testing.T, task *Task) (all []*checkpoint.Snapshot) {
 	t.Helper()
-	r := newSolo(task, task.Start(), 1)
-	defer r.Close()
-	for {
-		all = append(all, Snapshot(task, r.state.clone()))
-		if r.Done() {
+	for r := solo(t, task, 1); ; r.advance(t) {
+		if all = append(all, Snapshot(task, r.state.clone())); r.Done() {
 			return all
 		}
-		if err := r.next(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		r.Commit()
 	}
 }
 
@@ -76,9 +61,9 @@ func TestARunResumesWithADifferentEnd(t *testing.T) {
 			if earlier == nil {
 				t.Fatal("the runs count as different")
 			}
-			want := statesOf(t, is)
+			had, want := statesOf(t, was), statesOf(t, is)
 			at := -1 // the newest version that can be resumed
-			for _, snap := range statesOf(t, was) {
+			for _, snap := range had {
 				s, err := is.GoOn(earlier, snap)
 				var past *PastEndError
 				switch {
@@ -96,7 +81,7 @@ func TestARunResumesWithADifferentEnd(t *testing.T) {
 				}
 			}
 			// All that both runs have is used, and a longer run resumes from the end of the shorter one.
-			if both := min(len(want), len(statesOf(t, was))) - 3; at < both {
+			if both := min(len(want), len(had)) - 3; at < both {
 				t.Errorf("the newest version that can be resumed is %d, want %d", at, both)
 			}
 		})
@@ -114,10 +99,7 @@ func TestAnotherJobIsNoEarlierRun(t *testing.T) {
 	} {
 		j := *is.Job
 		change(&j)
-		other, err := NewTask(&j, is.AllData, is.Test)
-		if err != nil {
-			t.Fatal(err)
-		}
+		other := must(NewTask(&j, is.AllData, is.Test))(t)
 		if is.Earlier(other.Trajectory, other.canonical) != nil {
 			t.Errorf("another %s counts as the same run", name)
 		}

@@ -19,15 +19,9 @@ func TestAForkInheritsTheOptimizerState(t *testing.T) {
 			t.Fatal(err)
 		}
 		j.Numerics, j.Model, j.Batch, j.Epochs = version, []job.Section{j.Model[0], j.Model[2]}, job.Batch{Global: 200, Microbatch: 1}, 20
-		whole, err := NewTask(j, train, test)
-		if err != nil {
-			t.Fatal(err)
-		}
+		whole := must(NewTask(j, train, test))(t)
 		states := statesOf(t, whole)
-		fork, err := Fork(j, train, test, states[10])
-		if err != nil {
-			t.Fatal(err)
-		}
+		fork := must(Fork(j, train, test, states[10]))(t)
 		on := statesOf(t, fork)
 		var off, moved float64
 		for i, w := range states[20].Model {
@@ -41,10 +35,7 @@ func TestAForkInheritsTheOptimizerState(t *testing.T) {
 		}
 
 		// A fork of a fork continues the step count, and the initial state alone gives the same run.
-		again, err := Fork(j, train, test, on[10])
-		if err != nil {
-			t.Fatal(err)
-		}
+		again := must(Fork(j, train, test, on[10]))(t)
 		if want := map[bool]uint64{true: 20}[version != numerics.Released]; again.start.Inherited != want {
 			t.Errorf("numerics %d: a fork of a fork inherits %d steps, want %d", version, again.start.Inherited, want)
 		}

@@ -1,7 +1,6 @@
 package step
 
 import (
-	"context"
 	"math"
 	"slices"
 	"testing"
@@ -31,10 +30,7 @@ func rawTargets(t *testing.T, size float32) *Task {
 	for i := range y {
 		y[i] = rawTarget(i, size)
 	}
-	data, err := dataset.NewMemory(dataset.Info{Name: "raw", Input: []int{features}, Target: 1}, nil, x, y)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must(dataset.NewMemory(dataset.Info{Name: "raw", Input: []int{features}, Target: 1}, nil, x, y))(t)
 	j := job.Default()
 	j.Loss, j.Data = "mean_squared_error", &dataset.Synthetic{}
 	linear := nn.NewDense(1, "linear")
@@ -42,10 +38,7 @@ func rawTargets(t *testing.T, size float32) *Task {
 	j.Model = []job.Section{linear}
 	j.Optimizer = &optim.SGD{LearningRate: optim.Constant(1e-3)}
 	j.Batch, j.Epochs = job.Batch{Global: rawSamples, Microbatch: 8}, 3
-	task, err := NewTask(j, data, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := must(NewTask(j, data, nil))(t)
 	return task
 }
 
@@ -58,18 +51,8 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 	for i := range a.GradExps {
 		a.GradExps[i] = 60 // large enough: only the losses overflow
 	}
-	for {
-		c, err := e.Compute(context.Background(), a, shard.Range{Hi: last}, s.params, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		a.NonfiniteRetries = 1
-		vd := &Verdict{grad: c.Grad.Seen(), scalar: c.Scalars.Seen(), scalars: c.Scalars.Acc(), Count: c.Count}
-		if (&judge{task, a, AnonymousView(1), nil, vd}).checkExponents(); vd.Retry == nil {
-			break
-		}
-		a = vd.Retry
-	}
+	a, _ = judged(t, task, a, 1)
+	must(e.Compute(t.Context(), a, shard.Range{Hi: last}, s.params, nil))(t)
 	losses, grads := slices.Clone(e.collect(a).Scalars.Acc()), slices.Clone(e.collect(a).Grad.Acc())
 	e.begin(a, shard.Range{Hi: 1}, nil)
 	for mb := last - 1; mb >= 0; mb-- {
@@ -87,22 +70,16 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 // zeros, so the first loss is the mean square of the targets.
 func TestSumsOfRawSquaredErrorsFindTheirGrid(t *testing.T) {
 	for _, size := range []float32{1e-12, 1, 1e6, 1e15} {
-		task := rawTargets(t, size)
-		f := newSolo(task, task.Start(), 2)
-		fit, err := f.fit(t.Context(), nil)
-		f.pool.Close()
-		if err != nil {
-			t.Fatalf("targets of %g: %v", size, err)
-		}
+		s := finalState(t, rawTargets(t, size))
 		var want float64
 		for i := range rawSamples {
 			y := float64(rawTarget(i, size))
 			want += y * y / rawSamples
 		}
-		if got := float64(fit.History[0].Train[0]); !(math.Abs(got-want) <= 1e-6*want) {
+		if got := float64(s.History[0].Train[0]); !(math.Abs(got-want) <= 1e-6*want) {
 			t.Errorf("targets of %g: the first mean loss is %g, the mean square of the targets %g", size, got, want)
 		}
-		if n := f.state.Repeats; n < 1 || n > 2 {
+		if n := s.Repeats; n < 1 || n > 2 {
 			t.Errorf("targets of %g: %d retries to find the exponents, want 1 or 2", size, n)
 		}
 	}

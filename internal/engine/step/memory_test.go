@@ -24,11 +24,8 @@ func engineBytes(e *Engine) int64 {
 
 func TestMemoryOfATrainedTask(t *testing.T) {
 	task := simTask(t)
-	f := newSolo(task, task.Start(), 3)
-	defer f.pool.Close()
-	if _, err := f.fit(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
+	f := solo(t, task, 3)
+	must(f.fit(t.Context(), nil))(t)
 	m := task.Memory()
 	if got, want := engineBytes(f.pool.engine), m.Sum+3*m.Worker; got != want {
 		t.Errorf("the engine holds %d bytes, want %d", got, want)
@@ -114,9 +111,7 @@ func TestMemoryIsWhatTheProcessAllocates(t *testing.T) {
 		a := NextAttempt(task, s)
 		before := heap()
 		e := NewEngine(task, 1)
-		if _, err := e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, s.params, nil); err != nil {
-			t.Fatal(err)
-		}
+		must(e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, s.params, nil))(t)
 		got := float64(heap() - before)
 		runtime.KeepAlive([]any{e, s})
 		need := task.Memory()

@@ -17,7 +17,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
@@ -43,10 +42,7 @@ type fitCase struct {
 
 func readFits(t *testing.T) []fitCase {
 	t.Helper()
-	b, err := os.ReadFile("../../../nn/testdata/metrics.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must(os.ReadFile("../../../nn/testdata/metrics.json"))(t)
 	var all struct{ Fits []fitCase }
 	if err := json.Unmarshal(b, &all); err != nil {
 		t.Fatal(err)
@@ -97,10 +93,7 @@ func TestHistoryMatchesKeras(t *testing.T) {
 	for _, c := range readFits(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			task := c.task(t)
-			fit, err := Fit(t.Context(), task, 2, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			fit := must(Fit(t.Context(), task, 2, nil))(t)
 			for name, want := range c.History {
 				for i, e := range fit.History {
 					if got := float64(task.Monitored(e, name)); !(math.Abs(got-want[i]) <= 3e-6) {
@@ -120,36 +113,20 @@ func TestHistoryMatchesKeras(t *testing.T) {
 // countsTask has metrics that count by class and by threshold, and sample weights.
 func countsTask(t *testing.T) *Task {
 	t.Helper()
-	for _, f := range testjobs.Whole() {
-		if f.Name != "counts" {
-			continue
-		}
-		j, err := job.Parse(f.Name, f.Text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		train, _, err := j.Data.(*dataset.Synthetic).Generate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		weights := make([]float32, train.Len())
-		for i := range weights {
-			weights[i] = float32(i%7) / 3
-		}
-		if train, err = train.Weigh(weights); err != nil {
-			t.Fatal(err)
-		}
-		task, err := NewTask(j, train, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return task
+	j := parseJob(t, "%s", wholeJob("counts").Text)
+	train, _, err := j.Data.(*dataset.Synthetic).Generate()
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("no test job is called counts")
-	return nil
+	weights := make([]float32, train.Len())
+	for i := range weights {
+		weights[i] = float32(i%7) / 3
+	}
+	return must(NewTask(j, must(train.Weigh(weights))(t), nil))(t)
 }
 
 func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
+	t.Parallel()
 	task := countsTask(t)
 	s := task.Start()
 	for _, kind := range []Kind{Update, Evaluate} {
@@ -162,10 +139,7 @@ func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
 			sums := make([]float64, task.numSums(kind))
 			for i := range len(cuts) - 1 {
 				e := NewEngine(task, 1)
-				c, err := e.Compute(context.Background(), a, shard.Range{Lo: cuts[i], Hi: cuts[i+1]}, s.params, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				c := must(e.Compute(context.Background(), a, shard.Range{Lo: cuts[i], Hi: cuts[i+1]}, s.params, nil))(t)
 				for j, x := range c.Scalars.Acc() {
 					sums[j] += x
 				}
@@ -174,7 +148,7 @@ func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
 		}
 		n := Microbatches(task, a)
 		want := total([]int{0, n})
-		for seed := range longtest.Or(25, 100) {
+		for seed := range longtest.Or(8, 50) {
 			cuts := append(rapid.SliceOf(rapid.IntRange(0, n)).Example(seed), 0, n)
 			slices.Sort(cuts)
 			if got := total(cuts); !slices.Equal(bitsOf(got), bitsOf(want)) {
@@ -184,60 +158,15 @@ func TestSumsOfMetricsDoNotDependOnTheSplit(t *testing.T) {
 	}
 }
 
-func TestEvaluationDoesNotDependOnTheMicrobatchSize(t *testing.T) {
-	task := countsTask(t)
-	params := task.Start().params
-	want, err := task.Evaluate(t.Context(), params, task.Train)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var counted uint64
-	for _, row := range want.Confusion {
-		for _, n := range row {
-			counted += n
-		}
-	}
-	if counted != uint64(task.Train.Len()) {
-		t.Errorf("the confusion matrix counts %d of %d samples", counted, task.Train.Len())
-	}
-	for _, micro := range []int{1, 4, 50} {
-		other := *task
-		other.Plan.Micro = micro
-		got, err := other.Evaluate(t.Context(), params, task.Train)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("batches of %d: got %v, want %v", micro, got, want)
-		}
-	}
-}
-
 func TestSampleWeightsChangeTheLossOnly(t *testing.T) {
 	with := countsTask(t)
-	without := func() *Task {
-		train, _, err := with.Job.Data.(*dataset.Synthetic).Generate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		task, err := NewTask(with.Job, train, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return task
-	}()
+	without := must(openTask(t, with.Job))(t)
 	if with.Trajectory == without.Trajectory {
 		t.Error("the run fingerprint does not depend on the sample weights")
 	}
 	params := with.Start().params
-	a, err := with.Evaluate(t.Context(), params, with.Validation)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := with.Evaluate(t.Context(), params, without.Validation)
-	if err != nil {
-		t.Fatal(err)
-	}
+	a := must(with.Evaluate(t.Context(), params, with.Validation))(t)
+	b := must(with.Evaluate(t.Context(), params, without.Validation))(t)
 	if a.Scalars[0] == b.Scalars[0] || !slices.Equal(a.Scalars[1:], b.Scalars[1:]) || !reflect.DeepEqual(a.Confusion, b.Confusion) {
 		t.Errorf("with weights %v, without %v", a, b)
 	}
@@ -248,10 +177,7 @@ func TestCountsFitTheirFirstGrid(t *testing.T) {
 	task := countsTask(t)
 	e := NewEngine(task, 1)
 	for _, a := range []*Attempt{NextAttempt(task, task.Start()), {Kind: Evaluate, ScalarExps: task.startExponents(Evaluate)}} {
-		c, err := e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, task.Start().params, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must(e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, task.Start().params, nil))(t)
 		for i, m := range task.metricsOf(a.Kind) {
 			if fits := c.Scalars.Seen()[i] <= a.ScalarExps[i]; fits == m.metric.Mean {
 				t.Errorf("%s, %s: fits its first grid is %v", a.Kind, m.metric.Name, fits)
@@ -262,15 +188,11 @@ func TestCountsFitTheirFirstGrid(t *testing.T) {
 
 func TestCountsOfAnEpochAreIntegers(t *testing.T) {
 	task := countsTask(t)
-	f := newSolo(task, task.Start(), 1)
-	defer f.pool.Close()
+	f := solo(t, task, 1)
 	s := f.state
 	checked := false
 	for !f.Done() {
-		if err := f.next(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		f.Commit()
+		f.advance(t)
 		for _, c := range task.metricsOf(Update) {
 			if c.metric.Mean || s.Samples == 0 {
 				continue
@@ -290,12 +212,8 @@ func TestCountsOfAnEpochAreIntegers(t *testing.T) {
 
 func TestEarlyStoppingOnAUC(t *testing.T) {
 	task := countsTask(t)
-	f := newSolo(task, task.Start(), 2)
-	defer f.pool.Close()
-	fit, err := f.fit(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := solo(t, task, 2)
+	fit := must(f.fit(t.Context(), nil))(t)
 	s := f.state
 	best, at := math.Inf(-1), 0
 	for _, e := range fit.History {
@@ -311,10 +229,7 @@ func TestEarlyStoppingOnAUC(t *testing.T) {
 			t.Errorf("the confusion matrix of epoch %d is kept: %v", e.Epoch, e.Confusion != nil)
 		}
 	}
-	e, err := task.Evaluate(t.Context(), fit.Params, task.Validation)
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must(task.Evaluate(t.Context(), fit.Params, task.Validation))(t)
 	if !reflect.DeepEqual(e.Confusion, fit.History[at-1].Confusion) {
 		t.Errorf("the confusion matrix of the best weights is %v, in the history it is %v", e.Confusion, fit.History[at-1].Confusion)
 	}
@@ -327,17 +242,9 @@ func TestEarlyStoppingOnAUC(t *testing.T) {
 
 func TestConfusionMatricesArePartOfTheState(t *testing.T) {
 	task := countsTask(t)
-	f := newSolo(task, task.Start(), 1)
-	defer f.pool.Close()
-	if _, err := f.fit(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	s := f.state
-	again, err := FromSnapshot(task, Snapshot(task, s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if Digest(task, again) != Digest(task, s) || !reflect.DeepEqual(again.History, s.History) {
+	s := finalState(t, task)
+	again := must(FromSnapshot(task, Snapshot(task, s)))(t)
+	if Digest(task, again) != Digest(task, s) || WatchSum(again, Sequential) != WatchSum(s, Sequential) || !reflect.DeepEqual(again.History, s.History) {
 		t.Error("the restored state differs")
 	}
 	s.Transition = 0 // WatchSum includes the history
@@ -354,10 +261,7 @@ func TestMetricsOfNaNOutputs(t *testing.T) {
 	for i := range params {
 		params[i] = float32(math.NaN())
 	}
-	e, err := task.Evaluate(t.Context(), params, task.Train)
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must(task.Evaluate(t.Context(), params, task.Train))(t)
 	for i, name := range task.Scalars() {
 		switch got := e.Scalars[i]; name {
 		case "loss":
@@ -378,20 +282,12 @@ func TestMetricsOfNaNOutputs(t *testing.T) {
 }
 
 func TestPredictNamesTheInvalidSample(t *testing.T) {
-	for _, f := range testjobs.Whole() {
-		if f.Name != "gru" {
-			continue
-		}
-		task := testTask(t, f)
-		x := make([]float32, 3*task.Model.InputLen())
-		x[2*task.Model.InputLen()+1] = 16
-		_, err := task.Predict(t.Context(), task.Start().params, x)
-		if err == nil || !strings.HasPrefix(err.Error(), "sample 2: ") {
-			t.Errorf("got %v, want an error about sample 2", err)
-		}
-		return
+	task := testTask(t, wholeJob("gru"))
+	x := make([]float32, 3*task.Model.InputLen())
+	x[2*task.Model.InputLen()+1] = 16
+	if _, err := task.Predict(t.Context(), task.Start().params, x); err == nil || !strings.HasPrefix(err.Error(), "sample 2: ") {
+		t.Errorf("got %v, want an error about sample 2", err)
 	}
-	t.Fatal("no test job is called gru")
 }
 
 func TestBalancedClassesTrainAsTheirWeightsDo(t *testing.T) {

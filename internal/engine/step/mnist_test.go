@@ -48,19 +48,8 @@ func TestConvolutionsAndLSTMsLearnMNIST(t *testing.T) {
 			j := job.Default()
 			j.Data, j.Model, j.Loss, j.Metrics = &dataset.MNIST{}, c.model, "sparse_categorical_crossentropy", []string{"accuracy"}
 			j.Batch, j.Epochs = job.Batch{Global: 64, Microbatch: 32}, 2
-			task, err := NewTask(j, dataset.Slice(train, 0, 40000), test)
-			if err != nil {
-				t.Fatal(err)
-			}
-			f := newSolo(task, task.Start(), 2)
-			defer f.pool.Close()
-			if _, err := f.fit(t.Context(), nil); err != nil {
-				t.Fatal(err)
-			}
-			got, err := task.Evaluate(t.Context(), f.state.Params(), test)
-			if err != nil {
-				t.Fatal(err)
-			}
+			task := must(NewTask(j, dataset.Slice(train, 0, 40000), test))(t)
+			got := must(task.Evaluate(t.Context(), finalState(t, task).Params(), test))(t)
 			t.Logf("loss %.4f, accuracy %.4f", got.Scalars[0], got.Scalars[1])
 			if got.Scalars[1] < c.least {
 				t.Errorf("accuracy %v on the test samples, want at least %v", got.Scalars[1], c.least)

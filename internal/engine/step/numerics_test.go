@@ -22,10 +22,7 @@ var golden = struct {
 
 func TestTheNumericsVersionNamesTheseBits(t *testing.T) {
 	task := simTask(t)
-	fit, err := Fit(context.Background(), task, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fit := must(Fit(context.Background(), task, 1, nil))(t)
 	if got := task.Job.Numerics; got != golden.numerics {
 		t.Errorf("the task has numerics version %d, the recorded digests %d", got, golden.numerics)
 	}
@@ -40,26 +37,6 @@ func TestTheNumericsVersionNamesTheseBits(t *testing.T) {
 		if c.got != c.want {
 			t.Errorf("%s\n is %s,\nwas %s under numerics version %d: if the bits have to change, increase the version", c.what, c.got, c.want, golden.numerics)
 		}
-	}
-}
-
-func TestStateSurvivesASnapshot(t *testing.T) {
-	task := simTask(t)
-	f := newSolo(task, task.Start(), 1)
-	defer f.pool.Close()
-	if _, err := f.fit(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	s := f.state
-	again, err := FromSnapshot(task, Snapshot(task, s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if Digest(task, again) != Digest(task, s) {
-		t.Error("the restored state has another digest")
-	}
-	if WatchSum(again, Sequential) != WatchSum(s, Sequential) {
-		t.Error("the restored state has another WatchSum")
 	}
 }
 

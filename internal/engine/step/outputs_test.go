@@ -3,8 +3,6 @@ package step
 import (
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,9 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
-	"github.com/dlnode/dlnode/job"
 )
 
 // severalOutputs predicts a numeric and a categorical column of a table.
@@ -34,16 +30,7 @@ validation: 0.25
 early_stopping: {monitor: val_kind_accuracy, patience: 50, restore_best: true}
 `
 
-// outputsTask opens the task of a job on a table of homes.
-func outputsTask(t *testing.T, text string, args ...any) *Task {
-	t.Helper()
-	task, err := openOutputs(t, text, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
-}
-
+// openOutputs opens the task of a job on a table of homes.
 func openOutputs(t *testing.T, text string, args ...any) (*Task, error) {
 	t.Helper()
 	table := "area,price,kind\n"
@@ -51,20 +38,7 @@ func openOutputs(t *testing.T, text string, args ...any) (*Task, error) {
 		area := 30 + 7*i%150
 		table += fmt.Sprintf("%d,%d,%s\n", area, 3000*area+1000*(i%5), []string{"flat", "house", "villa"}[area/61])
 	}
-	path := filepath.Join(t.TempDir(), "homes.csv")
-	if err := os.WriteFile(path, []byte(table), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	j, err := job.Parse("job.yaml", fmt.Appendf(nil, text, append([]any{path}, args...)...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	train, test, err := task.OpenData(t.Context(), j, dataset.Env{CacheDir: t.TempDir()})
-	if err != nil {
-		return nil, err
-	}
-	t.Cleanup(func() { dataset.Close(train, test) })
-	return NewTask(j, train, test)
+	return openTask(t, parseJob(t, text, append([]any{writeTemp(t, "homes.csv", table)}, args...)...))
 }
 
 func TestAClassificationLossRejectsANumericTarget(t *testing.T) {
@@ -81,12 +55,10 @@ outputs: [{layer: amount, loss: mse}, {layer: sort, loss: %s}]
 }
 
 func TestSeveralOutputsLearnTheirColumns(t *testing.T) {
+	t.Parallel()
 	for _, loss := range []string{"sparse_categorical", "categorical"} {
-		task := outputsTask(t, severalOutputs, loss)
-		fit, err := Fit(t.Context(), task, 1, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		task := must(openOutputs(t, severalOutputs, loss))(t)
+		fit := must(Fit(t.Context(), task, 1, nil))(t)
 		other, err := Fit(t.Context(), task, 3, nil)
 		if err != nil || other.Model != fit.Model {
 			t.Errorf("3 threads made another model: %v", err)
@@ -94,10 +66,7 @@ func TestSeveralOutputsLearnTheirColumns(t *testing.T) {
 		if got, want := strings.Join(task.Scalars(), " "), "loss price_loss price_mean_absolute_error kind_loss kind_accuracy"; got != want {
 			t.Errorf("reported are %s, want %s", got, want)
 		}
-		e, err := task.Evaluate(t.Context(), fit.Params, task.Validation)
-		if err != nil {
-			t.Fatal(err)
-		}
+		e := must(task.Evaluate(t.Context(), fit.Params, task.Validation))(t)
 		if sum := e.Scalars[1]/4 + e.Scalars[3]; math.Abs(e.Scalars[0]-sum) > 1e-6 {
 			t.Errorf("the loss is %v, want %v", e.Scalars[0], sum)
 		}
@@ -116,23 +85,11 @@ func checkPredictions(t *testing.T, task *Task, fit *Fitted, reported float64) {
 	if err := tensors.Copy(snap.Model, tensors.Of(task.Model, "", fit.Params)); err != nil {
 		t.Fatal(err)
 	}
-	stored, err := checkpoint.Unmarshal(checkpoint.Marshal(snap))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := inference.NewPredictor(stored, task.Train.Info().Input)
-	if err != nil {
-		t.Fatal(err)
-	}
-	about, err := dataset.DecodePreprocessing(stored.Data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	stored := must(checkpoint.Unmarshal(checkpoint.Marshal(snap)))(t)
+	p := must(inference.NewPredictor(stored, task.Train.Info().Input))(t)
+	about := must(dataset.DecodePreprocessing(stored.Data))(t)
 	x, y := inputs(t, task.Validation)
-	out, err := p.Predict(t.Context(), x)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must(p.Predict(t.Context(), x))(t)
 	price, kind := p.Outputs()[0], p.Outputs()[1]
 	sum, n, width := 0.0, task.Validation.Len(), len(y)/task.Validation.Len()
 	for i := range n {

@@ -71,10 +71,7 @@ func TestPackedGradientsAreSmall(t *testing.T) {
 func exampleTask(t *testing.T, name, cache string, global, micro int) *Task {
 	t.Helper()
 	dir := os.Getenv("DLNODE_TEST_DATA")
-	j, err := job.Load(filepath.Join("..", "..", "..", "examples", name+".yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	j := must(job.Load(filepath.Join("..", "..", "..", "examples", name+".yaml")))(t)
 	env, file := dataset.Env{CacheDir: cache, Offline: true}, ""
 	switch data := j.Data.(type) {
 	case *dataset.MNIST:
@@ -94,10 +91,7 @@ func exampleTask(t *testing.T, name, cache string, global, micro int) *Task {
 		t.Fatal(err)
 	}
 	j.Batch.Global, j.Batch.Microbatch = global, micro
-	task, err := NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := must(NewTask(j, train, test))(t)
 	return task
 }
 
@@ -105,8 +99,7 @@ func exampleTask(t *testing.T, name, cache string, global, micro int) *Task {
 // steps are in order.
 func whileTraining(t *testing.T, task *Task, steps []uint64, show func(a *Attempt, params []float32)) {
 	t.Helper()
-	f := newSolo(task, task.Start(), 2)
-	defer f.pool.Close()
+	f := solo(t, task, 2)
 	for f.state.Step <= steps[len(steps)-1] {
 		for a := NextAttempt(task, f.state); a != nil; a = f.verdict.Retry {
 			if a.Kind == Update && slices.Contains(steps, a.Step) {
@@ -164,10 +157,7 @@ func rankSums(t *testing.T, task *Task, a *Attempt, params []float32, world int)
 	t.Helper()
 	engine := NewEngine(task, 1)
 	for _, r := range shard.Assign(task.Plan.Microbatches(a.Step), slices.Repeat([]shard.Speed{{Wave: 1, Threads: 1}}, world), 0) {
-		c, err := engine.Compute(context.Background(), a, r, params, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must(engine.Compute(context.Background(), a, r, params, nil))(t)
 		sums = append(sums, slices.Clone(c.Grad.Acc()))
 		bits = c.Grad.Bits()
 	}

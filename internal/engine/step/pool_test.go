@@ -26,13 +26,9 @@ func TestParallelLoopsDoNotChangeABit(t *testing.T) {
 	states := map[string]string{}
 	watched := map[string]uint64{}
 	for name, parallel := range map[string]ParallelFor{"sequential": Sequential, "backwards": backwards} {
-		f := newSolo(task, task.Start(), 3)
+		f := solo(t, task, 3)
 		f.parallel = parallel
-		fit, err := f.fit(t.Context(), nil)
-		f.pool.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		fit := must(f.fit(t.Context(), nil))(t)
 		states[name], watched[name] = hex.EncodeToString(fit.State[:]), WatchSum(f.state, parallel)
 	}
 	if states["sequential"] != states["backwards"] || watched["sequential"] != watched["backwards"] {

@@ -1,30 +1,22 @@
 package step
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
 )
 
 // The job has no data section, like one built in Go for an in-memory dataset.
 func TestModelsOfDataInMemoryPredictAndRejectOtherLengths(t *testing.T) {
 	t.Parallel()
-	j, train, _, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Data = nil
-	task, err := NewTask(j, train, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := inference.NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := changedTask(t, testjobs.Small, func(j *job.Job) { j.Data = nil })
+	p := must(inference.NewPredictor(Snapshot(task, task.Start()), task.Train.Info().Input))(t)
 	in, params := task.Model.InputLen(), make([]float32, task.Model.NumParams())
 	for n, want := range map[int]string{0: "", 2 * in: "", in + 1: "not a multiple of"} {
 		x := make([]float32, n)
@@ -44,34 +36,21 @@ func TestModelsOfDataInMemoryPredictAndRejectOtherLengths(t *testing.T) {
 // Memory is reused from batch to batch, and from call to call.
 func TestSamplesArePredictedTogetherAsAlone(t *testing.T) {
 	t.Parallel()
-	j, train, _, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
+	task := simTask(t)
+	p := must(inference.NewPredictor(Snapshot(task, task.Start()), task.Train.Info().Input))(t)
+	x, _ := inputs(t, dataset.Slice(task.Train, 0, 3*task.Plan.Micro+1))
+	ofTask := func(ctx context.Context, x []float32) ([]float32, error) {
+		return task.Predict(ctx, task.start.params, x)
 	}
-	task, err := NewTask(j, train, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := inference.NewPredictor(Snapshot(task, task.Start()), train.Info().Input)
-	if err != nil {
-		t.Fatal(err)
-	}
-	in, n := task.Model.InputLen(), 3*task.Plan.Micro+1
-	x := make([]float32, n*in)
-	for i := range x {
-		x[i] = float32(i%7) - 3
-	}
-	var alone []float32
-	for i := range n {
-		y, err := p.Predict(t.Context(), x[i*in:(i+1)*in])
-		if err != nil {
-			t.Fatal(err)
+	for _, predict := range []func(context.Context, []float32) ([]float32, error){p.Predict, ofTask} {
+		var alone []float32
+		for sample := range slices.Chunk(x, task.Model.InputLen()) {
+			alone = append(alone, must(predict(t.Context(), sample))(t)...)
 		}
-		alone = append(alone, y...)
-	}
-	for range 2 {
-		if y, err := p.Predict(t.Context(), x); err != nil || !slices.Equal(y, alone) {
-			t.Fatalf("together %v, %v, alone %v", y, err, alone)
+		for range 2 {
+			if y := must(predict(t.Context(), x))(t); !slices.Equal(y, alone) {
+				t.Fatalf("together %v, alone %v", y, alone)
+			}
 		}
 	}
 }

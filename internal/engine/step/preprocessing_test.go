@@ -29,10 +29,7 @@ func namedTask(t testing.TB, from *checkpoint.Snapshot, names ...string) *Task {
 	if err != nil {
 		t.Fatal(err)
 	}
-	task, err := Fork(plain.Job, namedClasses{train, names}, namedClasses{test, names}, from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := must(Fork(plain.Job, namedClasses{train, names}, namedClasses{test, names}, from))(t)
 	return task
 }
 
@@ -49,14 +46,8 @@ func TestClassNamesArePartOfTheRunFingerprint(t *testing.T) {
 		t.Errorf("the differences are %q", diff)
 	}
 	// The model is the same.
-	one, err := Fit(t.Context(), none, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	other, err := Fit(t.Context(), abc, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	one := must(Fit(t.Context(), none, 1, nil))(t)
+	other := must(Fit(t.Context(), abc, 1, nil))(t)
 	if one.Model != other.Model {
 		t.Errorf("the model is %x with names and %x without", other.Model, one.Model)
 	}
@@ -65,14 +56,8 @@ func TestClassNamesArePartOfTheRunFingerprint(t *testing.T) {
 // A fork has the preprocessing of its own dataset, not that of the checkpoint.
 func TestCopiedAndForkedStatesHavePreprocessing(t *testing.T) {
 	task := namedTask(t, nil, "a", "b", "c")
-	sent, err := checkpoint.Unmarshal(checkpoint.Marshal(Snapshot(task, task.start)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	copied, err := FromSnapshot(task, sent)
-	if err != nil {
-		t.Fatal(err)
-	}
+	sent := must(checkpoint.Unmarshal(checkpoint.Marshal(Snapshot(task, task.start))))(t)
+	copied := must(FromSnapshot(task, sent))(t)
 	if Digest(task, copied) != checkpoint.Digest(sent) || !bytes.Equal(sent.Data, task.preprocessing) {
 		t.Errorf("the copy has %s, want %s", sent.Data, task.preprocessing)
 	}

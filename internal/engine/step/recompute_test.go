@@ -13,16 +13,10 @@ import (
 // and the digest of the final state.
 func recompute(t *testing.T, task *Task, from *checkpoint.Snapshot, threads int) (all []Recomputed, ninth *checkpoint.Snapshot, end [32]byte) {
 	t.Helper()
-	r, err := NewRecomputer(task, from, threads)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must(NewRecomputer(task, from, threads))(t)
 	defer r.Close()
 	for !r.Done() {
-		got, err := r.Compute(context.Background())
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must(r.Compute(context.Background()))(t)
 		all = append(all, got)
 		if got.Kind == Update {
 			checkParts(t, r, got)
@@ -42,14 +36,9 @@ func checkParts(t *testing.T, r *Solo, got Recomputed) {
 	t.Helper()
 	var sum uint64
 	for lo := 0; lo < got.Microbatches; lo += 2 {
-		part, err := r.Part(context.Background(), lo, min(lo+2, got.Microbatches))
-		if err != nil {
-			t.Fatal(err)
-		}
+		part := must(r.Part(context.Background(), lo, min(lo+2, got.Microbatches)))(t)
 		var n uint64
-		if _, err := fmt.Sscanf(part, "%x", &n); err != nil {
-			t.Fatal(err)
-		}
+		must(fmt.Sscanf(part, "%x", &n))(t)
 		sum += n
 	}
 	if all := fmt.Sprintf("%016x", sum); all != got.Gradient {
@@ -62,10 +51,7 @@ func checkParts(t *testing.T, r *Solo, got Recomputed) {
 
 func TestRecomputedRunMatches(t *testing.T) {
 	task := simTask(t)
-	want, err := Fit(context.Background(), task, 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must(Fit(context.Background(), task, 2, nil))(t)
 	all, ninth, end := recompute(t, task, nil, 2)
 	if end != want.State {
 		t.Errorf("from the start, the final state is %x, want %x", end, want.State)

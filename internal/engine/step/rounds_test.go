@@ -31,9 +31,7 @@ func linearGradient(t *testing.T, task *Task, w []float64, step uint64, lo, hi i
 	g, x, y := make([]float64, len(w)), make([]float32, 30), make([]float32, 1)
 	for mb := lo; mb < hi; mb++ {
 		for _, i := range task.Plan.Samples(step, mb, nil) {
-			if _, err := task.Train.Read(i, x, y); err != nil {
-				t.Fatal(err)
-			}
+			must(task.Train.Read(i, x, y))(t)
 			var p [3]float64
 			for k := range w {
 				p[k%3] += float64(x[k/3]) * w[k]
@@ -77,10 +75,7 @@ func addScaled(sum, v []float64, factor float64) {
 
 func checkFitted(t *testing.T, task *Task, want []float64) {
 	t.Helper()
-	fit, err := Fit(t.Context(), task, 2, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fit := must(Fit(t.Context(), task, 2, nil))(t)
 	if slices.Equal(fit.Params, task.start.params) {
 		t.Error("no weight has changed")
 	}
@@ -175,10 +170,7 @@ func TestEpochsWithinARoundShareItsMetricsAndCountAgainstPatience(t *testing.T) 
 	t.Parallel()
 	task := linearTask(t, spanning+"epochs: 100\nearly_stopping: {patience: 6, min_delta: 100, restore_best: true}")
 	var called []int
-	fit, err := Fit(t.Context(), task, 1, func(e report.Epoch) { called = append(called, e.Epoch) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	fit := must(Fit(t.Context(), task, 1, func(e report.Epoch) { called = append(called, e.Epoch) }))(t)
 	if want := []int{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}; !slices.Equal(called, want) || len(fit.History) != len(want) {
 		t.Fatalf("epochs %v were reported and %d are in the history, want %v", called, len(fit.History), want)
 	}
@@ -235,10 +227,7 @@ func TestARoundThatIsNotFiniteIsNamedOrSkipped(t *testing.T) {
 		t.Errorf("got %v, want an error that names the tensor", err)
 	}
 	task := linearTask(t, exploding+"on_nonfinite: skip")
-	fit, err := Fit(t.Context(), task, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fit := must(Fit(t.Context(), task, 1, nil))(t)
 	if !slices.Equal(fit.Params, task.start.params) || !strings.Contains(string(fit.snapshot.Meta), `"skipped_updates":8`) {
 		t.Errorf("the weights have changed, or not all 8 steps are counted as skipped: %s", fit.snapshot.Meta)
 	}

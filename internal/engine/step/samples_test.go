@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -71,18 +69,7 @@ func TestSamplesArePrefetchedBeforeTheyAreRead(t *testing.T) {
 // imageTask returns the task of a job on images, and its training data.
 func imageTask(t *testing.T, more string) (*Task, *watched) {
 	t.Helper()
-	j, err := job.Parse("images.yaml", []byte(imageJob+more))
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, _, err := task.OpenData(context.Background(), j, dataset.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	task, err := NewTask(j, data, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := textTask(t, "%s", imageJob+more)
 	w := &watched{Dataset: task.Train}
 	task.Train = w
 	return task, w
@@ -225,16 +212,11 @@ func TestPrefetchingDoesNotChangeABit(t *testing.T) {
 	var states [][32]byte
 	for _, threads := range []int{1, 2, 3} {
 		for _, least := range []time.Duration{0, time.Hour} {
-			f := newSolo(task, task.Start(), threads)
+			f := solo(t, task, threads)
 			for _, w := range f.pool.engine.workers {
 				w.prefetch.minCost = least
 			}
-			fit, err := f.fit(t.Context(), nil)
-			f.pool.Close()
-			if err != nil {
-				t.Fatal(err)
-			}
-			states = append(states, fit.State)
+			states = append(states, must(f.fit(t.Context(), nil))(t).State)
 		}
 	}
 	if same := slices.Compact(states); len(same) != 1 {
@@ -262,18 +244,14 @@ func TestInputTimes(t *testing.T) {
 	task, _ := imageTask(t, "")
 	var clock atomic.Int64
 	task.Train, task.Validation = slow{task.Train, &clock}, slow{task.Validation, &clock}
-	f := newSolo(task, task.Start(), 1)
-	defer f.pool.Close()
+	f := solo(t, task, 1)
 	f.pool.engine.SetClock(func() time.Duration { return time.Duration(clock.Load()) })
 	w := f.pool.engine.workers[0]
 	w.prefetch.minCost = time.Hour // no prefetching
 	var waited, read time.Duration
 	var trained uint64 // retries read their samples again
 	for !f.Done() {
-		if err := f.next(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if f.Commit(); f.attempt.Kind == Update {
+		if f.advance(t); f.attempt.Kind == Update {
 			trained += f.verdict.Count
 			waited += f.part.Input.Waited
 			read += f.part.Input.Read
@@ -340,15 +318,7 @@ func TestOnlyTrainingSamplesAreAugmented(t *testing.T) {
 
 func TestAugmentationNeedsImages(t *testing.T) {
 	text := strings.Replace(imageJob, ", shape: [5, 4, 3]", "", 1) + "augment: {horizontal_flip: true}\n"
-	j, err := job.Parse("images.yaml", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, _, err := task.OpenData(context.Background(), j, dataset.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err = NewTask(j, data, nil); err == nil || !strings.HasPrefix(err.Error(), "images.yaml:8: augment: ") {
+	if _, err := openTask(t, parseJob(t, "%s", text)); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:8: augment: ") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -110,6 +110,7 @@ func judged(t *testing.T, task *Task, a *Attempt, world int) (*Attempt, *Verdict
 }
 
 func TestMetricsEqualScikitLearn(t *testing.T) {
+	t.Parallel()
 	cases := map[string]int{}
 	for _, c := range readSklearnCases(t) {
 		t.Run(c.Name, func(t *testing.T) {

@@ -25,30 +25,18 @@ epochs: 2
 		y[i] = float32(i % 2)
 		copy(x[i*steps:], []float32{744, float32(1 + i*i*37%1400), 2999, float32(i % 3)}) // row 744 is in two blocks, and one block has no row
 	}
-	data, err := dataset.NewMemory(dataset.Info{Input: []int{steps}, Target: 1, Classes: 2}, nil, x, y)
-	if err != nil {
-		t.Fatal(err)
-	}
-	task, err := NewTask(j, data, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must(dataset.NewMemory(dataset.Info{Input: []int{steps}, Target: 1, Classes: 2}, nil, x, y))(t)
+	task := must(NewTask(j, data, nil))(t)
 	fit := func(sparse bool) (state [32]byte, digest uint64) {
-		r := newSolo(task, task.Start(), 1)
-		defer r.Close()
+		r := solo(t, task, 1)
 		if !sparse {
 			r.pool.engine.fault = func(*Attempt, int, int, []float32) {}
 		}
 		w := r.pool.engine.workers[0]
 		for !r.Done() {
-			if err := r.next(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			r.Commit()
+			r.advance(t)
 		}
-		if _, err := r.pool.computeAndWait(t.Context(), NextAttempt(task, task.Start()), shard.Range{Hi: 4}, r.state.params); err != nil {
-			t.Fatal(err)
-		}
+		must(r.pool.computeAndWait(t.Context(), NextAttempt(task, task.Start()), shard.Range{Hi: 4}, r.state.params))(t)
 		if (len(w.sparse) > 0) != sparse {
 			t.Fatalf("%d sparse tables", len(w.sparse))
 		}

@@ -15,9 +15,7 @@ func TestNonFiniteResultsHaveOneDigest(t *testing.T) {
 	e, a := NewEngine(task, 1), NextAttempt(task, s)
 	w := e.workers[0]
 	compute := func() uint64 {
-		if _, err := e.Compute(context.Background(), a, shard.Range{Hi: 1}, s.Params(), nil); err != nil {
-			t.Fatal(err)
-		}
+		must(e.Compute(context.Background(), a, shard.Range{Hi: 1}, s.Params(), nil))(t)
 		return w.digest()
 	}
 	if d := compute(); d == notFinite || d != compute() {

@@ -2,37 +2,28 @@ package step
 
 import (
 	"errors"
-	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
 // parsedTask returns the task of a job with Adam, under the newest numerics version. F stands for trainable: false.
 func parsedTask(t *testing.T, data, model string) *Task {
 	t.Helper()
-	j := must(job.Parse("job.yaml", fmt.Appendf(nil, `data: {synthetic: {samples: 12, test_samples: 1, features: 8, classes: 2, %s}}
+	return textTask(t, `data: {synthetic: {samples: 12, test_samples: 1, features: 8, classes: 2, %s}}
 loss: sparse_categorical_crossentropy
 optimizer: adam
 batch: {global: 6, microbatch: 3}
 clip_norm: 0.01
-model: %s`, data, strings.NewReplacer("F}", "trainable: false}", "\t", " ").Replace(model))))(t)
-	train, test, err := task.OpenData(t.Context(), j, dataset.Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return must(NewTask(j, train, test))(t)
+model: %s`, data, strings.NewReplacer("F}", "trainable: false}", "\t", " ").Replace(model))
 }
 
 func TestAForkKeepsNoVectorOfItsCheckpoint(t *testing.T) {

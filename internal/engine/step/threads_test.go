@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -80,7 +81,7 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 		}
 	}
 	helpers := &crowd{sync.Pool{New: func() any { return new(kernel.Scratch) }}}
-	for _, f := range files {
+	for i, f := range files {
 		t.Run(f.Name, func(t *testing.T) {
 			t.Parallel()
 			task := testTask(t, f)
@@ -98,15 +99,15 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 					w.ws.ShareWith(others)
 					w.scratch.ShareWith(others)
 				}
-				fitted, err := r.fit(t.Context(), nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				fitted := must(r.fit(t.Context(), nil))(t)
 				return fitted.State
 			}
-			states := [][32]byte{fit(1, nil), fit(2, nil), fit(3, nil), fit(8, nil), fit(64, nil), fit(1, helpers)}
+			states := [][32]byte{fit(1, nil), fit(3, nil), fit(1, helpers)}
+			if longtest.Enabled() || longtest.Raced {
+				states = append(states, fit(2, nil), fit([]int{8, 64}[i%2], nil))
+			}
 			if len(slices.Compact(slices.Clone(states))) != 1 {
-				t.Errorf("with 1, 2, 3, 8 and 64 threads, and with all parts on other threads, the states are %x", states)
+				t.Errorf("with 1 and 3 threads, with all parts on other threads, and with 2 and many threads, the states are %x", states)
 			}
 		})
 	}

@@ -3,16 +3,13 @@ package step
 import (
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/job"
 )
 
 // chatTask returns a task whose chats have answers of 2 to 24 tokens.
@@ -22,11 +19,7 @@ func chatTask(t *testing.T, more string) *Task {
 	for i := range 32 {
 		lines += fmt.Sprintf(`{"prompt": %q, "completion": %q}`+"\n", "abcde"[i%5:], strings.Repeat(string(rune('f'+i%7)), 1+i*i%23))
 	}
-	path := filepath.Join(t.TempDir(), "chats.jsonl")
-	if err := os.WriteFile(path, []byte(lines), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	j := must(job.Parse("job.yaml", fmt.Appendf(nil, `
+	return textTask(t, `
 data: {chats: {path: %s, tokenizer: %s, sequence_length: 48}}
 model:
   - embedding: {input_dim: 35, output_dim: 8}
@@ -35,13 +28,7 @@ model:
 loss: sparse_categorical_crossentropy
 metrics: [perplexity]
 validation: 0.25
-%s`, path, must(filepath.Abs("../../data/chat/testdata/model"))(t), more)))(t)
-	train, _, err := task.OpenData(t.Context(), j, dataset.Env{CacheDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { dataset.Close(train) })
-	return must(NewTask(j, train, nil))(t)
+%s`, writeTemp(t, "chats.jsonl", lines), must(filepath.Abs("../../data/chat/testdata/model"))(t), more)
 }
 
 // meanOverTokens returns the mean loss of all labeled tokens, and its gradient for the bias of the logits.

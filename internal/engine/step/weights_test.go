@@ -9,24 +9,15 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // pretrainedTask returns a small task whose job has weights, and a file with them: the second layer's are all 2.
 func pretrainedTask(t *testing.T, w job.Weights) (task *Task, path string) {
 	t.Helper()
-	j, train, test, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Batch, j.Epochs, j.Weights = job.Batch{Global: 100, Microbatch: 50}, 2, &w
-	if task, err = NewTask(j, train, test); err != nil {
-		t.Fatal(err)
-	}
+	task = changedTask(t, testjobs.Small, func(j *job.Job) { j.Batch, j.Epochs, j.Weights = job.Batch{Global: 100, Microbatch: 50}, 2, &w })
 	return task, saveWeights(t, "dense_1/kernel", 16, 3)
 }
 
@@ -54,10 +45,7 @@ func TestARunStartsFromWeightsAndNeedsThemOnce(t *testing.T) {
 	if _, err := Fit(t.Context(), task, 1, nil); !errors.Is(err, ErrNoWeights) {
 		t.Errorf("without the weights: %v", err)
 	}
-	loaded, err := task.LoadWeights(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	loaded := must(task.LoadWeights(path))(t)
 	drawn := make([]float32, task.Model.NumParams())
 	task.Model.Init(task.Job.Seed, drawn)
 	was, is := tensors.Of(task.Model, "", drawn), Snapshot(loaded, loaded.Start()).Model
@@ -83,28 +71,15 @@ func TestARunStartsFromWeightsAndNeedsThemOnce(t *testing.T) {
 // Frozen layers are not in the state, but in the task.
 func TestFrozenLayersLoadWeights(t *testing.T) {
 	t.Parallel()
-	data := &dataset.Synthetic{Samples: 60, TestSamples: 1, Features: 300, Classes: 3, Seed: 5}
-	train, _, err := data.Generate()
-	if err != nil {
-		t.Fatal(err)
-	}
-	frozen := nn.NewDense(4, "relu")
-	frozen.Trainable = false
-	j := job.Default()
-	j.Data, j.Loss, j.Weights = data, "sparse_categorical_crossentropy", &job.Weights{From: "w"}
-	j.Model = []job.Section{frozen, nn.NewDense(3, "softmax")}
-	j.Batch = job.Batch{Global: 30, Microbatch: 15}
-	task, err := NewTask(j, train, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := textTask(t, `data: {synthetic: {samples: 60, test_samples: 1, features: 300, classes: 3}}
+model: [dense: {units: 4, activation: relu, trainable: false}, dense: {units: 3, activation: softmax}]
+weights: {from: w}
+loss: sparse_categorical_crossentropy
+batch: {global: 30, microbatch: 15}`)
 	if task.Backbone == nil {
 		t.Fatal("the task has no backbone")
 	}
-	loaded, err := task.LoadWeights(saveWeights(t, "dense/kernel", 300, 4))
-	if err != nil {
-		t.Fatal(err)
-	}
+	loaded := must(task.LoadWeights(saveWeights(t, "dense/kernel", 300, 4)))(t)
 	fit, err := Fit(t.Context(), loaded, 1, nil)
 	if err != nil || fit.Params[0] != 2 || fit.Params[1199] != 2 {
 		t.Errorf("the frozen layer ends with %v (%v)", fit.Params[:4], err)

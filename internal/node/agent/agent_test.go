@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,9 +19,13 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -101,198 +106,145 @@ func (f *testCluster) reported(part string) bool {
 	return strings.Contains(strings.Join(f.events, "\n"), part)
 }
 
-// fitted returns the digest of the state that one process alone ends with.
-func fitted(t *testing.T, task *step.Task) string {
-	fit, err := step.Fit(context.Background(), task, 1, nil)
-	if err != nil {
-		t.Fatal(err)
+// run runs nodes to their end, and returns the outcome of the first, which the others join.
+func (f *testCluster) run(ctx context.Context, first Config, others ...Config) outcome {
+	f.start(ctx, first)
+	seed := <-f.seed
+	for _, c := range others {
+		c.Gossip.Join = []string{seed}
+		f.start(ctx, c)
 	}
-	return hex.EncodeToString(fit.State[:])
+	f.wg.Wait()
+	return f.out[first.Gossip.Name]
 }
 
-func TestThreeNodesEndWithTheStateOfOne(t *testing.T) {
-	task := smallTask(t)
-	want := fitted(t, task)
-	f := newCluster(t, task)
-	f.start(context.Background(), f.config("a", "", 3))
-	seed := <-f.seed
-	f.start(context.Background(), f.config("b", seed, 3))
-	f.start(context.Background(), f.config("c", seed, 3))
-	f.wg.Wait()
-	for name, o := range f.out {
-		if o.err != nil || !o.Finished || o.StateSHA256 != want {
-			t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
+// startWaiting starts node a, which waits for a second one until the test ends.
+func (f *testCluster) startWaiting() (seed string) {
+	c := f.config("a", "", 0)
+	c.MinNodes = 2
+	f.start(f.t.Context(), c)
+	f.t.Cleanup(f.wg.Wait)
+	return <-f.seed
+}
+
+// checkFinished checks that the named nodes, or all, have finished with a state.
+func (f *testCluster) checkFinished(want string, names ...string) {
+	f.t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if names == nil {
+		names = slices.Collect(maps.Keys(f.out))
+	}
+	for _, name := range names {
+		if o := f.out[name]; o.err != nil || !o.Finished || o.StateSHA256 != want {
+			f.t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
 		}
 	}
-	if !f.reported("3 nodes (a, b, c)") {
-		t.Errorf("the three never trained together: %q", f.events)
-	}
+}
+
+// recorded reports whether the journal of a node has a matching record.
+func (f *testCluster) recorded(name string, match func(journal.Record) bool) bool {
+	return slices.ContainsFunc(must(journal.Read(filepath.Join(f.dir, name, journal.FileName)))(f.t).Records, match)
+}
+
+// fitted returns the digest of the state that one process alone ends with.
+func fitted(t *testing.T, task *step.Task) string {
+	return hex.EncodeToString(must(step.Fit(t.Context(), task, 1, nil))(t).State[:])
+}
+
+// cancelled returns a context with which a node leaves after one step at most.
+func cancelled() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}
+
+// withOtherStart returns a task that starts from other weights.
+func withOtherStart(t *testing.T, task *step.Task) *step.Task {
+	from := task.Start()
+	from.Params()[0]++
+	return must(task.WithStart(step.Snapshot(task, from)))(t)
 }
 
 // Machines without the checkpoint of a fork get its starting state from the others. The first of two that have not started is by
 // its name the senior one, which must not make the fork give way.
 func TestANodeWithoutTheCheckpointJoinsAFork(t *testing.T) {
+	t.Parallel()
 	plain := smallTask(t)
-	from := plain.Start()
-	from.Params()[0]++
-	fork, err := plain.WithStart(step.Snapshot(plain, from))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := fitted(t, fork)
 	f := newCluster(t, plain)
 	b := f.config("b", "", 3)
-	b.Task = fork
-	f.start(context.Background(), b)
-	seed := <-f.seed
-	f.start(context.Background(), f.config("a", seed, 3))
-	f.start(context.Background(), f.fromPeers("c", seed, 3, plain.Job))
-	f.wg.Wait()
-	for name, o := range f.out {
-		if o.err != nil || !o.Finished || o.StateSHA256 != want {
-			t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
-		}
-	}
+	b.Task = withOtherStart(t, plain)
+	f.run(t.Context(), b, f.config("a", "", 3), f.fromPeers("c", "", 3, plain.Job))
+	f.checkFinished(fitted(t, b.Task))
 	if !f.reported("3 nodes (a, b, c)") {
 		t.Errorf("the three never trained together: %q", f.events)
 	}
-	j, err := journal.Read(filepath.Join(f.dir, "a", journal.FileName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := hex.EncodeToString(plain.Trajectory[:])
-	if !slices.ContainsFunc(j.Records, func(r journal.Record) bool { return r.Kind == "fork" && r.Run == run }) {
+	if !f.recorded("a", func(r journal.Record) bool {
+		return r.Kind == "fork" && r.Run == hex.EncodeToString(plain.Trajectory[:])
+	}) {
 		t.Error("the journal of a does not join its two starts to one run")
 	}
 }
 
-func TestNodeThatLeftResumesFromItsCheckpoint(t *testing.T) {
-	task := smallTask(t)
-	want := fitted(t, task)
-	f := newCluster(t, task)
-	ctx, leave := context.WithCancel(context.Background())
-	leave() // so it makes one step at most
-	f.start(ctx, f.config("a", "", 0))
-	f.wg.Wait()
-	<-f.seed
-	if o := f.out["a"]; o.err != nil || o.Finished {
+func TestANodeResumesOnlyFromIntactCheckpointsOfItsRun(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, smallTask(t))
+	want, c := fitted(t, f.task), f.config("a", "", 0)
+	if o := f.run(cancelled(), c); o.err != nil || o.Finished {
 		t.Fatalf("left with %+v", o)
 	}
-	f.start(context.Background(), f.config("a", "", 0))
-	f.wg.Wait()
-	if o := f.out["a"]; o.err != nil || !o.Finished || o.StateSHA256 != want {
-		t.Errorf("resumed: %+v, want state %s", o, want)
+	o := f.run(t.Context(), c)
+	if f.checkFinished(want); o.Snapshot() == nil || fmt.Sprintf("%x", checkpoint.Digest(o.Snapshot())) != want {
+		t.Error("the result does not have the final state")
 	}
-	f.start(context.Background(), f.config("a", "", 0))
-	<-f.seed
-	f.wg.Wait()
-	if o := f.out["a"]; o.err != nil || o.StateSHA256 != want {
-		t.Errorf("a finished run directory: %+v, want an end without error and state %s", o, want)
-	}
-}
+	f.run(t.Context(), c) // the run has finished
+	f.checkFinished(want)
 
-func TestDirectoryOfAnotherRunIsRejected(t *testing.T) {
-	task := smallTask(t)
-	f := newCluster(t, task)
-	f.start(context.Background(), f.config("a", "", 0))
-	f.wg.Wait()
-	<-f.seed
-	j := *task.Job
-	j.Seed++
-	other, err := step.NewTask(&j, task.Train, task.Test)
-	if err != nil {
+	if err := os.Truncate(filepath.Join(o.Checkpoint, "model.safetensors"), 10); err != nil {
 		t.Fatal(err)
 	}
-	c := f.config("a", "", 0)
-	c.Task = other
-	_, err = Run(context.Background(), c)
-	var e *replica.OtherRunError
-	if !errors.As(err, &e) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
-		t.Errorf("got %v", err)
+	f.run(t.Context(), c)
+	if f.checkFinished(want); !f.recorded("a", func(r journal.Record) bool { return r.Kind == "damaged" }) {
+		t.Error("the journal has no event about the corrupt checkpoint")
+	}
+
+	c.Task = changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Seed++ })
+	if _, err := Run(t.Context(), c); !errors.As(err, new(*replica.OtherRunError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
+		t.Errorf("in the directory of another run: %v", err)
 	}
 }
 
-func TestNodeWithAnotherJobLearnsTheDifference(t *testing.T) {
-	task := smallTask(t)
-	f := newCluster(t, task)
-	long, leave := context.WithCancel(context.Background())
-	c := f.config("a", "", 0)
-	c.MinNodes = 2 // so it waits and stays
-	f.start(long, c)
-	seed := <-f.seed
-	j := *task.Job
-	j.Epochs++
-	other, err := step.NewTask(&j, task.Train, task.Test)
-	if err != nil {
-		t.Fatal(err)
+// A node with another job learns the difference, and gets no data.
+func TestNodeWithAnotherJobIsRejected(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, smallTask(t))
+	seed := f.startWaiting()
+	withData := f.config("b", seed, 0)
+	withData.Task = changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Seed++ })
+	without := f.fromPeers("c", seed, 0, withData.Task.Job)
+	without.FromPeers.Open = func(context.Context, dataset.Source) (*step.Task, error) {
+		return nil, errors.New("it opened the data")
 	}
-	c = f.config("b", seed, 0)
-	c.Task = other
-	_, err = Run(context.Background(), c)
-	var e *replica.IncompatibleError
-	if !errors.As(err, &e) || !strings.Contains(err.Error(), fmt.Sprintf("epochs: %d here, %d there", j.Epochs, task.Job.Epochs)) {
-		t.Errorf("got %v", err)
+	for _, c := range []Config{withData, without} {
+		if _, err := Run(t.Context(), c); !errors.As(err, new(*replica.IncompatibleError)) || !strings.Contains(err.Error(), "seed: 8 here, 7 there") {
+			t.Errorf("%s: %v", c.Gossip.Name, err)
+		}
 	}
-	leave()
-	f.wg.Wait()
 }
 
-func TestPortInUseIsInTheError(t *testing.T) {
-	task := smallTask(t)
-	f := newCluster(t, task)
-	long, leave := context.WithCancel(context.Background())
-	defer f.wg.Wait()
-	defer leave()
-	c := f.config("a", "", 0)
-	c.MinNodes = 2
-	f.start(long, c)
-	taken := <-f.seed
-	c = f.config("b", "", 0)
-	c.GRPC = taken
-	if _, err := Run(context.Background(), c); err == nil || !strings.Contains(err.Error(), "cannot listen on "+taken) {
+func TestPortsAndRunDirectoriesHaveOneProcess(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, smallTask(t))
+	taken := f.startWaiting()
+	grpc, gossip := f.config("b", "", 0), f.config("b", "", 0)
+	grpc.GRPC, gossip.Gossip.Bind = taken, taken
+	if _, err := Run(t.Context(), grpc); err == nil || !strings.Contains(err.Error(), "cannot listen on "+taken) {
 		t.Errorf("gRPC: %v", err)
 	}
-	c = f.config("b", "", 0)
-	c.Gossip.Bind = taken
-	if _, err := Run(context.Background(), c); err == nil || !strings.Contains(err.Error(), taken) {
+	if _, err := Run(t.Context(), gossip); err == nil || !strings.Contains(err.Error(), taken) {
 		t.Errorf("gossip: %v", err)
 	}
-}
-
-func TestCorruptCheckpointIsSkipped(t *testing.T) {
-	task := smallTask(t)
-	want := fitted(t, task)
-	f := newCluster(t, task)
-	f.start(context.Background(), f.config("a", "", 0))
-	f.wg.Wait()
-	<-f.seed
-	newest := f.out["a"].Checkpoint
-	if err := os.Truncate(filepath.Join(newest, "model.safetensors"), 10); err != nil {
-		t.Fatal(err)
-	}
-	f.start(context.Background(), f.config("a", "", 0))
-	f.wg.Wait()
-	<-f.seed
-	if o := f.out["a"]; o.err != nil || o.StateSHA256 != want {
-		t.Errorf("%+v, want state %s", o, want)
-	}
-	b, err := os.ReadFile(filepath.Join(f.dir, "a", "journal.jsonl"))
-	if err != nil || !strings.Contains(string(b), `"kind":"damaged"`) {
-		t.Errorf("the journal has no event about the corrupt checkpoint: %v", err)
-	}
-}
-
-func TestTheResultHasTheState(t *testing.T) {
-	task := smallTask(t)
-	f := newCluster(t, task)
-	f.start(context.Background(), f.config("a", "", 0))
-	<-f.seed
-	f.wg.Wait()
-	o := f.out["a"]
-	if o.err != nil || o.Snapshot() == nil {
-		t.Fatalf("%v, snapshot %v", o.err, o.Snapshot())
-	}
-	if got := checkpoint.Digest(o.Snapshot()); hex.EncodeToString(got[:]) != o.StateSHA256 {
-		t.Errorf("the snapshot is of state %x, want %s", got, o.StateSHA256)
+	if _, err := Run(t.Context(), f.config("a", "", 0)); !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*ConfigError)) {
+		t.Errorf("run directory: %v", err)
 	}
 }

@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -16,12 +14,7 @@ func TestANodeThatStaysGivesTheFinalStateToOthers(t *testing.T) {
 	task := smallTask(t)
 	want := fitted(t, task)
 	f := newCluster(t, task)
-	ctxAway, leave := context.WithCancel(context.Background())
-	leave()
-	f.start(ctxAway, f.config("away", "", 0)) // makes one step at most, and has a checkpoint of it
-	f.wg.Wait()
-	<-f.seed
-	if o := f.out["away"]; o.err != nil || o.Finished {
+	if o := f.run(cancelled(), f.config("away", "", 0)); o.err != nil || o.Finished {
 		t.Fatalf("it has not left before the end: %+v", o)
 	}
 	for _, late := range []string{"late", "later"} { // the second time, it has the final state at its start
@@ -32,9 +25,7 @@ func TestANodeThatStaysGivesTheFinalStateToOthers(t *testing.T) {
 		seed := <-f.seed
 		for _, name := range []string{"away", late} {
 			<-f.start(context.Background(), f.config(name, seed, 0))
-			if o := f.out[name]; o.err != nil || !o.Finished || o.StateSHA256 != want {
-				t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
-			}
+			f.checkFinished(want, name)
 		}
 		select {
 		case <-stopped:
@@ -43,16 +34,7 @@ func TestANodeThatStaysGivesTheFinalStateToOthers(t *testing.T) {
 		}
 		stop()
 		<-stopped
-		if o := f.out["stays"]; o.err != nil || !o.Finished || o.StateSHA256 != want {
-			t.Errorf("the node that stayed: %+v, want state %s", o, want)
-		}
-	}
-	for _, late := range []string{"late", "later"} {
-		j, err := journal.Read(filepath.Join(f.dir, late, journal.FileName))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if slices.ContainsFunc(j.Records, func(r journal.Record) bool { return r.T == "step" }) {
+		if f.checkFinished(want, "stays"); f.recorded(late, func(r journal.Record) bool { return r.T == "step" }) {
 			t.Errorf("%s has computed steps", late)
 		}
 	}

@@ -50,21 +50,16 @@ func counting(n int) (all []int) {
 }
 
 func TestEveryNodeSeesEachEpochAsOneProcessDoes(t *testing.T) {
+	t.Parallel()
 	task := smallTask(t)
 	alone := &watched{}
-	fit, err := step.FitStates(t.Context(), task, 1, alone.epoch)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fit := must(step.FitStates(t.Context(), task, 1, alone.epoch))(t)
 	all := counting(len(fit.History))
 	f := newCluster(t, task)
 	nodes := map[string]*watched{"a": {}, "b": {}}
 	a, b := f.config("a", "", 2), f.config("b", "", 2)
 	a.Epoch, b.Epoch = nodes["a"].epoch, nodes["b"].epoch
-	f.start(t.Context(), a)
-	b.Gossip.Join = []string{<-f.seed}
-	f.start(t.Context(), b)
-	f.wg.Wait()
+	f.run(t.Context(), a, b)
 	for name, w := range nodes {
 		if !slices.Equal(w.epochs, all) || len(w.sums) == 0 {
 			t.Errorf("%s got epochs %v, want %v; %d of them with parameters", name, w.epochs, all, len(w.sums))
@@ -80,9 +75,7 @@ func TestEveryNodeSeesEachEpochAsOneProcessDoes(t *testing.T) {
 	late := f.config("a", "", 0)
 	w := &watched{}
 	late.Epoch = w.epoch
-	f.start(context.Background(), late)
-	<-f.seed
-	f.wg.Wait()
+	f.run(t.Context(), late)
 	if !slices.Equal(w.epochs, all) || len(w.sums) != 0 {
 		t.Errorf("a node started after the end got epochs %v, want %v; %d of them with parameters", w.epochs, all, len(w.sums))
 	}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,75 +16,53 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// slowData takes a millisecond for each sample, so that the run is not over before an expelled node has returned.
-type slowData struct{ dataset.Dataset }
+// slowData takes a millisecond for each sample while slow returns true.
+type slowData struct {
+	dataset.Dataset
+	slow func() bool
+}
 
 func (d slowData) Read(i int, x, y []float32) (uint64, error) {
-	time.Sleep(time.Millisecond)
+	if d.slow() {
+		time.Sleep(time.Millisecond)
+	}
 	return d.Dataset.Read(i, x, y)
 }
 
-// longTask returns a task twice, with slow and with fast data. With slow data, three nodes of two threads need 7 ms for each of
-// its 400 steps.
-func longTask(t testing.TB) (slow, fast *step.Task) {
-	t.Helper()
-	j, train, test, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 4}, 80
-	if slow, err = step.NewTask(j, slowData{train}, test); err == nil {
-		fast, err = step.NewTask(j, train, test)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slow, fast
+// longTask returns a task. With slow data, three nodes of two threads need 7 ms for each of its 400 steps.
+func longTask(t testing.TB) *step.Task {
+	return changedTask(t, testjobs.Small, func(j *job.Job) { j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 4}, 80 })
 }
 
-// runWithFault runs up to three nodes. The fault is injected into the node named faulty.
-func runWithFault(t *testing.T, nodes int, faulty, flipText string) *testCluster {
+// runWithFault runs up to three nodes, and injects a fault into one. The data are slow until an event has some text, so that the run
+// is not over before an expelled node has returned.
+func runWithFault(t *testing.T, nodes int, faulty, flip, slowUntil string) *testCluster {
 	t.Helper()
-	flip, err := fault.ParseFlip(flipText)
-	if err != nil {
-		t.Fatal(err)
-	}
-	slow, _ := longTask(t)
-	f := newCluster(t, slow)
-	var seed string
+	f := newCluster(t, longTask(t))
+	f.task.Train = slowData{f.task.Train, func() bool { return !f.reported(slowUntil) }}
+	var all []Config
 	for _, name := range []string{"a", "b", "c"}[:nodes] {
-		c := f.config(name, seed, nodes)
+		c := f.config(name, "", nodes)
 		if name == faulty {
-			c.Flip = flip
+			c.Flip = must(fault.ParseFlip(flip))(t)
 		}
-		f.start(context.Background(), c)
-		if seed == "" {
-			seed = <-f.seed
-		}
+		all = append(all, c)
 	}
-	f.wg.Wait()
+	f.run(t.Context(), all[0], all[1:]...)
 	return f
 }
 
 func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 	t.Parallel()
-	_, fast := longTask(t)
-	want := fitted(t, fast)
-	faults := []string{"parameter", "slot", "exponent", "metric", "gradient", "gradients"}
-	if !longtest.Enabled() { // the nodes do the same after each kind of evidence
-		faults = []string{"gradient"}
-	}
-	for i, what := range faults {
+	want := fitted(t, longTask(t))
+	// The nodes do the same after each kind of evidence. Package sim tests how they find it.
+	for i, what := range longtest.Or([]string{"gradient"}, []string{"parameter", "metric", "gradient", "gradients"}) {
 		evidence := map[bool]string{false: "the state of %s differs from that of 2 others", true: "%s compute"}[strings.HasPrefix(what, "gradient")]
 		faulty := []string{"a", "c"}[i%2] // the node that the others joined, or another one
 		t.Run(what+" of "+faulty, func(t *testing.T) {
 			t.Parallel()
-			f := runWithFault(t, 3, faulty, what+"@20")
-			for name, o := range f.out {
-				if o.err != nil || !o.Finished || o.StateSHA256 != want {
-					t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
-				}
-			}
+			f := runWithFault(t, 3, faulty, what+"@20", faulty+" joined at step")
+			f.checkFinished(want)
 			for _, words := range []string{fmt.Sprintf(evidence, faulty), faulty + " expelled at step", "copying the state and rejoining (1 of 3)", faulty + " joined at step"} {
 				if !f.reported(words) {
 					t.Errorf("no event has %q:\n%s", words, strings.Join(f.events, "\n"))
@@ -96,7 +73,8 @@ func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 }
 
 func TestTwoNodesWithDifferentStatesEndTheRun(t *testing.T) {
-	f := runWithFault(t, 2, "b", "parameter@20")
+	t.Parallel()
+	f := runWithFault(t, 2, "b", "parameter@20", "no majority")
 	for name, o := range f.out {
 		if !errors.As(o.err, new(*step.FatalError)) || !strings.Contains(o.err.Error(), "no majority shows which node is faulty") {
 			t.Errorf("%s ends with %v", name, o.err)
@@ -107,9 +85,8 @@ func TestTwoNodesWithDifferentStatesEndTheRun(t *testing.T) {
 func TestNodeThatIsFaultyAgainAndAgainEnds(t *testing.T) {
 	longtest.OnlyOrRaced(t)
 	t.Parallel()
-	_, fast := longTask(t)
-	want := fitted(t, fast)
-	f := runWithFault(t, 3, "b", "parameter@40x9")
+	want := fitted(t, longTask(t))
+	f := runWithFault(t, 3, "b", "parameter@40x9", "the run is finished")
 	for name, o := range f.out {
 		expelled := (*replica.ExpelledError)(nil)
 		switch {

@@ -15,19 +15,11 @@ import (
 
 // frozenTask returns a task whose first layer is frozen.
 func frozenTask(t *testing.T) *step.Task {
-	t.Helper()
-	j, train, test, err := testjobs.Stopping()
-	if err != nil {
-		t.Fatal(err)
-	}
 	frozen, small := nn.NewDense(200, "tanh"), nn.NewDense(8, "relu")
 	frozen.Trainable, small.Trainable = false, false
-	j.Numerics, j.Model = numerics.Newest, []job.Section{frozen, small, nn.NewDense(3, "softmax")}
-	task, err := step.NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
+	return changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.Numerics, j.Model = numerics.Newest, []job.Section{frozen, small, nn.NewDense(3, "softmax")}
+	})
 }
 
 // signal is closed when a log has a text.
@@ -45,6 +37,7 @@ func (s *signal) Write(b []byte) (int, error) {
 }
 
 func TestNodesGetFeaturesFromThoseThatHaveThem(t *testing.T) {
+	t.Parallel()
 	want := fitted(t, frozenTask(t))
 	f := newCluster(t, frozenTask(t))
 	ctx, leave := context.WithCancel(context.Background())

@@ -14,10 +14,7 @@ import (
 
 func serveHealth(t *testing.T) *Health {
 	t.Helper()
-	h, err := ServeHealth("127.0.0.1:0", slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := must(ServeHealth("127.0.0.1:0", slog.New(slog.DiscardHandler)))(t)
 	t.Cleanup(h.Close)
 	return h
 }

@@ -23,6 +23,7 @@ func (f *testCluster) losses(name string) *journal.Losses {
 }
 
 func TestALateNodeCopiesTheLossesOfAllSteps(t *testing.T) {
+	t.Parallel()
 	task := smallTask(t)
 	f := newCluster(t, task)
 	ctx, stop := context.WithCancel(t.Context())
@@ -84,10 +85,7 @@ func TestAStepDoesNotWaitForThoseWhoReadLosses(t *testing.T) {
 
 func TestGapsInTheLossesAreFoundInOrder(t *testing.T) {
 	dir := t.TempDir()
-	j, err := journal.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	j := must(journal.Open(dir))(t)
 	defer j.Close()
 	l := newLosses(filepath.Join(dir, journal.FileName), j)
 	l.write("b", 3, bytes.Repeat([]byte{1}, 2500*lossBytes)) // steps 3 to 2502, in several records

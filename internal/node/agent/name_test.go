@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -30,11 +29,7 @@ func TestASecondNodeOfTheSameNameIsRejected(t *testing.T) {
 	}
 	f.start(context.Background(), f.config("b", seed, 2))
 	f.wg.Wait()
-	for _, name := range []string{"a", "b"} {
-		if o := f.out[name]; o.err != nil || o.StateSHA256 != want {
-			t.Errorf("%s: %+v, want state %s", name, o, want)
-		}
-	}
+	f.checkFinished(want)
 }
 
 // Otherwise a run that waits for two nodes would begin with the second process, which is about to end.
@@ -54,18 +49,4 @@ func TestAnotherProcessOfTheSameNameIsNoNodeToTrainWith(t *testing.T) {
 	if found := a.peers.training(); len(found) != 2 {
 		t.Errorf("checkName sees %v", found)
 	}
-}
-
-func TestARunDirectoryHasOneProcess(t *testing.T) {
-	t.Parallel()
-	f := newCluster(t, smallTask(t))
-	ctx, leave := context.WithCancel(context.Background())
-	f.start(ctx, f.config("a", "", 2)) // waits for another node
-	<-f.seed
-	_, err := Run(context.Background(), f.config("a", "", 0))
-	if !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*ConfigError)) {
-		t.Errorf("a second process ended with %v", err)
-	}
-	leave()
-	f.wg.Wait()
 }

@@ -24,10 +24,7 @@ func TestAPageIsReportedWhereOthersReachIt(t *testing.T) {
 func TestAPageForOtherMachinesIsNotReportedOnLoopback(t *testing.T) {
 	node := cluster.Config{Name: "n", Incarnation: 1}
 	got := Config{HTTP: "https://0.0.0.0:7001", Gossip: node}.pageOutside()
-	at, err := url.Parse(got)
-	if err != nil {
-		t.Fatal(err)
-	}
+	at := must(url.Parse(got))(t)
 	node.Bind, node.Secret = "0.0.0.0:0", []byte("x")
 	own := Config{HTTP: "https://0.0.0.0:7001", Gossip: node}
 	if got := own.pageOutside(); got != own.HTTP {

@@ -25,10 +25,7 @@ import (
 // dataServer starts a server that answers requests for data by part.
 func dataServer(t *testing.T, id string, part func(context.Context, rpc.PartRequest) ([]byte, error)) view.Fact {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	s := rpc.Serve(rpc.ServerConfig{Listener: l, Handlers: rpc.Handlers{Part: part}})
 	t.Cleanup(s.Close)
 	return view.Fact{ID: id, Incarnation: 1, Addr: s.Addr(), Trajectory: [32]byte{1}}
@@ -85,20 +82,14 @@ func TestSharedDataAreOpenedOnceAndAgainAfterAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	data := &failingData{Dataset: train}
-	task, err := step.NewTask(j, data, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := must(step.NewTask(j, data, test))(t)
 	d := &sharedData{open: func() (*dataset.Share, error) { return task.Share(t.Context()) }, busy: make(chan struct{}, 1)}
 	data.broken.Store(true)
 	if _, err := d.get(t.Context()); err == nil {
 		t.Fatal("no error from a broken disk")
 	}
 	data.broken.Store(false)
-	first, err := d.get(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := must(d.get(t.Context()))(t)
 	read := data.reads.Load()
 	if again, err := d.get(t.Context()); err != nil || again != first || data.reads.Load() != read {
 		t.Errorf("%v; opened again: %v, %d reads, then %d", err, again != first, read, data.reads.Load())
@@ -118,6 +109,7 @@ func get(ctx context.Context, p *peerData, off int64) error {
 }
 
 func TestNodeWithoutUsableDataIsSkipped(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		part func(context.Context, rpc.PartRequest) ([]byte, error)
 		log  string

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"bytes"
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,22 +21,19 @@ func (n withClassNames) Info() dataset.Info {
 }
 
 func TestCheckpointsHaveTheNamesOfTheClasses(t *testing.T) {
+	t.Parallel()
 	j, train, test, err := testjobs.Stopping()
 	if err != nil {
 		t.Fatal(err)
 	}
-	task, err := step.NewTask(j, withClassNames{train}, withClassNames{test})
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := must(step.NewTask(j, withClassNames{train}, withClassNames{test}))(t)
 	want := step.Snapshot(task, task.Start()).Data
 	if len(want) == 0 {
 		t.Fatal("the snapshot has no description of the data")
 	}
 	f := newCluster(t, task)
-	f.start(context.Background(), f.config("a", "", 2))
-	f.start(context.Background(), f.config("b", <-f.seed, 2))
-	f.wg.Wait()
+	f.run(t.Context(), f.config("a", "", 2), f.config("b", "", 2))
+	f.checkFinished(fitted(t, task))
 	files, err := filepath.Glob(filepath.Join(f.dir, "*", "checkpoints", "*", "*", "data.json"))
 	if err != nil || len(files) < 2 {
 		t.Fatalf("%q, %v", files, err)

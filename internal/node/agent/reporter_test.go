@@ -14,50 +14,30 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-func TestPaceEventsAreInTheJournalButNotInTheLog(t *testing.T) {
-	dir := t.TempDir()
-	j, err := journal.Open(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	log := &testlog.Text{}
-	r := &reporter{log: slog.New(slog.NewTextHandler(log, nil)), journal: j, parent: newLineSender(nil)}
-	r.event(report.Event{Kind: "pace", Text: "microbatches by speed: a 1, b 3"})
+// Shares may change several times a second.
+func TestPaceEventsAreInTheJournalButDoNotFloodTheLogOrTheStatus(t *testing.T) {
+	dir, log := t.TempDir(), &testlog.Text{}
+	r := &reporter{log: slog.New(slog.NewTextHandler(log, nil)), journal: must(journal.Open(dir))(t), parent: newLineSender(nil)}
 	r.event(report.Event{Kind: "joined", Text: "b joined"})
+	for i := range 3 * maxEvents {
+		r.event(report.Event{Kind: "pace", Step: uint64(i), Text: "microbatches by speed: a 1, b 3"})
+	}
+	r.event(report.Event{Kind: "left"})
 	r.close()
-	text, err := os.ReadFile(filepath.Join(dir, journal.FileName))
-	if err != nil || !strings.Contains(string(text), "a 1, b 3") {
-		t.Errorf("%v, journal:\n%s", err, text)
+	if n := len(r.events); n != 3 || r.events[0].Kind != "joined" || r.events[1].Step != 3*maxEvents-1 {
+		t.Errorf("%d events: %v", n, r.events[:min(3, n)])
+	}
+	if text := must(os.ReadFile(filepath.Join(dir, journal.FileName)))(t); !strings.Contains(string(text), "a 1, b 3") {
+		t.Errorf("journal:\n%s", text)
 	}
 	if strings.Contains(log.String(), "a 1, b 3") || !strings.Contains(log.String(), "b joined") {
 		t.Errorf("log:\n%s", log)
 	}
 }
 
-// Shares may change several times a second.
-func TestPaceEventsDoNotPushOthersOutOfTheStatus(t *testing.T) {
-	j, err := journal.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &reporter{log: slog.New(slog.DiscardHandler), journal: j, parent: newLineSender(nil)}
-	defer r.close()
-	r.event(report.Event{Kind: "joined"})
-	for i := range 3 * maxEvents {
-		r.event(report.Event{Kind: "pace", Step: uint64(i)})
-	}
-	r.event(report.Event{Kind: "left"})
-	if n := len(r.events); n != 3 || r.events[0].Kind != "joined" || r.events[1].Step != 3*maxEvents-1 {
-		t.Errorf("%d events: %v", n, r.events[:min(3, n)])
-	}
-}
-
 // testReporter returns a reporter that logs at level debug, and the texts of the events that its parent gets until it is closed.
 func testReporter(t *testing.T) (r *reporter, log *testlog.Text, sent *[]string) {
-	j, err := journal.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	j := must(journal.Open(t.TempDir()))(t)
 	log, sent = &testlog.Text{}, new([]string)
 	parent := newLineSender(func(l report.Line) { *sent = append(*sent, l.Event.Text) })
 	return &reporter{log: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})), journal: j, parent: parent}, log, sent

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -18,21 +17,15 @@ import (
 func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
 	longtest.OnlyOrRaced(t)
 	t.Parallel()
-	j, train, test, err := testjobs.Small()
-	if err != nil {
-		t.Fatal(err)
-	}
-	j.Batch, j.Epochs, j.MinNodes = job.Batch{Global: 8, Microbatch: 8}, 1+2000*8/train.Len(), 2
-	task, err := step.NewTask(j, train, test)
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := changedTask(t, testjobs.Small, func(j *job.Job) {
+		j.Batch, j.Epochs, j.MinNodes = job.Batch{Global: 8, Microbatch: 8}, 81, 2 // 2025 steps
+	})
 	f := newCluster(t, task)
 	seen, release := context.WithCancel(t.Context()) // steps are slow until a node on standby has been seen
 	defer release()
 	var once sync.Once
-	config := func(name, join string) Config {
-		c := f.config(name, join, 2)
+	config := func(name string) Config {
+		c := f.config(name, "", 2)
 		c.NoStandby, c.Health = false, NewHealth()
 		c.brake = func(ctx context.Context, _ uint64) {
 			select {
@@ -56,16 +49,9 @@ func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
 		}
 		return c
 	}
-	f.start(t.Context(), config("a", ""))
-	f.start(t.Context(), config("b", <-f.seed))
-	f.wg.Wait()
+	f.run(t.Context(), config("a"), config("b"))
 	if seen.Err() == nil || !f.reported("using all nodes would pay off with more than 1 microbatch") {
 		t.Errorf("no node was on standby for want of microbatches: %q", f.events)
 	}
-	want := fitted(t, task)
-	for name, o := range f.out {
-		if o.err != nil || !o.Finished || o.StateSHA256 != want {
-			t.Errorf("%s: finished %v, state %s, error %v; want state %s", name, o.Finished, o.StateSHA256, o.err, want)
-		}
-	}
+	f.checkFinished(fitted(t, task))
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -57,12 +58,17 @@ func TestANodeWithoutAnswersSaysWhatItDoes(t *testing.T) {
 // With a limit, a node whose only seed is dead begins alone.
 func TestANodeBeginsAloneAfterItsLimit(t *testing.T) {
 	t.Parallel()
-	quick := smallTask(t)
-	f := newCluster(t, quick)
-	c := f.config("a", "127.0.0.1:1", 0)
+	dead := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	defer dead.Close()
+	go func() {
+		for c, err := dead.Accept(); err == nil; c, err = dead.Accept() {
+			c.Close()
+		}
+	}()
+	f := newCluster(t, smallTask(t))
+	c := f.config("a", dead.Addr().String(), 0)
 	c.ExpectFor = 100 * time.Millisecond
-	f.start(t.Context(), c)
-	f.wg.Wait()
+	<-f.start(t.Context(), c)
 	if o := f.out["a"]; o.err != nil || !o.Finished {
 		t.Errorf("%+v", o)
 	}

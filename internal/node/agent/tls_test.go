@@ -32,10 +32,7 @@ type recorder struct {
 
 func record(t *testing.T, to string) *recorder {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	r := &recorder{l: l, to: to}
 	r.tasks.Go(r.accept)
 	t.Cleanup(func() { l.Close(); r.tasks.Wait() })
@@ -91,16 +88,10 @@ func TestTrafficWithASecretShowsNoNameAndNoNumber(t *testing.T) {
 		a := f.config("dromedary", "", 2)
 		a.GRPC, a.AdvertiseGRPC = grpc, wire.l.Addr().String() // there is no unix socket for that address
 		a.Gossip.Secret = []byte(secret)
-		f.start(context.Background(), a)
-		b := f.config("capercaillie", <-f.seed, 2)
+		b := f.config("capercaillie", "", 2)
 		b.Gossip.Secret = []byte(secret)
-		f.start(context.Background(), b)
-		f.wg.Wait()
-		for name, o := range f.out {
-			if o.err != nil || !o.Finished || o.StateSHA256 != want {
-				t.Errorf("secret %q, %s: finished %v, state %s, error %v; want state %s", secret, name, o.Finished, o.StateSHA256, o.err, want)
-			}
-		}
+		f.run(t.Context(), a, b)
+		f.checkFinished(want)
 		wire.mu.Lock()
 		all := wire.bytes.Bytes()
 		named := bytes.Contains(all, []byte("dromedary")) || bytes.Contains(all, []byte("capercaillie"))
@@ -146,9 +137,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 	}
 	stop()
 	f.wg.Wait()
-	if o := f.out["a"]; o.err != nil || o.StateSHA256 != want {
-		t.Errorf("state %s, error %v; want state %s", o.StateSHA256, o.err, want)
-	}
+	f.checkFinished(want)
 }
 
 func TestWithoutASecretOtherMachinesCantReachTheServer(t *testing.T) {
