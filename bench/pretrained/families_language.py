@@ -1,6 +1,7 @@
 """The checks of families.py for language models. They also need Go, since dlnode predict prints no probabilities of tokens."""
 import json
 import pathlib
+import shutil
 import subprocess
 
 import numpy as np
@@ -50,17 +51,54 @@ def language(bench, name):
     compare(bench, "adapter", run, bench.adapt(base, run), tokenizer)
 
 
-def random_qwen2(bench, _):
-    """Qwen 2 with random weights, an untied head, and the tokenizer of SmolLM2."""
-    torch.manual_seed(1)
-    sizes = dict(hidden_size=128, intermediate_size=256, num_hidden_layers=3, num_attention_heads=4, num_key_value_heads=2)
-    model = transformers.Qwen2ForCausalLM(transformers.Qwen2Config(**sizes, vocab_size=49200, initializer_range=0.1, eos_token_id=2))
-    for name, tensor in model.named_parameters():
-        if name.endswith("bias"):
-            tensor.normal_(std=0.3)
-    model.to(torch.bfloat16).save_pretrained("qwen2", max_shard_size="10MB")
-    transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("qwen2")
-    language(bench, "qwen2")
+def training(bench, name):
+    """Three steps of gradient descent on all weights, for one chat."""
+    model, tokenizer = AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32), AutoTokenizer.from_pretrained(name)
+    messages = [{"role": "user", "content": CHATS[2]["prompt"]}, {"role": "assistant", "content": CHATS[2]["completion"]}]
+    pathlib.Path("chat.jsonl").write_text(json.dumps({"messages": messages}) + "\n")
+    shutil.rmtree("run")
+    shutil.rmtree("tuned")
+    run = bench.train({
+        "pretrained": name, "data": {"chats": {"path": "chat.jsonl", "sequence_length": 64}}, "loss": "sparse_categorical_crossentropy",
+        "optimizer": {"sgd": {"learning_rate": 0.05}}, "batch": 1, "epochs": 3,
+    })
+    ours = bench.load(AutoModelForCausalLM, bench.export(run))
+
+    prompt = tokenizer.apply_chat_template(messages[:1], add_generation_prompt=True)["input_ids"]
+    ids = torch.tensor([prompt + tokenizer(messages[1]["content"] + tokenizer.eos_token).input_ids])
+    labels = ids.masked_fill(torch.arange(ids.shape[1]) < len(prompt), -100)
+    before, optimizer = [p.clone() for p in model.parameters()], torch.optim.SGD(model.parameters(), lr=0.05)
+    with torch.enable_grad():
+        for _ in range(3):
+            optimizer.zero_grad()
+            model(ids, labels=labels).loss.backward()
+            optimizer.step()
+    changes = [torch.cat([(p - b).flatten() for p, b in zip(m.parameters(), before)]) for m in (ours, model)]
+    bench.compare("change of the weights", *changes)
 
 
-CHECKS = {SMOLLM2: language, "distilbert/distilgpt2": language, "random Qwen 2": random_qwen2}
+def random_qwen(config):
+    """Returns the check of a Qwen model with random weights and the tokenizer of SmolLM2."""
+
+    def check(bench, _):
+        torch.manual_seed(1)
+        model = AutoModelForCausalLM.from_config(config)
+        for tensor in model.parameters():
+            if tensor.dim() == 1:  # biases and normalizations
+                tensor += 0.3 * torch.randn_like(tensor)
+        model.to(torch.bfloat16).save_pretrained("qwen", max_shard_size="10MB")
+        transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("qwen")
+        language(bench, "qwen")
+        training(bench, "qwen")
+
+    return check
+
+
+SIZES = dict(hidden_size=128, intermediate_size=256, num_hidden_layers=3, num_attention_heads=4, num_key_value_heads=2, vocab_size=49200,
+             initializer_range=0.1, eos_token_id=2)
+CHECKS = {
+    SMOLLM2: language,
+    "distilbert/distilgpt2": language,
+    "random Qwen 2": random_qwen(transformers.Qwen2Config(**SIZES)),
+    "random Qwen3": random_qwen(transformers.Qwen3Config(**SIZES, head_dim=64, tie_word_embeddings=True, rope_theta=1e6)),
+}
