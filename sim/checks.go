@@ -271,7 +271,7 @@ func (k *checks) saved(p *process, s *checkpoint.Snapshot, r checkpoint.Result) 
 }
 
 func (k *checks) startFailed(p *process, err error) {
-	if d := p.disk; !d.failing && d.killAfterOps == 0 && d.killMode == "" {
+	if !p.disk.failing {
 		k.fail("error", "%s cannot start: %v", p.name(), err)
 	}
 }

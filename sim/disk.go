@@ -20,8 +20,8 @@ type disk struct {
 	corrupted    bool   // a fault has changed a file
 	full         bool
 	failing      bool
-	killAfterOps int // file operations until the process is killed during one; 0 for never
-	killMode     killMode
+	killAfterOps int      // file operations until the process is killed during one; 0 for never
+	killMode     killMode // of that kill
 }
 
 // diskOf returns the disk of a node: the shared one if the cluster has one.
@@ -46,11 +46,13 @@ func (p *process) storedState() (*step.State, error) {
 	return replica.LoadState(p.task, store, func(report.Event) {})
 }
 
-// beforeIO injects the disk's faults into a file operation.
+// beforeIO injects the disk's faults into a file operation. An armed kill ends the process at once, whether it saves, starts or rolls back.
 func (p *process) beforeIO(op memfs.Op) error {
 	d := p.disk
 	if d.killAfterOps > 0 {
 		if d.killAfterOps--; d.killAfterOps == 0 {
+			p.logf("is in a file operation")
+			p.kill(d.killMode)
 			return memfs.ErrKilled
 		}
 	}
@@ -61,21 +63,9 @@ func (p *process) beforeIO(op memfs.Op) error {
 	return nil
 }
 
-// finishKill ends a process that was killed during a file operation, and reports whether there was one.
-func (d *disk) finishKill(p *process) bool {
-	if d.killMode == "" || d.killAfterOps > 0 {
-		return false
-	}
-	how := d.killMode
-	d.killMode = ""
-	p.logf("is killed during a file operation")
-	p.kill(how)
-	return true
-}
-
 // powerLoss keeps what is durable, and a random part of the rest.
 func (d *disk) powerLoss(c *Cluster) {
-	d.killAfterOps, d.killMode = 0, ""
+	d.killAfterOps = 0
 	d.PowerLoss(func(n int) int { return c.rnd.IntN(n) })
 }
 
@@ -113,6 +103,6 @@ func (d *disk) corrupt(c *Cluster) {
 
 // recover ends all faults of the disk.
 func (d *disk) recover() {
-	d.full, d.failing, d.killAfterOps, d.killMode = false, false, 0, ""
+	d.full, d.failing, d.killAfterOps = false, false, 0
 	d.SetCapacity(0)
 }

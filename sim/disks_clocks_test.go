@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/checkpoint/memfs"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -91,4 +92,26 @@ func (c *Cluster) jumpInViewChange(who string, jump time.Duration, now func(sent
 	if done, longest := c.measureProgress(5 * time.Second); len(c.running()) > 0 && (done == 0 || longest > 3*time.Second) {
 		c.checks.fail("liveness", "%d versions, none for %s, after a clock jump of %s", done, longest, jump)
 	}
+}
+
+// An armed kill ends the process in any file operation: also in a rollback and at its start.
+func TestAKillInAFileOperationEndsTheProcess(t *testing.T) {
+	t.Parallel()
+	mustRun(t, largeOptions(t, 1, 4), func(c *Cluster) {
+		c.begin(20)
+		p := c.process("node-1")
+		c.await(time.Minute, "a checkpoint", func() bool { return p.disk.durable > 0 })
+		p.files.Before = func(op memfs.Op) error {
+			if !p.saving {
+				p.disk.killAfterOps, p.disk.killMode = 1, killed
+			}
+			return p.beforeIO(op)
+		}
+		c.startWrongGradients(c.process("node-4"))
+		c.await(time.Minute, "its death in the rollback", func() bool { return !p.alive && p.exit == nil })
+		p.disk.killAfterOps = 1
+		if next := c.start(p.id, 0); next.alive || next.exit != nil {
+			c.failf("%s is not killed at its start: %+v", next.name(), next.exit)
+		}
+	})
 }

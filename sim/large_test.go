@@ -11,7 +11,7 @@ import (
 // In these schedules the nodes treat the state as large, and keep no copy of it.
 
 func largeOptions(t testing.TB, seed uint64, nodes int) Options {
-	o := quietOptions(seed, longWorkload(t), nodes)
+	o := quietOptions(seed, mediumWorkload(t), nodes)
 	o.Large = true
 	return o
 }

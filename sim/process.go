@@ -156,8 +156,11 @@ func (p *process) openDisk() *step.State {
 	if err == nil {
 		p.store = store
 		state, err = replica.LoadState(p.task, store, func(e report.Event) { p.logf("%s", e.Text) })
-		p.c.checks.openFiles(p, "its start")
 	}
+	if !p.alive { // killed in a file operation
+		return nil
+	}
+	p.c.checks.openFiles(p, "its start")
 	if err != nil {
 		p.logf("cannot start: %v", err)
 		p.alive = false
@@ -325,6 +328,9 @@ func (p *process) emit(e any) bool {
 }
 
 func (p *process) Deliver(addr string, e wire.Envelope, failed func(error)) {
+	if !p.alive { // killed earlier in this event
+		return
+	}
 	if p.c.trace.on || p.c.hook != nil {
 		m, err := view.DecodeMsg(e.Payload)
 		if err != nil {
@@ -523,7 +529,7 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	p.after(takes, func() {
 		debris := p.disk.temporaryPaths()
 		r := checkpoint.WriteOne(p.store, p.task.Job.Checkpoint.Keep, s)
-		if p.disk.finishKill(p) {
+		if !p.alive {
 			return
 		}
 		p.saving = false
@@ -547,8 +553,10 @@ func (p *process) Committed(c replica.Committed) {
 }
 
 func (p *process) Report(e report.Event) {
-	p.logf("%s: %s", e.Kind, e.Text)
-	p.c.checks.reported(p, e)
+	if p.alive {
+		p.Record(e)
+		p.c.checks.reported(p, e)
+	}
 }
 
 func (p *process) Record(e report.Event) { p.logf("%s: %s", e.Kind, e.Text) }

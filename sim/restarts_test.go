@@ -287,7 +287,7 @@ func TestAFinalStateIsDurableBeforeItIsReported(t *testing.T) {
 			before := p.files.Before
 			p.files.Before = func(op memfs.Op) error {
 				if renamed && op.Name == "syncdir" {
-					p.disk.killMode = killed
+					p.kill(killed)
 					return memfs.ErrKilled
 				}
 				renamed = renamed || op.Name == "rename" && p.state().Next == step.Done
