@@ -161,6 +161,7 @@ func (k *checks) opened(p *process, g *group) {
 		k.fail("members", "%s trains with %d nodes; min_nodes is %d", p.name(), v.World(), k.c.opt.MinNodes)
 	}
 	p.generation, p.viewName = v.Generation, name
+	p.donorVersion = 0 // a view ends the copy in the background
 	p.openedAfterRollback, p.faultReported = k.flipped.hasRecovered(), false
 	if !slices.ContainsFunc(v.Members, func(w view.Member) bool { return w.ID == p.id && w.Incarnation == p.incarnation }) {
 		k.fail("members", "%s opens a group of %s, but is not a member", p.name(), viewText(v))
@@ -233,6 +234,14 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	})
 	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
+	}
+}
+
+// donorAnswered records the version that a learner has to reach. A copy in a view or on standby has no such target, and must not
+// leave one to a later copy, whose donors may be behind.
+func (k *checks) donorAnswered(p *process, newest uint64) {
+	if p.view() == nil && !p.onStandby() {
+		p.donorVersion = max(p.donorVersion, newest)
 	}
 }
 

@@ -74,7 +74,7 @@ type process struct {
 	version             uint64    // of its state, after its last event
 	generation          uint64    // of the last view that it opened a group of
 	viewName            view.Name // of that view
-	donorVersion        uint64    // greatest version that a donor has reported
+	donorVersion        uint64    // greatest version that a donor has reported to its copy in the background; 0 without one
 	closedGracefully    bool      // its last group ended gracefully
 	closedAt            uint64    // version at which that group ended
 	faultReported       bool      // that group ended because of a faulty node: its last gradients were not spot-checked
@@ -434,7 +434,7 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 		if err != nil { // the answer was lost
 			piece = wire.Piece{}
 		}
-		p.donorVersion = max(p.donorVersion, piece.Newest)
+		p.c.checks.donorAnswered(p, piece.Newest)
 		done(piece, err)
 	})
 	return cancel

@@ -44,7 +44,6 @@ func (p *process) openGroup(cfg allreduce.GroupConfig, addrs []string, h replica
 	}
 	p.logf("opens group %s as rank %d of %d", cfg.Config.Fence, cfg.Config.Rank, cfg.Config.World)
 	p.c.checks.opened(p, g)
-	p.donorVersion = 0 // versions that donors reported before this view don't count if the node has to rejoin
 	p.groups = append(p.groups, g)
 	for _, rank := range g.m.Peers() {
 		g.pipes[rank] = &pipe{from: g, peer: rank}

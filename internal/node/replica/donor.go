@@ -96,6 +96,8 @@ func (n *Node) ServeLearner(now time.Time, r wire.FollowRequest) (wire.Piece, er
 		return n.serveFinal(now, r, p)
 	case r.At == noVersion:
 		return n.serveStandby(now, r, p)
+	case r.Begin && n.Copying(): // a learner would catch up with a state that the members have left behind
+		return p, errNotYet
 	case r.State && !r.Begin && r.Transition == n.state.Transition && (s == nil || s.state == nil || s.version != r.Transition):
 		return p, readItem(n.currentState(), &p, r)
 	case n.views.Fact().Entry == 0:

@@ -293,14 +293,19 @@ func TestAGroupThatBrokeWithoutBlameIsOpenedAgain(t *testing.T) {
 	}
 }
 
-// A node that is to leave doesn't wait for donors that send nothing.
-func TestANodeCanLeaveWhileItCopiesTheState(t *testing.T) {
+// A member that is behind serves no learner. If it is to leave, it doesn't wait for donors that send nothing.
+func TestANodeThatCopiesTheStateServesNoneAndCanLeave(t *testing.T) {
 	task := simTask(t)
 	f := newFitter(t, task, 1)
 	f.advance(2)
 	s := newStageFrom(t, task, f.node.state, task.Start()).startView()
 	if !s.hosts[1].Node().Copying() {
 		t.Fatal("the node that is behind does not copy the state")
+	}
+	behind := s.hosts[1].Node()
+	behind.proof.trust(0, step.ChecksumsOf(behind.state, step.Sequential))
+	if _, err := behind.ServeLearner(s.now, wire.FollowRequest{Trajectory: task.Trajectory, From: "c#3", Begin: true}); !errors.Is(err, errNotYet) {
+		t.Errorf("a learner does not have to wait for the state of the view: %v", err)
 	}
 	s.hosts[1].Leave()
 	if s.pass(HangLimit / 2); len(s.on[1].closed) > 0 {
