@@ -28,7 +28,7 @@ var crashWorkload = sharedWorkload(quantized, func(j *job.Job) {
 	j.Sync = &job.Sync{VirtualWorkers: crashWorkers, LocalSteps: crashLocalSteps}
 })
 
-var crashMoments = flag.Int("crashes", longtest.Or(1, 3), "crashes of the coordinator, and of another member, in each case of TestCrashCost")
+var crashMoments = flag.Int("crashes", 2, "crashes of the coordinator, and of another member, in each case of TestCrashCost")
 
 // With local steps, a crash should cost at most two rounds:
 //
@@ -46,7 +46,7 @@ func TestCrashCost(t *testing.T) {
 	t.Run("at a random moment", func(t *testing.T) {
 		var seed uint64
 		for _, how := range []killMode{killed, powerLoss} {
-			for _, round := range longtest.Or([]time.Duration{2 * time.Second}, []time.Duration{2 * time.Second, 10 * time.Second}) {
+			for _, round := range []time.Duration{2 * time.Second, 10 * time.Second} {
 				for _, nodes := range []int{3, 8} {
 					if delay := maxCrashDelay(t, crash{how: how, round: round}, nodes, &seed); delay > 2 {
 						t.Errorf("%s, %d nodes, rounds of %s: the delay is up to %.2f rounds, want at most 2", how, nodes, round, delay)
