@@ -1,17 +1,17 @@
-package main
+package cluster
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 // jobFile holds the top-level fields of a job file. Its Set, as a flag.Value, adds the fields of a text.
@@ -27,6 +27,27 @@ func (f jobFile) Set(text string) error {
 }
 
 func (f jobFile) String() string { return "" }
+
+// setFlag defines the flag -set, and returns its fields.
+func setFlag(flags *flag.FlagSet) jobFile {
+	changes := jobFile{}
+	flags.Var(changes, "set", "top-level `fields` that replace those of the job, such as 'sync: {virtual_workers: 8}'; may be repeated")
+	return changes
+}
+
+// readJob reads a job file, and replaces some of its fields.
+func readJob(path string, changes jobFile) (jobFile, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	f := jobFile{}
+	if err := f.Set(string(text)); err != nil {
+		return nil, fmt.Errorf("reading %s: %w", path, err)
+	}
+	maps.Copy(f, changes)
+	return f, nil
+}
 
 // with returns a copy in which a field has an integer value.
 func (f jobFile) with(field string, value int) jobFile {
@@ -61,11 +82,7 @@ func (f jobFile) task(ctx context.Context) (*step.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	samples, test, err := train.OpenData(ctx, j, dataset.Env{CacheDir: os.Getenv("DLNODE_DATA")})
-	if err != nil {
-		return nil, err
-	}
-	return step.NewTask(j, samples, test)
+	return harness.Task(ctx, j)
 }
 
 // localSteps returns the number of steps in an update of full length.

@@ -1,23 +1,46 @@
-package main
+package cluster
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // bench holds what all measurements share.
 type bench struct {
-	program string // see build
-	dir     string // for the files of the runs
+	program harness.Program // see build
+	dir     string          // for the files of the runs
 
 	updates  int           // a window has at least so many updates of full length,
 	duration time.Duration // and they last so long on this computer
 	settle   int           // number of updates of full length before the window
 	patience time.Duration // of the nodes' clock, until it counts as decided that no node goes on standby
+}
+
+func (b *bench) flags(flags *flag.FlagSet) {
+	harness.Count(flags, &b.updates, "updates", 3, "minimum `number` of steps, or of rounds of full length, in a window")
+	flags.DurationVar(&b.duration, "duration", 3*time.Second, "minimum duration of a window on this computer")
+	flags.IntVar(&b.settle, "settle", 0, "number of steps, or of rounds of full length, that the cluster takes before its window")
+	flags.DurationVar(&b.patience, "patience", 15*time.Second, "how long the machines may take to put a node on standby")
+}
+
+// prepare checks the flags and builds the nodes' program.
+func (b *bench) prepare(ctx context.Context, env *harness.Env) error {
+	switch {
+	case b.settle < 0:
+		return errors.New("-settle must be at least 0")
+	case os.Geteuid() != 0:
+		return errors.New("namespaces and cgroups need root")
+	}
+	b.dir = env.Dir
+	return b.build(ctx)
 }
 
 // The first updates are measured apart from the others: nodes measure their links, find the grids of their sums, and touch their memory. A cluster
@@ -150,18 +173,18 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	return w, err
 }
 
-// choice is what a cluster did that was free to put nodes on standby.
-type choice struct {
-	world int           // nodes that train at the end
-	after time.Duration // from the beginning of the first step until the first step without all nodes had ended; 0 is never
-	step  time.Duration // mean since then
+// Choice is what a cluster did that was free to put nodes on standby.
+type Choice struct {
+	World int           // nodes that train at the end
+	After time.Duration // from the beginning of the first step until the first step without all nodes had ended; 0 is never
+	Step  time.Duration // mean since then
 }
 
-func (c choice) String() string {
-	if c.after == 0 {
+func (c Choice) String() string {
+	if c.After == 0 {
 		return "all train"
 	}
-	return fmt.Sprintf("%d trains after %.1f s", c.world, c.after.Seconds())
+	return fmt.Sprintf("%d trains after %.1f s", c.World, c.After.Seconds())
 }
 
 // decision returns the time until the first update without all nodes, and the updates after that. If all nodes still train when
@@ -179,18 +202,18 @@ func (b *bench) decision(machines int, all []span) (after time.Duration, updates
 }
 
 // standby measures a cluster that may put nodes on standby.
-func (b *bench) standby(ctx context.Context, m model, f jobFile) (choice, error) {
+func (b *bench) standby(ctx context.Context, m model, f jobFile) (Choice, error) {
 	enough := func(l *timeline) bool {
 		_, updates := b.decision(m.machines, l.spans())
 		return b.filled(m, updates)
 	}
 	timelines, err := b.train(ctx, trial{model: m, job: f.endless(1000), standby: true, enough: enough})
 	if err != nil {
-		return choice{}, err
+		return Choice{}, err
 	}
 	after, updates := b.decision(m.machines, timelines[0].spans())
 	if len(updates) == 0 {
-		return choice{}, fmt.Errorf("the run ended after %d state changes, before it was measured", len(timelines[0].changes))
+		return Choice{}, fmt.Errorf("the run ended after %d state changes, before it was measured", len(timelines[0].changes))
 	}
-	return choice{updates[len(updates)-1].world, after, perStep(updates)}, nil
+	return Choice{updates[len(updates)-1].world, after, perStep(updates)}, nil
 }

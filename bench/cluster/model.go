@@ -1,12 +1,16 @@
-package main
+package cluster
 
 import (
 	"errors"
+	"flag"
 	"fmt"
+	"math"
 	"runtime"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // model describes machines on a switch, and the scale at which this computer stands for them.
@@ -18,12 +22,29 @@ type model struct {
 	latency  time.Duration // from one machine to another, one way
 	share    float64       // of a CPU, for a node of speed 1; 0 is no scaling: a node is one thread without a quota
 	quota    time.Duration // CPU time of a node of speed 1 in each period
+	unscaled bool          // set by the flag; see share
 }
 
-// defaultShare leaves a fifth of each CPU to the links and the kernel, however the nodes are spread over the CPUs.
-func defaultShare(machines, cpus int) float64 { return 0.8 / float64((machines+cpus-1)/cpus) }
+func (m *model) flags(flags *flag.FlagSet) {
+	m.link = 1e9
+	flags.IntVar(&m.machines, "machines", 8, "number of machines")
+	flags.IntVar(&m.cores, "cores", 8, "cores of each machine")
+	flags.Var(&m.link, "link", "`rate` of each machine's link, such as 100mbit")
+	flags.DurationVar(&m.latency, "latency", 100*time.Microsecond, "latency between two machines, one way")
+	flags.Float64Var(&m.slow, "slow", 1, "speed of the last machine, such as 0.5")
+	flags.Float64Var(&m.share, "share", 0, "share of a CPU that stands for a machine (default what leaves a fifth of each CPU free)")
+	flags.DurationVar(&m.quota, "quota", 4*time.Millisecond, "CPU time of a node in each period of its quota")
+	flags.BoolVar(&m.unscaled, "unscaled", false, "no scale model: a machine is one thread without a quota")
+}
 
-func (m model) validate() error {
+// resolve sets the share and checks the flags. The default share leaves a fifth of each CPU to the links and the kernel, however the nodes
+// are spread over the CPUs.
+func (m *model) resolve() error {
+	if m.unscaled {
+		m.share = 0
+	} else if m.share == 0 {
+		m.share = 0.8 / math.Ceil(float64(m.machines)/float64(runtime.NumCPU()))
+	}
 	switch {
 	case m.machines < 1 || m.machines > 250:
 		return errors.New("-machines must be 1 to 250")
@@ -55,6 +76,12 @@ func (m model) stretch() float64 {
 
 // real returns how long a time of the machines lasts on this computer.
 func (m model) real(d time.Duration) time.Duration { return time.Duration(float64(d) * m.stretch()) }
+
+// realLink returns the link of a node on this computer.
+func (m model) realLink() rig.Link {
+	bits := float64(m.link) / m.stretch()
+	return rig.Link{Rate: bits, Burst: rig.Burst(bits), Delay: m.real(m.latency)}
+}
 
 func (m model) speed(node int) float64 {
 	if node == m.machines-1 {

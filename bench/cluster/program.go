@@ -1,4 +1,4 @@
-package main
+package cluster
 
 import (
 	"bytes"
@@ -7,9 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/dlnode/dlnode/bench/internal/harness"
 )
 
 // The nodes run dlnode with two additions, which go build -overlay makes and environment variables turn on: a slow clock, and
@@ -34,11 +35,10 @@ const (
 
 // overlay returns the root of dlnode's sources, and the added and changed files by their paths below it.
 func overlay(ctx context.Context) (root string, files map[string][]byte, err error) {
-	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/dlnode/dlnode").Output()
-	if err != nil {
-		return "", nil, fmt.Errorf("finding dlnode's sources (run the command in bench/): %w", err)
+	if root, err = harness.Sources(ctx); err != nil {
+		return "", nil, err
 	}
-	root, files = strings.TrimSpace(string(out)), map[string][]byte{}
+	files = map[string][]byte{}
 	for path, name := range additions {
 		if files[path], err = overlayFiles.ReadFile(name); err != nil {
 			return "", nil, err
@@ -55,38 +55,27 @@ func overlay(ctx context.Context) (root string, files map[string][]byte, err err
 	return root, files, nil
 }
 
-// build builds the nodes' program and returns its path, which is in the user's cache so that it is linked only after a change.
-// dir is for temporary files.
-func build(ctx context.Context, dir string) (string, error) {
+// build builds the nodes' program.
+func (b *bench) build(ctx context.Context) error {
 	root, files, err := overlay(ctx)
 	if err != nil {
-		return "", err
+		return err
 	}
 	replace := map[string]string{}
 	for path, text := range files {
-		changed := filepath.Join(dir, strings.ReplaceAll(path, "/", "-"))
+		changed := filepath.Join(b.dir, strings.ReplaceAll(path, "/", "-"))
 		if err := os.WriteFile(changed, text, 0o644); err != nil {
-			return "", err
+			return err
 		}
 		replace[filepath.Join(root, path)] = changed
 	}
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
-		return "", err
+		return err
 	}
-	list := filepath.Join(dir, "overlay.json")
+	list := filepath.Join(b.dir, "overlay.json")
 	if err := os.WriteFile(list, text, 0o644); err != nil {
-		return "", err
+		return err
 	}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	program := filepath.Join(cache, "dlnode-bench", root, "dlnode")
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-overlay", list, "-ldflags=-checklinkname=0", "-o", program, "./cmd/dlnode")
-	cmd.Dir, cmd.Stdout, cmd.Stderr = root, os.Stderr, os.Stderr
-	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("building dlnode: %w", err)
-	}
-	return program, nil
+	return b.program.Build(ctx, "dlnode-scaled", "-overlay", list, "-ldflags=-checklinkname=0")
 }

@@ -1,11 +1,13 @@
-package main
+package cluster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // change is a change of the run's state, at the time of the first node that made it.
@@ -84,6 +86,36 @@ func total(spans []span) (steps uint64, took time.Duration) {
 func perStep(updates []span) time.Duration {
 	steps, took := total(updates)
 	return took / time.Duration(steps)
+}
+
+// until sums the spans up to the first update that begins at or after a step.
+func until(all []span, last uint64) (steps uint64, training, evaluating time.Duration) {
+	for _, s := range all {
+		switch {
+		case s.kind == step.Evaluate:
+			evaluating += s.took
+		case s.kind != step.Update || steps >= last:
+			return steps, training, evaluating
+		default:
+			steps, training = s.step, training+s.took
+		}
+	}
+	return steps, training, evaluating
+}
+
+// describe says how many updates there are, and how long they took.
+func describe(updates []span) string {
+	var times []time.Duration
+	for _, s := range updates {
+		times = append(times, s.took)
+	}
+	what := "steps"
+	if n := updates[0].steps; n > 1 {
+		what = fmt.Sprintf("rounds of up to %d steps", n)
+	}
+	_, took := total(updates)
+	return fmt.Sprintf("%d %s took %s each (%s to %s, median %s)",
+		len(times), what, short(took/time.Duration(len(times))), short(slices.Min(times)), short(slices.Max(times)), short(rig.Median(times)))
 }
 
 // cost says how long the parts of a run take. An update of n steps takes overhead + n·step.

@@ -1,4 +1,4 @@
-package main
+package lora
 
 import (
 	"bytes"
@@ -7,14 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
 )
 
 const (
@@ -35,14 +32,11 @@ checkpoint: {every_steps: 0}
 `
 
 // writeJobs writes the chats and two jobs. The second one takes a step too small to change the initial adapters.
-func (o *options) writeJobs() error {
+func (t *trainer) writeJobs() error {
 	write := func(name string, rate float64, steps int) error {
-		return os.WriteFile(o.path(name), fmt.Appendf(nil, jobText, o.model, o.path("chats.jsonl"), rate, o.microbatch, steps, o.recompute), 0o644)
+		return t.Write(name, jobText, t.model, t.Path("chats.jsonl"), rate, t.microbatch, steps, t.recompute)
 	}
-	if err := os.MkdirAll(o.dir, 0o755); err != nil {
-		return err
-	}
-	return errors.Join(o.writeChats(), write("job.yaml", learningRate, o.steps), write("start.yaml", 1e-30, 1))
+	return errors.Join(t.writeChats(), write("job.yaml", learningRate, t.steps), write("start.yaml", 1e-30, 1))
 }
 
 // The sentences of the chats. Each takes a number.
@@ -55,7 +49,7 @@ var (
 )
 
 // writeChats writes conversations of about 30 to 110 tokens.
-func (o *options) writeChats() error {
+func (t *trainer) writeChats() error {
 	random := rand.New(rand.NewPCG(1, 2))
 	message := func(role string, from []string, most int) map[string]string {
 		var text []string
@@ -72,32 +66,28 @@ func (o *options) writeChats() error {
 			return err
 		}
 	}
-	return os.WriteFile(o.path("chats.jsonl"), lines.Bytes(), 0o644)
+	return t.Write("chats.jsonl", "%s", &lines)
 }
 
 // sample is a chat without padding. Y[t] is the token after X[t], or -1 if it belongs to no answer.
 type sample struct{ X, Y []float32 }
 
 // batches returns the samples of each step of the job.
-func (o *options) batches() (all [][]sample, err error) {
-	j, err := job.Load(o.path("job.yaml"))
+func (t *trainer) batches(ctx context.Context) (all [][]sample, err error) {
+	j, err := job.Load(t.Path("job.yaml"))
 	if err != nil {
 		return nil, err
 	}
-	data, test, err := train.OpenData(context.Background(), j, dataset.Env{CacheDir: os.Getenv("DLNODE_DATA")})
+	task, err := harness.Task(ctx, j)
 	if err != nil {
 		return nil, err
 	}
-	t, err := step.NewTask(j, data, test)
-	if err != nil {
-		return nil, err
-	}
-	all = make([][]sample, o.steps)
+	all = make([][]sample, t.steps)
 	for s := range all {
-		for mb := range t.Plan.Microbatches(uint64(s)) {
-			for _, i := range t.Plan.Samples(uint64(s), mb, nil) {
-				x, y := make([]float32, t.Model.InputLen()), make([]float32, t.Model.TargetLen())
-				if _, err := t.Train.Read(i, x, y); err != nil {
+		for mb := range task.Plan.Microbatches(uint64(s)) {
+			for _, i := range task.Plan.Samples(uint64(s), mb, nil) {
+				x, y := make([]float32, task.Model.InputLen()), make([]float32, task.Model.TargetLen())
+				if _, err := task.Train.Read(i, x, y); err != nil {
 					return nil, err
 				}
 				x = slices.DeleteFunc(x, func(id float32) bool { return id < 0 })

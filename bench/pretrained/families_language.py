@@ -18,8 +18,9 @@ def probabilities(model, ids):
     """Returns dlnode's probabilities after each token, in one row."""
     program = pathlib.Path("probabilities").resolve()
     if not program.exists():
-        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", program, "./probabilities"], cwd=pathlib.Path(__file__).parent, check=True)
-    return np.frombuffer(subprocess.run([program, model, *map(str, ids)], stdout=subprocess.PIPE, check=True).stdout, "<f4")[None]
+        subprocess.run(["go", "build", "-ldflags=-s -w", "-o", program, "."], cwd=pathlib.Path(__file__).parent.parent, check=True)
+    command = [program, "probabilities", "-ids", ",".join(map(str, ids)), model]
+    return np.frombuffer(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout, "<f4")[None]
 
 
 def compare(bench, what, ours, model, tokenizer):

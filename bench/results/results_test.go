@@ -1,10 +1,18 @@
-package main
+package results
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/bench/cluster"
+	"github.com/dlnode/dlnode/bench/internal/table"
 )
 
 func TestThePageHasAPlaceForEachTable(t *testing.T) {
@@ -12,30 +20,50 @@ func TestThePageHasAPlaceForEachTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, each := range tables {
-		if _, err := replaceTable(string(page), each.name, table{{"a"}, {"b"}}); err != nil {
+	some := table.New("a")
+	some.Add("b")
+	for _, each := range new(runner).tables() {
+		if _, err := replaceTable(string(page), each.name, some); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-func TestStoredOutputIsNotMeasuredAgain(t *testing.T) {
-	t.Setenv("PATH", "") // running a benchmark fails
-	r := &runner{ctx: t.Context(), dir: t.TempDir()}
-	page := filepath.Join(r.dir, "page.md")
-	for path, text := range map[string]string{
-		page:                                  "above\n<!-- table two-nodes -->\nold\n<!-- end -->\nbelow\n",
-		filepath.Join(r.dir, "two-nodes.txt"): "Speed\n\n| link | MLP |\n|---|--:|\n| slow | 1.2 |\n\n| other |\n",
-	} {
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
+	r := &runner{dir: t.TempDir()}
+	write := func(name string, text []byte, err error) {
+		if err := errors.Join(err, os.WriteFile(filepath.Join(r.dir, name), text, 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := r.write(page, "two-nodes|threads"); err == nil || !strings.Contains(err.Error(), "table threads") {
+	stored, err := json.Marshal(cluster.Comparison{
+		Speeds: 8, LocalStep: 4 * time.Millisecond, RoundEnd: 7 * time.Millisecond,
+		Runs: []cluster.Run{{}, {Training: cluster.Times{One: 6 * time.Second, Cluster: time.Second}}},
+	})
+	for _, e := range examples {
+		write(e.name+"-1gbit.json", stored, err)
+		write(e.name+"-100mbit.json", stored, err)
+	}
+	write("page.md", []byte("above\n<!-- table efficiency -->\nold\n<!-- end -->\nbelow\n"), nil)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // so no benchmark starts
+	page := filepath.Join(r.dir, "page.md")
+	if err := r.write(ctx, page, regexp.MustCompile("efficiency|threads")); err == nil || !strings.Contains(err.Error(), "table threads") {
 		t.Errorf("got %v, want the error of the table that is not stored", err)
 	}
-	want := "above\n<!-- table two-nodes -->\n| link | MLP |\n|---|--:|\n| slow | 1.2 |\n\n<!-- end -->\nbelow\n"
+	const want = `above
+<!-- table efficiency -->
+| example, steps | 1 Gbit/s: local step | end of a round | efficiency | 100 Mbit/s, 10 ms: end of a round | efficiency |
+|---|--:|--:|--:|--:|--:|
+| mnist-cnn, 2532 | 4.0 ms | 7.0 ms | **75 %** | 7.0 ms | **75 %** |
+| imdb-lstm, 1256 | 4.0 ms | 7.0 ms | **75 %** | 7.0 ms | **75 %** |
+| cats-vs-dogs, 2000 | 4.0 ms | 7.0 ms | **75 %** | 7.0 ms | **75 %** |
+
+<!-- end -->
+below
+`
 	if got, err := os.ReadFile(page); err != nil || string(got) != want {
-		t.Errorf("the page is %q (%v), want %q", got, err, want)
+		t.Errorf("the page is\n%s\n(%v), want\n%s", got, err, want)
 	}
 }

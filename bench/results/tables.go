@@ -1,48 +1,56 @@
-package main
+package results
 
 import (
+	"context"
 	"fmt"
-	"regexp"
-	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/bench/allreduce"
+	"github.com/dlnode/dlnode/bench/cluster"
+	"github.com/dlnode/dlnode/bench/internal/harness"
+	"github.com/dlnode/dlnode/bench/internal/table"
+	"github.com/dlnode/dlnode/bench/lora"
+	"github.com/dlnode/dlnode/bench/memory"
+	"github.com/dlnode/dlnode/bench/nodes"
+	"github.com/dlnode/dlnode/bench/training"
 )
 
-// tables lists the speed tables of the page, in its order.
-var tables = []struct {
+// pageTable is a table of the page.
+type pageTable struct {
 	name    string
-	measure func(*runner) table
-}{
-	{"time-to-score", timeToScore},
-	{"peer-steps", peerSteps},
-	{"efficiency", efficiency},
-	{"two-nodes", func(r *runner) table {
-		return firstTable(r.output("two-nodes", "run", "./cluster", "-table", "-links", "100mbit"))
-	}},
-	{"many-nodes", func(r *runner) table {
-		return firstTable(r.output("many-nodes", "run", "./nodes", "-dlnode", r.program()))
-	}},
-	{"one-process", func(r *runner) table {
-		out := r.output("one-process", "run", "./training", "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3")
-		return firstTable(out).without("microbatch", "middle half", "CPUs used", "switches")
-	}},
-	{"lora", func(r *runner) table {
-		return firstTable(r.output("lora", "run", "./lora", "-python", r.python, r.program()))
-	}},
-	{"memory", func(r *runner) table {
-		return firstTable(r.output("memory", "run", "./memory", "-program", r.program()))
-	}},
-	{"threads", func(r *runner) table {
-		return firstTable(r.output("threads", "run", "./training", "-sharing", "2", "-rounds", "1", "-seconds", "3", "-rows", "^(wide|mnist|cats|resnet|char)"))
-	}},
-	{"all-reduce", func(r *runner) table {
-		out := r.output("all-reduce", "run", "./allreduce", "-python", r.python, "-worlds", "2", "-sizes", "64KiB,4MiB,64MiB", "-seconds", "0.3", "-kinds", "train")
-		return firstTable(out).without("ranks", "GB/s alg, bus", "train CPU s/GB", "gloo CPU s/GB", "sent")
-	}},
-	{"recovery", recovery},
+	measure func(context.Context) (*table.Table, error)
+}
+
+// tables lists the speed tables of the page, in its order.
+func (r *runner) tables() []pageTable {
+	return []pageTable{
+		{"time-to-score", r.timeToScore},
+		{"peer-steps", r.peerSteps},
+		{"efficiency", r.efficiency},
+		firstTable(r, "two-nodes", cluster.TwoNodes, "-links", "100mbit"),
+		firstTable(r, "many-nodes", nodes.Command),
+		firstTable(r, "one-process", training.Command, "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3"),
+		firstTable(r, "lora", lora.Command, "-python", r.python),
+		firstTable(r, "memory", memory.Command),
+		firstTable(r, "threads", training.Threads, "-rounds", "1", "-seconds", "3", "-rows", "1024|CNN|ResNet|character"),
+		firstTable(r, "all-reduce", allreduce.Command, "-python", r.python),
+		firstTable(r, "recovery", nodes.Recovery),
+	}
+}
+
+// firstTable returns a table of the page that is the first one of a command.
+func firstTable[R harness.Result](r *runner, name string, c harness.Command[R], args ...string) pageTable {
+	return pageTable{name, func(ctx context.Context) (*table.Table, error) {
+		result, err := measure(ctx, r, name, c, args...)
+		if err != nil {
+			return nil, err
+		}
+		return result.Tables()[0], nil
+	}}
 }
 
 // example is a job of examples/ and of examples/cluster/, with the median number of steps that each takes to a validation score. These
-// are the same on every machine; cluster -until counts them.
+// are the same on every machine; the command steps counts them.
 type example struct {
 	name, score            string
 	batch                  int // of one machine
@@ -56,84 +64,77 @@ var examples = []example{
 	{"shakespeare", "loss 1.83", 12, 1200, 400, 400},
 }
 
-// scaleModel returns the output of the scale model for the job of eight machines.
-func (e example) scaleModel(r *runner, name string, flags ...string) string {
-	return r.output(e.name+"-"+name, append(append([]string{"run", "./cluster"}, flags...), "../examples/cluster/"+e.name+".yaml")...)
+func (e example) clusterJob() string { return "../examples/cluster/" + e.name + ".yaml" }
+
+// link is the network of eight machines.
+type link struct{ rate, latency string }
+
+var fast, slow = link{"1gbit", "100us"}, link{"100mbit", "10ms"}
+
+// onLink measures eight machines. The first of the runs is that to the score, and the second is the whole job.
+func (r *runner) onLink(ctx context.Context, e example, l link) (cluster.Comparison, error) {
+	return measure(ctx, r, e.name+"-"+l.rate, cluster.Command,
+		"-updates", "1", "-steps", fmt.Sprint(e.cluster, ",", e.totals), "-link", l.rate, "-latency", l.latency, e.clusterJob())
 }
 
-func (e example) onLink(r *runner, rate, latency string) string {
-	return e.scaleModel(r, rate, "-updates", "1", "-steps", fmt.Sprint(e.cluster, ",", e.totals), "-link", rate, "-latency", latency)
-}
-
-// cells returns the cells after the title of a row of an output.
-func (r *runner) cells(output, title string, n int) []string {
-	return r.find(output, `\| `+regexp.QuoteMeta(title)+` \|`+strings.Repeat(` ([^|]*) \|`, n))
-}
-
-// seconds reads a time such as "3.5 ms".
-func (r *runner) seconds(text string) float64 {
-	d, err := time.ParseDuration(strings.ReplaceAll(text, " ", ""))
-	if err != nil {
-		r.fail("%w", err)
-	}
-	return d.Seconds()
-}
-
-// clusterTime returns the seconds that eight machines on 1 Gbit/s take to the score.
-func (e example) clusterTime(r *runner) float64 {
-	return r.seconds(r.cells(e.onLink(r, "1gbit", "100us"), fmt.Sprint(e.cluster, " steps, computed"), 2)[1])
-}
-
-func timeToScore(r *runner) table {
-	t := table{{"example, validation score", "one machine: steps", "time", "eight machines: steps", "time", "speedup"}}
+func (r *runner) timeToScore(ctx context.Context) (*table.Table, error) {
+	t := table.New("example, validation score", "one machine: steps", "time", "eight machines: steps", "time", "speedup")
 	for _, e := range examples {
-		out := r.output(e.name+"-alone", "run", "./cluster", "-alone", "-set", fmt.Sprintf("batch: {global: %d}", e.batch), "../examples/"+e.name+".yaml")
-		one, eight := float64(e.alone)*r.seconds(r.cells(out, "step, measured", 1)[0]), e.clusterTime(r)
-		t = append(t, []string{
-			e.name + ", " + e.score, fmt.Sprint(e.alone), fmt.Sprintf("%.1f s", one), fmt.Sprint(e.cluster), fmt.Sprintf("%.1f s", eight), fmt.Sprintf("**%.1f**", one/eight),
-		})
+		one, err := measure(ctx, r, e.name+"-alone", cluster.Command, "-mode", "alone", "-set", fmt.Sprintf("batch: {global: %d}", e.batch), "../examples/"+e.name+".yaml")
+		if err != nil {
+			return nil, err
+		}
+		eight, err := r.onLink(ctx, e, fast)
+		if err != nil {
+			return nil, err
+		}
+		times := cluster.Times{One: time.Duration(e.alone) * one.Step.One, Cluster: eight.Runs[0].Training.Cluster}
+		t.Add(e.name+", "+e.score, e.alone, table.Seconds(times.One, 1), e.cluster, table.Seconds(times.Cluster, 1), table.Bold(table.Fixed(times.Speedup(), 1)))
 	}
-	return t
+	return t, nil
 }
 
 // peerSteps has the time of a step for each of PyTorch's methods, and how many of them fit into dlnode's time to the score.
-func peerSteps(r *runner) table {
-	t := table{{"example", "dlnode", "DDP", "fp16 hook", "PowerSGD", "local SGD", "DiLoCo"}}
+func (r *runner) peerSteps(ctx context.Context) (*table.Table, error) {
+	t := table.New("example", "dlnode", "DDP", "fp16 hook", "PowerSGD", "local SGD", "DiLoCo")
 	for _, e := range examples {
-		ours, out := e.clusterTime(r), e.scaleModel(r, "torch", "-python", r.python)
-		cell := func(step float64) string { return fmt.Sprintf("%.1f ms (%.0f)", 1000*step, ours/step) }
-		row := []string{e.name, cell(ours / float64(e.cluster))}
+		eight, err := r.onLink(ctx, e, fast)
+		if err != nil {
+			return nil, err
+		}
+		torch, err := measure(ctx, r, e.name+"-torch", cluster.Torch, "-python", r.python, e.clusterJob())
+		if err != nil {
+			return nil, err
+		}
+		ours := eight.Runs[0].Training.Cluster
+		cell := func(step time.Duration) string {
+			return fmt.Sprintf("%s (%.0f)", table.Millis(step, 1), float64(ours)/float64(step))
+		}
+		t.Add(e.name, cell(ours/time.Duration(e.cluster)))
 		for _, method := range []string{"ddp", "fp16", "powersgd", "local", "diloco"} {
-			row = append(row, cell(r.seconds(r.cells(out, method, 1)[0])))
-		}
-		t = append(t, row)
-	}
-	return t
-}
-
-func efficiency(r *runner) table {
-	t := table{{"example, steps", "1 Gbit/s: local step", "end of a round", "efficiency", "100 Mbit/s, 10 ms: end of a round", "efficiency"}}
-	for _, e := range examples[:3] {
-		row := []string{fmt.Sprint(e.name, ", ", e.totals)}
-		for i, out := range []string{e.onLink(r, "1gbit", "100us"), e.onLink(r, "100mbit", "10ms")} {
-			for _, text := range r.find(out, `a step takes (.*), and a round adds (.*)\.`)[i:] {
-				row = append(row, fmt.Sprintf("%.1f ms", 1000*r.seconds(text)))
+			if torch.Step(method) == 0 {
+				return nil, fmt.Errorf("%s: PyTorch's method %s was not measured", e.name, method)
 			}
-			row = append(row, "**"+r.cells(out, fmt.Sprint(e.totals, " steps, computed"), 4)[3]+"**")
+			t.Extend(cell(torch.Step(method)))
 		}
-		t = append(t, row)
 	}
-	return t
+	return t, nil
 }
 
-func recovery(r *runner) table {
-	out := r.output("kills", "test", "-C", "..", "./e2e", "-count=1", "-v", "-runs", "15", "-run", "^TestNoKillChangesABit$")
-	kill := r.find(out, `from a kill until the next step: +p50 (\d+ ms), p99 (\d+ ms).*n = (\d+)`)
-	out = r.output("freeze", "test", "-C", "..", "./e2e", "-count=1", "-v", "-run", "^TestAFrozenNodeIsLeftBehindAndJoinsAgain$")
-	frozen := r.find(out, `the others completed a step after (\d+ ms)`)
-	return table{
-		{"fault", "median", "99th percentile", "faults measured"},
-		append([]string{"`kill -9` of one or two of three or four processes"}, kill...),
-		{"a frozen process (SIGSTOP)", frozen[0], "", "1"},
+func (r *runner) efficiency(ctx context.Context) (*table.Table, error) {
+	t := table.New("example, steps", "1 Gbit/s: local step", "end of a round", "efficiency", "100 Mbit/s, 10 ms: end of a round", "efficiency")
+	for _, e := range examples[:3] {
+		t.Add(fmt.Sprint(e.name, ", ", e.totals))
+		for _, l := range []link{fast, slow} {
+			c, err := r.onLink(ctx, e, l)
+			if err != nil {
+				return nil, err
+			}
+			if l == fast {
+				t.Extend(table.Millis(c.LocalStep, 1))
+			}
+			t.Extend(table.Millis(c.RoundEnd, 1), table.Bold(table.Percent(c.Efficiency(c.Runs[1].Training))))
+		}
 	}
+	return t, nil
 }

@@ -1,4 +1,4 @@
-package main
+package training
 
 import (
 	"github.com/dlnode/dlnode/dataset"
@@ -114,8 +114,9 @@ func named(name string) *net {
 }
 
 // turn returns the work of one process that trains the net.
-func (n *net) turn(batch, threads, micro int) turn {
-	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, Samples: max(n.cut(batch), batch), WarmUp: 5, Windows: 10}
+func (n *net) turn(batch, threads, micro int, seconds float64) turn {
+	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, WarmUp: 5, Seconds: seconds, Windows: 10, Pauses: true}
+	t.Samples = n.samples / batch * batch // the loops of the peers drop an incomplete batch
 	if n.slow {
 		t.WarmUp, t.Windows = 4, 6 // dlnode computes an early step twice, to find the grids of its sums
 	}
@@ -126,22 +127,4 @@ func (n *net) turn(batch, threads, micro int) turn {
 		}
 	}
 	return t
-}
-
-// cut returns the number of samples in complete batches; the loops of the peers drop
-// the rest.
-func (n *net) cut(batch int) int { return n.samples / batch * batch }
-
-// bytes is the size of the samples in memory, as float32.
-func (n *net) bytes(batch int) int64 {
-	return int64(n.cut(batch)) * int64(4*(n.info.InputLen()+n.info.Target))
-}
-
-// model builds the network.
-func (n *net) model() (*nn.Model, error) {
-	spec := nn.Spec{Loss: n.loss}
-	for _, l := range n.layers() {
-		spec.Layers = append(spec.Layers, l.(nn.LayerSpec))
-	}
-	return nn.Build(spec, n.info.Input, nn.Target{Len: n.info.Target, Classes: n.info.Classes, Sequence: n.info.Sequence})
 }

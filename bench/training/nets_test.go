@@ -1,4 +1,4 @@
-package main
+package training
 
 import (
 	"testing"
@@ -9,7 +9,12 @@ import (
 // The numbers are those of torchvision 0.29, and of the model in examples/shakespeare.yaml.
 func TestPublishedNetworksHaveTheirPeersParameters(t *testing.T) {
 	for name, want := range map[string]int{"resnet18": 11_173_962, "mobilenetv3": 4_214_842, "characters": 804_224, "characters10": 7_902_976} {
-		m, err := named(name).model()
+		n := named(name)
+		spec := nn.Spec{Loss: n.loss}
+		for _, l := range n.layers() {
+			spec.Layers = append(spec.Layers, l.(nn.LayerSpec))
+		}
+		m, err := nn.Build(spec, n.info.Input, nn.Target{Len: n.info.Target, Classes: n.info.Classes, Sequence: n.info.Sequence})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,7 +31,7 @@ func TestPublishedNetworksHaveTheirPeersParameters(t *testing.T) {
 }
 
 func TestATurnReportsWhereItsTimeWent(t *testing.T) {
-	r, err := train1(&turn{Net: "mlp", Batch: 32, Threads: 1, Micro: 32, Samples: 64, WarmUp: 3, Seconds: 0.5, Windows: 2})
+	r, err := (&turn{Net: "mlp", Batch: 32, Threads: 1, Micro: 32, Samples: 64, WarmUp: 3, Seconds: 0.5, Windows: 2}).run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

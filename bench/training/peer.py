@@ -1,6 +1,6 @@
 """Trains one net with PyTorch and prints a report in JSON.
 
-The argument is the JSON of struct turn in main.go. A step picks a batch by index from
+The argument is the JSON of struct turn in turn.go. A step picks a batch by index from
 tensors in memory, then does zero_grad, forward, loss, backward and Adam. Switches change
 how PyTorch computes, not the result:
 
@@ -9,9 +9,6 @@ channels_last  images with their channels last
 no_onednn      without oneDNN
 
 With "compile" in the turn, torch.compile compiles the net for this turn's shapes.
-
-With several processes the net is wrapped in DistributedDataParallel over gloo. Each
-process computes its share of the batch; all do the same number of steps in a window.
 
 Subnormal numbers are always flushed to zero: the vanishing gradients of an LSTM over 200
 steps make PyTorch more than ten times slower on CPUs that handle subnormals in microcode.
@@ -23,14 +20,11 @@ import sys
 import time
 
 import torch
-from torch import distributed as dist
 from torch import nn
 from torch.nn import functional as F
 
 turn = json.loads(sys.argv[1])
 switches = turn.get("switches") or []
-world = turn.get("processes") or 1
-share = turn["batch"] // world
 torch.set_num_threads(turn["threads"])
 torch.set_flush_denormal(True)  # before there are other threads: they inherit it
 torch.manual_seed(0)
@@ -184,9 +178,6 @@ data = time.perf_counter() - started
 net = make()
 if "channels_last" in switches:
     net = net.to(memory_format=torch.channels_last)
-if world > 1:
-    dist.init_process_group("gloo")
-    net = nn.parallel.DistributedDataParallel(net, gradient_as_bucket_view=True)
 options = {"fused": True} if "fused" in switches else {}
 if isinstance(net, Characters):
     optimizer = torch.optim.AdamW(net.parameters(), lr=1e-3, betas=(0.9, 0.99), weight_decay=0.1, **options)
@@ -200,13 +191,11 @@ if turn.get("compile"):
 
 
 def batches():
-    """Yields the indices of complete batches, or this process' share of them. Each epoch
-    has another order."""
-    first = share * turn.get("rank", 0)
+    """Yields the indices of complete batches. Each epoch has another order."""
     while True:
         order = torch.randperm(len(X))
         for i in range(0, len(X) - turn["batch"] + 1, turn["batch"]):
-            yield order[i + first : i + first + share]
+            yield order[i : i + turn["batch"]]
 
 
 chosen = batches()
@@ -245,24 +234,6 @@ def window():
             return n / took
 
 
-def together(steps):
-    """Does steps in all processes at the same time and returns samples per second."""
-    dist.barrier()
-    started = time.perf_counter()
-    for _ in range(steps):
-        step()
-    dist.barrier()
-    return steps * turn["batch"] / (time.perf_counter() - started)
-
-
-def agreed():
-    """Returns how many steps fill a window, as measured by rank 0."""
-    rate = together(2)
-    steps = torch.tensor([max(1, round(turn["seconds"] / turn["windows"] * rate / turn["batch"]))])
-    dist.broadcast(steps, 0)
-    return steps.item()
-
-
 def peak():
     """Returns the largest resident memory of this process, in bytes."""
     with open("/proc/self/status") as status:
@@ -274,11 +245,7 @@ first = time.time()
 for _ in range(turn["warm_up"] - 1):
     step()
 wall, cpu = time.perf_counter(), time.process_time()
-if world > 1:
-    steps = agreed()
-    rates = [together(steps) for _ in range(turn["windows"])]
-else:
-    rates = [window() for _ in range(turn["windows"])]
+rates = [window() for _ in range(turn["windows"])]
 busy = (time.process_time() - cpu) / (time.perf_counter() - wall)
 version = "torch " + torch.__version__ + (" compiled" if turn.get("compile") else "")
 print(json.dumps(dict(version=version, first=first, data=data, rates=rates, busy=busy, peak=peak())))

@@ -1,132 +1,128 @@
-package main
+package training
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os/exec"
 	"runtime"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/dlnode/dlnode/bench/internal/harness"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
-// process is a turn of a side that has started. If the turn has Pauses, the process stops itself before each window, with all of
-// its threads, and window resumes it. So the sides of a row take turns within seconds, in which a shared machine keeps its speed.
-type process struct {
-	side           *side
-	turn           turn
-	cmd            *exec.Cmd
-	started        time.Time
-	out, complaint bytes.Buffer
-	ended          bool // it will not stop again
+// entry is a turn of a side.
+type entry struct {
+	side *Side
+	turn
 }
 
-// start starts a process. With Pauses it is bound to as many CPUs as it has threads, the same ones for all sides, and start
-// returns when the first window is due.
-func (s *side) start(t turn) (*process, error) {
-	cmd, err := s.command(&t)
-	if err != nil {
-		return nil, err
-	}
-	p := &process{side: s, turn: t, cmd: cmd, started: time.Now()}
-	cmd.Stdout, cmd.Stderr = &p.out, &p.complaint
-	if !t.Pauses {
-		return p, cmd.Start()
-	}
-	if err := onCPUs(max(t.Threads, t.CPUs), cmd.Start); err != nil {
-		return nil, err
-	}
-	if err := p.await(); err != nil {
-		p.kill()
-		return nil, err
-	}
-	return p, nil
-}
-
-// onCPUs calls start on a thread that is bound to the first n CPUs, which a new process inherits.
-func onCPUs(n int, start func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // for good, so that the thread ends with the goroutine
-		var all, some unix.CPUSet
-		err := unix.SchedGetaffinity(0, &all)
-		for cpu := 0; some.Count() < min(n, all.Count()); cpu++ {
-			if all.IsSet(cpu) {
-				some.Set(cpu)
+// alternate runs turns with equal numbers of windows on the same CPUs, and returns their reports in the order of the entries. A process
+// stops itself before each window, with all of its threads, and the groups are resumed one after the other; the processes of a group train
+// at the same time. So the sides alternate within seconds, in which a shared machine keeps its speed.
+func alternate(ctx context.Context, env *harness.Env, cpus int, groups [][]entry) (reports []report, err error) {
+	var open harness.Closers
+	defer open.Close(&err)
+	processes := make([][]*process, len(groups))
+	for i, group := range groups {
+		for _, e := range group {
+			p, err := e.start(env, cpus)
+			if err != nil {
+				return nil, err
+			}
+			open, processes[i] = append(open, p), append(processes[i], p)
+			if err := p.await(ctx); err != nil { // so that no other process slows its start
+				return nil, err
 			}
 		}
-		if err == nil {
-			err = unix.SchedSetaffinity(0, &some)
-		}
-		if err == nil {
-			err = start()
-		}
-		done <- err
-	}()
-	return <-done
-}
-
-// window lets the process train for a window. It does nothing if the process has ended, which report explains.
-func (p *process) window() error { return windowOf(p) }
-
-// windowOf is window for several processes at the same time.
-func windowOf(all ...*process) error {
-	for _, p := range all {
-		if p.ended {
-			continue
-		}
-		if err := p.cmd.Process.Signal(unix.SIGCONT); err != nil {
-			return fmt.Errorf("%s: %w", p.side.name, err)
+	}
+	windows := groups[0][0].Windows
+	for range windows {
+		for _, group := range processes {
+			if err := trainWindow(ctx, group); err != nil {
+				return nil, err
+			}
 		}
 	}
-	for _, p := range all {
-		if err := p.await(); err != nil {
-			return err
-		}
+	for _, p := range slices.Concat(processes...) {
+		reports = append(reports, p.report(ctx, windows))
 	}
-	return nil
+	return reports, ctx.Err()
 }
 
-// await returns when the process has stopped or ended. It leaves the exit status to report.
-func (p *process) await() error {
-	const stopped = 5 // CLD_STOPPED
-	var info unix.Siginfo
+// trainWindow lets processes train for a window. It passes over those that have ended, which their reports explain.
+func trainWindow(ctx context.Context, group []*process) (err error) {
+	for _, p := range group {
+		err = errors.Join(err, p.Signal(unix.SIGCONT))
+	}
+	for _, p := range group {
+		if err == nil {
+			err = p.await(ctx)
+		}
+	}
+	return err
+}
+
+// process is a turn that has started.
+type process struct {
+	*rig.Process
+	out bytes.Buffer
+}
+
+// start starts the turn on the first CPUs that this program may use.
+func (e entry) start(env *harness.Env, cpus int) (*process, error) {
+	c, err := e.side.command(env, e.turn)
+	if err != nil {
+		return nil, err
+	}
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		return nil, err
+	}
+	var first []string
+	for cpu := 0; len(first) < min(cpus, allowed.Count()); cpu++ {
+		if allowed.IsSet(cpu) {
+			first = append(first, strconv.Itoa(cpu))
+		}
+	}
+	p := &process{}
+	c.Argv, c.Stdout = append([]string{"taskset", "-c", strings.Join(first, ",")}, c.Argv...), &p.out
+	p.Process, err = env.Start(c)
+	return p, err
+}
+
+// await returns when the process has stopped or ended. It kills the process if ctx ends before.
+func (p *process) await(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() { _ = p.Close() })() // alternate closes it again, and reports the error
 	err := error(unix.EINTR)
 	for errors.Is(err, unix.EINTR) {
-		err = unix.Waitid(unix.P_PID, p.cmd.Process.Pid, &info, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
+		err = unix.Waitid(unix.P_PID, p.PID(), new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
 	}
-	if err != nil {
-		return fmt.Errorf("waiting for %s: %w", p.side.name, err)
+	if err != nil && !errors.Is(err, unix.ECHILD) { // which means that it has ended and is reaped
+		return fmt.Errorf("waiting for %s: %w", p.ID, err)
 	}
-	p.ended = info.Code != stopped
-	return nil
+	return ctx.Err()
 }
 
 // report waits for the end of the process and returns what it has printed.
-func (p *process) report() (*report, error) {
-	name := p.side.name
-	if err := p.cmd.Wait(); err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", name, err, reason(p.complaint.String()))
+func (p *process) report(ctx context.Context, windows int) (r report) {
+	if r.err = p.Wait(ctx); r.err != nil {
+		return r
 	}
-	r := new(report)
-	if err := json.Unmarshal(p.out.Bytes(), r); err != nil {
-		return nil, fmt.Errorf("%s: its report: %w", name, err)
+	if err := json.Unmarshal(p.out.Bytes(), &r); err != nil {
+		r.err = fmt.Errorf("the report of %s: %w", p.ID, err)
+	} else if len(r.Rates) != windows {
+		r.err = fmt.Errorf("%s reports %d windows, want %d", p.ID, len(r.Rates), windows)
 	}
-	if len(r.Rates) != p.turn.Windows {
-		return nil, fmt.Errorf("%s: %d windows, want %d", name, len(r.Rates), p.turn.Windows)
-	}
-	r.First -= float64(p.started.UnixNano()) / 1e9
-	return r, nil
-}
-
-// kill ends the process, unless report has seen its end.
-func (p *process) kill() {
-	if p.cmd.ProcessState == nil {
-		_ = p.cmd.Process.Kill() // fails if it has ended
-		_ = p.cmd.Wait()         // a killed process always returns an error
-	}
+	r.First -= float64(p.Started.UnixNano()) / 1e9
+	return r
 }
 
 // pause stops this process until it is resumed, and returns for how long.

@@ -1,8 +1,10 @@
-package main
+package training
 
 import (
 	"errors"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/google/pprof/profile"
 )
@@ -36,8 +38,8 @@ var kinds = []struct {
 	{optimizer, regexp.MustCompile(`/internal/compute/kernel\.(adam|momentum|nesterov|rmsprop)|/optim\.`)},
 	{digests, regexp.MustCompile(`/internal/compute/kernel\.(foldCRC|CRC32C)|^hash/crc32\.|^crypto/|/internal/engine/step\.(\w*[cC]hecksum|WatchSum|AuditSum|FastDigest)`)},
 	{layers, regexp.MustCompile(`/nn\.`)},
-	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/data/|/internal/engine/step\.\(\*samples\)|/internal/compute/kernel\.\(\*Scratch\)\.Prefetch|^main\.\(\*watch\)`)},
-	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/compute/team\.\(\*lookout\)`)},
+	{reading, regexp.MustCompile(`/(dataset|shard)\.|/internal/data/|/internal/engine/step\.\(\*samples\)|/internal/compute/kernel\.\(\*Scratch\)\.Prefetch|/bench/training\.\(\*watch\)`)},
+	{waiting, regexp.MustCompile(`^runtime\.(futex|usleep|osyield|procyield|schedule|findRunnable|park_m|goready|ready|wakep|notesleep|notewakeup|notetsleep.*|epollwait|nanotime1?|lock2|unlock2|mcall|mstart.*|gosched.*|goschedImpl)$|/internal/compute/team\.\(\*spinner\)`)},
 }
 
 // partOf returns the part that a stack belongs to; the function that was running comes first.
@@ -80,4 +82,20 @@ func spent(p *profile.Profile, busy float64, threads int) (share [parts]float64,
 	}
 	share[waiting] += 1 - used
 	return share, nil
+}
+
+// serialShare returns which share of the work in a profile is in no loop that threads share. Waiting is no work.
+func serialShare(p *profile.Profile) float64 {
+	var serial, all float64
+	for _, s := range p.Sample {
+		stack, cpu := stackOf(s)
+		if partOf(stack) == waiting {
+			continue
+		}
+		all += cpu
+		if !slices.ContainsFunc(stack, func(f string) bool { return strings.HasSuffix(f, "/internal/compute/team.(*loop).work") }) {
+			serial += cpu
+		}
+	}
+	return serial / max(all, 1)
 }

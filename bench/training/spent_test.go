@@ -1,4 +1,4 @@
-package main
+package training
 
 import (
 	"math"
@@ -17,12 +17,12 @@ func TestTimeBelongsToTheInnermostKnownFunction(t *testing.T) {
 		{products, []string{module + "internal/compute/kernel.productAVX2", module + "internal/compute/kernel.Gemm", module + "nn.(*dense).forward"}},
 		{layers, []string{module + "internal/compute/kernel.reluAVX2", module + "internal/compute/kernel.ReLU", module + "nn.(*Workspace).Forward", module + "internal/engine/step.(*worker).compute"}},
 		{layers, []string{"runtime.memmove", module + "nn.(*Workspace).Forward"}},
-		{reading, []string{"runtime.memmove", module + "dataset.(*Memory).Read", "main.(*watch).Read", module + "internal/engine/step.(*worker).load"}},
+		{reading, []string{"runtime.memmove", module + "dataset.(*Memory).Read", module + "bench/training.(*watch).Read", module + "internal/engine/step.(*worker).load"}},
 		{sums, []string{module + "internal/compute/kernel.sumF64AVX2", module + "allreduce/exact.(*Sum).AddBlock", module + "internal/engine/step.(*Engine).add"}},
 		{optimizer, []string{module + "internal/compute/kernel.adamAVX2", module + "internal/engine/step.Commit"}},
 		{digests, []string{module + "internal/compute/kernel.foldCRCAVX2", module + "internal/compute/kernel.CRC32C", module + "internal/engine/step.Checksum.func1"}},
 		{waiting, []string{"runtime.futex", "runtime.futexwakeup", "runtime.chansend", module + "internal/engine/step.(*Pool).computeAndWait"}},
-		{waiting, []string{"time.Since", module + "internal/compute/team.(*lookout).poll", module + "internal/compute/team.(*loop).close", module + "nn.(*conv).forward"}},
+		{waiting, []string{"time.Since", module + "internal/compute/team.(*spinner).poll", module + "internal/compute/team.(*loop).close", module + "nn.(*conv).forward"}},
 		{rest, []string{"runtime.mallocgc", module + "internal/engine/step.(*Solo).try"}},
 		{rest, nil},
 	} {

@@ -1,0 +1,155 @@
+// Package cluster measures real nodes in a scale model of a cluster: N machines of 8 cores on a switch.
+//
+// A node is `dlnode run` with one thread, in a network namespace and a cgroup that gives it a share of a CPU. If 0.2 CPUs stand
+// for 8 cores, the model is 40 times slower than the machines. So its links are 40 times slower, their latency is 40 times
+// longer, and the nodes' clock runs 40 times slower, with all their timeouts. The times in the nodes' journals are then those of
+// the machines. ../README.md says what the model leaves out.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/dlnode/dlnode/bench/internal/harness"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// Command compares a cluster with one of its machines.
+var Command = harness.Command[Comparison]{
+	Name: "cluster", Args: "JOB", Summary: "a job on a scale model of several machines beside one machine (needs root)",
+	Flags: func(flags *flag.FlagSet) harness.Measure[Comparison] {
+		c := &comparer{job: setFlag(flags)}
+		c.bench.flags(flags)
+		c.model.flags(flags)
+		harness.List(flags, &c.steps, "steps", "", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) {
+			return strconv.ParseUint(s, 10, 64)
+		})
+		flags.StringVar(&c.mode, "mode", "window", "window: compute the time of the run from a part of it; whole: measure the run, up to -steps;\n"+
+			"standby: let nodes go on standby, and measure the steps after that; alone: measure only one machine")
+		return c.compare
+	},
+}
+
+// comparer makes a Comparison.
+type comparer struct {
+	bench
+	model
+	mode  string
+	job   jobFile
+	steps []uint64 // at which the time of the run is shown
+
+	task   *step.Task
+	one    window // of one machine without sync
+	result Comparison
+}
+
+func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison, err error) {
+	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone}
+	if modes[c.mode] == nil || slices.Contains(c.steps, 0) {
+		return c.result, errors.New("-mode must be window, whole, standby or alone, and -steps at least 1")
+	}
+	if err := c.resolve(); err != nil {
+		return c.result, err
+	}
+	if c.job, err = readJob(env.Args[0], c.job); err != nil {
+		return c.result, err
+	}
+	if c.task, err = c.job.task(ctx); err != nil {
+		return c.result, err
+	}
+	if len(c.steps) == 0 {
+		c.steps = []uint64{c.task.TotalSteps()}
+	}
+	if last := slices.Max(c.steps); last > c.task.TotalSteps() {
+		return c.result, fmt.Errorf("-steps has %d, but the job ends with step %d", last, c.task.TotalSteps())
+	}
+	if err := c.prepare(ctx, env); err != nil {
+		return c.result, err
+	}
+	if c.one, err = c.alone(ctx, c.model, c.job); err != nil {
+		return c.result, fmt.Errorf("one machine: %w", err)
+	}
+	c.result = Comparison{Speeds: c.speeds(), Step: Times{One: c.one.step}, Evaluation: Times{One: c.one.evaluation}}
+	c.note("%v.", c.model)
+	c.note("%s: global batch %d, %d steps an epoch, %s.", c.task.Job.Name, c.task.Job.Batch.Global, c.task.StepsPerEpoch(), syncText(c.task.Job))
+	c.note("One machine without sync: %s.", describe(c.one.full))
+	err = modes[c.mode](ctx)
+	return c.result, err
+}
+
+func (c *comparer) note(format string, args ...any) {
+	c.result.Notes = append(c.result.Notes, fmt.Sprintf(format, args...))
+}
+
+// addRun records the cluster's time for so many steps, beside the computed time of one machine.
+func (c *comparer) addRun(steps uint64, training, evaluating time.Duration) {
+	oneTraining, oneEvaluating := c.one.run(schedule{func(uint64) uint64 { return 1 }, c.task.StepsPerEpoch()}, steps)
+	c.result.Runs = append(c.result.Runs, Run{steps, Times{oneTraining, training}, Times{oneEvaluating, evaluating}})
+}
+
+// onlyAlone leaves the cluster's times zero.
+func (c *comparer) onlyAlone(context.Context) error {
+	for _, n := range c.steps {
+		c.addRun(n, 0, 0)
+	}
+	return nil
+}
+
+// window measures a part of a run, and computes the time of the whole from it.
+func (c *comparer) window(ctx context.Context) error {
+	w, err := c.measure(ctx, trial{model: c.model, job: c.job}, warmUpCluster, shortRounds)
+	if err != nil {
+		return err
+	}
+	c.note("Cluster: %s.", describe(w.full))
+	if len(w.short) > 0 {
+		c.note("Before these, %s. So a step takes %s, and a round adds %s.", describe(w.short), short(w.step), short(w.overhead))
+	}
+	r := &c.result
+	r.Step.Cluster, r.Evaluation.Cluster, r.LocalStep, r.RoundEnd = perStep(w.full), w.evaluation, w.step, w.overhead
+	order := schedule{func(first uint64) uint64 { return step.UpdateSteps(c.task, first) }, c.task.StepsPerEpoch()}
+	for _, n := range c.steps {
+		training, evaluating := w.run(order, n)
+		c.addRun(n, training, evaluating)
+	}
+	return nil
+}
+
+// whole measures the run itself, until it ends or has done the last of the steps.
+func (c *comparer) whole(ctx context.Context) error {
+	timelines, err := c.train(ctx, trial{model: c.model, job: c.job, enough: func(l *timeline) bool {
+		return len(spansOf(l.spans(), step.Update, slices.Max(c.steps))) > 0 // so the evaluation before it is there
+	}})
+	if err != nil {
+		return err
+	}
+	all := timelines[0].spans()
+	if err := allTrained(c.model, all); err != nil {
+		return err
+	}
+	c.result.Whole = true
+	for _, n := range c.steps {
+		c.addRun(until(all, n))
+	}
+	for _, e := range timelines[0].epochs {
+		_, training, evaluating := until(all, e.Step)
+		c.result.Epochs = append(c.result.Epochs, Epoch{e.Step, training + evaluating, e.Values})
+	}
+	return nil
+}
+
+// free measures a cluster that may put nodes on standby.
+func (c *comparer) free(ctx context.Context) error {
+	chosen, err := c.standby(ctx, c.model, c.job)
+	if err != nil {
+		return err
+	}
+	c.note("Cluster: %v.", chosen)
+	c.result.Step.Cluster = chosen.Step
+	return nil
+}

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+)
+
+// trial is one start of `dlnode run` on all machines of a model.
+type trial struct {
+	model
+	job            jobFile
+	apart          bool   // each machine trains alone
+	standby        bool   // nodes may go on standby
+	fullRoundsFrom uint64 // see overlay/ramp.go.txt
+	enough         func(*timeline) bool
+}
+
+// train runs a trial until enough is true for each run or the run is finished. It returns a timeline for each run.
+func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
+	timelines := make([]timeline, 1)
+	if t.apart {
+		timelines = make([]timeline, t.machines)
+	}
+	return timelines, withMachines(t.model, b.dir, func(s *machines) error {
+		if err := s.limit(); err != nil {
+			return err
+		}
+		tails, err := b.startNodes(s, t)
+		if err != nil {
+			return err
+		}
+		return s.await(ctx, func() (bool, error) {
+			for i, tail := range tails {
+				if err := tail.Next(timelines[i%len(timelines)].add); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					return false, err
+				}
+			}
+			return !slices.ContainsFunc(timelines, func(l timeline) bool { return !l.finished && !t.enough(&l) }), nil
+		})
+	})
+}
+
+// startNodes starts the nodes and returns their journals.
+func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err error) {
+	text, err := yaml.Marshal(t.job)
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(s.dir, "job.yaml")
+	if err := os.WriteFile(file, text, 0o644); err != nil {
+		return nil, err
+	}
+	env := []string{fmt.Sprint("BENCH_FULL_ROUNDS_FROM=", t.fullRoundsFrom)}
+	if t.scaled() {
+		env = append(env, fmt.Sprintf("BENCH_CLOCK_STRETCH=%.0f", 1000*t.stretch()), fmt.Sprint("BENCH_CLOCK_ORIGIN=", time.Now().UnixNano()))
+	}
+	for i := range t.machines {
+		n := rig.Node{Name: fmt.Sprint("node-", i), Dir: s.dir, Program: string(b.program), Job: file, Through: s.inGroup(i), Standby: t.standby, Env: env}
+		if t.apart || t.machines == 1 {
+			n.Place.Exec = s.network.Exec(i)
+		} else {
+			n.Place, n.Expect = s.network.Place(i), t.machines
+			for other := range t.machines {
+				if other != i {
+					n.Join = append(n.Join, s.network.Place(other).Gossip)
+				}
+			}
+		}
+		if err := s.watch(n.Start()); err != nil {
+			return nil, err
+		}
+		tails = append(tails, journal.NewTail(filepath.Join(s.dir, n.Name, journal.FileName)))
+	}
+	return tails, nil
+}
