@@ -3,23 +3,18 @@
 package chaos
 
 import (
-	"path/filepath"
-
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // check compares the results, journals and checkpoints of the nodes with the outcome of one process alone. Their disks must
 // still be mounted.
 func (p *play) check() error {
 	r := p.report
-	all, flaws, err := p.journals()
+	t, err := journal.ReadTimeline(p.fleet.dir)
 	if err != nil {
 		return err
-	}
-	for _, flaw := range flaws {
-		p.problem("%s", flaw)
 	}
 	if len(r.Outcomes) == 0 {
 		p.problem("no node finished")
@@ -29,41 +24,25 @@ func (p *play) check() error {
 			p.problem("%s has the result %+v, one process alone %+v", v.Node, v.Outcome, r.Want)
 		}
 	}
-	for _, bad := range proc.Check(all, proc.Run{Versions: r.Want.Transition, Microbatches: r.Job.Micro(), Samples: r.Job.Samples}) {
-		p.problem("%s", bad)
-	}
-	for _, bad := range grown(r.Before, r.After) {
+	run := rig.Run{Versions: r.Want.Transition, Microbatches: r.Job.Micro(), Samples: r.Job.Samples}
+	for _, bad := range append(rig.Check(t, run), grown(r.Before, r.After)...) {
 		p.problem("%s", bad)
 	}
 	for _, n := range p.fleet.nodes {
-		r.Starts += len(n.all)
+		r.Starts += n.starts
 		if err := p.checkCheckpoints(n); err != nil {
 			return err
 		}
 	}
-	track := trackOf(all)
-	r.Usual = usualStep(track)
-	dateDeaths(r.Played, track)
-	r.Costs = costs(r.Played, track)
-	r.Joins = joins(r.Played, track, r.Usual)
-	return nil
-}
-
-func (p *play) journals() ([]proc.Incarnation, []journal.Flaw, error) {
-	var names []string
-	for _, n := range p.fleet.nodes {
-		names = append(names, n.id)
-	}
-	return proc.ReadJournals(p.fleet.dir, names)
+	progress, err := t.Progress(nil)
+	r.Usual = progress.Interval
+	r.measure(t)
+	return err
 }
 
 // checkCheckpoints verifies a node's checkpoints byte for byte.
 func (p *play) checkCheckpoints(n *node) error {
-	dir := p.fleet.limits.checkpoints(n.i)
-	if dir == "" {
-		dir = filepath.Join(p.fleet.dir, n.id, "checkpoints")
-	}
-	store, err := checkpoint.Open(checkpoint.OS(), dir)
+	store, err := checkpoint.Open(checkpoint.OS(), p.fleet.checkpoints(n))
 	if err != nil {
 		return err
 	}

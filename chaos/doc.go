@@ -9,13 +9,13 @@
 //	 (pure)                    kill, stop, cut, fill …                  (pure)
 //
 // The model and the whole state must have the SHA-256 that one process alone computes. Besides, the journals must pass
-// proc.Check, no process may end with an error, checkpoints must be intact, and a node may not use more memory and files at
+// rig.Check, no process may end with an error, checkpoints must be intact, and a node may not use more memory and files at
 // the end than at the start.
 //
 // Times come from the journals, as all nodes share the machine's clock: from a fault until another node knows that its view
 // is over, and until one completes its next step.
 //
-// Files: script.go draws the script and run.go plays it; fleet.go starts the processes; network.go, netns_linux.go and
-// loopback_linux.go have the networks, shaper_linux.go and proxy.go delay packets and connections; limits_linux.go limits
-// CPU, memory and disk; check.go and measure.go evaluate the journals, report.go prints.
+// Files: script.go draws the script, run.go prepares a run and play.go injects the faults; fleet.go starts the processes;
+// testbed_linux.go sets up the network and the machines with package rig; network.go has the faults of links, machine_linux.go
+// those of CPU, memory and disk; check.go and measure.go evaluate the journals, report.go prints.
 package chaos

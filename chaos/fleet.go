@@ -3,100 +3,92 @@
 package chaos
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
-	"syscall"
-	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/train"
 )
 
-// fleet is the nodes of a run. Only the goroutine that plays the script uses it: its thread is the processes' parent, and
-// they are killed when it ends.
+// fleet is the nodes of a run. Only the goroutine that plays the script uses it.
 type fleet struct {
-	cfg     Config
-	dir     string // has a directory and a log for each node
-	job     string // the job file
-	label   string
-	network network
-	limits  *limits
-	nodes   []*node
-	ended   chan *proc.Process // each process when it has ended
+	cfg   Config
+	dir   string // has the job file, and a directory and a log for each node
+	nodes []*node
+	ended chan *node // when its process has ended
+	alive int        // processes that were started and not yet received from ended
 }
 
-// node is one node with all its processes.
+// node is one node, which has one process at a time.
 type node struct {
+	machine
 	i       int
 	id      string
-	now     *proc.Process // the newest; nil before the first
-	all     []*proc.Process
+	now     *rig.Process  // the newest; nil before the first
+	starts  int           // number of its processes
 	clock   float64       // offset of its clocks in seconds
 	under   map[Kind]bool // active faults, by class
 	fatal   *Played       // the fault that ends the current process; nil if there is none
 	cleanup func() error  // undoes that fault once the process has ended; may be nil
 }
 
-func newFleet(cfg Config, dir, job string, g network, l *limits, nodes int) *fleet {
-	f := &fleet{cfg: cfg, dir: dir, job: job, label: filepath.Base(cfg.Dir) + "-" + filepath.Base(dir), network: g, limits: l, ended: make(chan *proc.Process, 16)}
-	for i := range nodes {
-		f.nodes = append(f.nodes, &node{i: i, id: nodeName(i), under: map[Kind]bool{}})
+// newFleet creates a directory for a fleet with a node on each machine.
+func newFleet(cfg Config, name string, machines []machine) (*fleet, error) {
+	f := &fleet{cfg: cfg, dir: filepath.Join(cfg.Dir, name), ended: make(chan *node, len(machines))}
+	for i, m := range machines {
+		f.nodes = append(f.nodes, &node{machine: m, i: i, id: nodeName(i), under: map[Kind]bool{}})
 	}
-	return f
+	if err := os.MkdirAll(f.dir, 0o755); err != nil {
+		return nil, err
+	}
+	return f, os.WriteFile(f.jobFile(), []byte(cfg.Job.yaml()), 0o644)
+}
+
+func (f *fleet) jobFile() string { return filepath.Join(f.dir, "job.yaml") }
+
+// checkpoints returns a node's directory for checkpoints.
+func (f *fleet) checkpoints(n *node) string {
+	return cmp.Or(n.disk, filepath.Join(f.dir, n.id, "checkpoints"))
 }
 
 // start starts a node. With expect > 0 it waits for that many nodes before the first step.
 func (f *fleet) start(n *node, expect int) error {
-	argv := slices.Concat(f.limits.through(n.i, n.clock), f.network.through(n.i), []string{
-		f.cfg.Program, "run", "--name", n.id, "--dir", filepath.Join(f.dir, n.id), "--label", f.label, "--events", "--supervised", "--no-standby",
-		"--threads", strconv.Itoa(f.threads()),
-	}, f.network.flags(n.i))
-	if dir := f.limits.checkpoints(n.i); dir != "" {
-		argv = append(argv, "--checkpoints", dir)
+	run := rig.Node{
+		Name: n.id, Dir: f.dir, Program: f.cfg.Program, Job: f.jobFile(), Place: n.place, Expect: expect, Env: f.cfg.Env,
+		Flags: []string{"--label", filepath.Base(f.cfg.Dir) + "-" + filepath.Base(f.dir), "--checkpoints", f.checkpoints(n)},
 	}
-	if expect > 0 {
-		argv = append(argv, "--expect", strconv.Itoa(expect), "--expect-for", timeout.String())
+	if n.group != nil {
+		run.Through = n.group.Exec()
 	}
-	var join []string
-	for i := range f.nodes {
-		if i != n.i {
-			join = append(join, f.network.gossip(i))
+	if n.clock != 0 {
+		run.Through = append(run.Through, withClock(n.clock)...)
+	}
+	for _, other := range f.nodes {
+		if other != n {
+			run.Join = append(run.Join, other.place.Gossip)
 		}
 	}
-	if len(join) > 0 {
-		argv = append(argv, "--join", strings.Join(join, ","))
+	if len(f.nodes) == 1 {
+		run.Threads = runtime.NumCPU()
 	}
-	p, err := proc.Start(n.id, proc.Command{
-		Argv: append(argv, f.job), Env: f.cfg.Env, Log: filepath.Join(f.dir, n.id+".log"),
-		Attr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL},
-	})
+	p, err := run.Start()
 	if err != nil {
 		return err
 	}
-	n.now, n.fatal = p, nil
-	n.all = append(n.all, p)
-	f.network.started(n.i, p.PID())
-	f.limits.started(n.i, p)
+	n.now, n.fatal, n.starts = p, nil, n.starts+1
 	go func() {
 		<-p.Done()
-		f.ended <- p
+		f.ended <- n
 	}()
+	f.alive++
 	return nil
-}
-
-// threads returns the number of threads of a node: one, or all CPUs if there is one node.
-func (f *fleet) threads() int {
-	if len(f.nodes) == 1 {
-		return runtime.NumCPU()
-	}
-	return 1
 }
 
 // runs reports whether a node has a process that no fault is about to end.
@@ -139,33 +131,23 @@ func (f *fleet) step() (most uint64) {
 	return most
 }
 
-// running returns the processes that have not ended.
-func (f *fleet) running() (all []*proc.Process) {
+// end kills the processes.
+func (f *fleet) end() (err error) {
 	for _, n := range f.nodes {
 		if n.now != nil {
-			select {
-			case <-n.now.Done():
-			default:
-				all = append(all, n.now)
-			}
+			err = errors.Join(err, n.now.Close(), n.clean())
 		}
 	}
-	return all
+	return err
 }
 
-// end kills the running processes, frozen ones too.
-func (f *fleet) end() error {
-	var errs []error
-	for _, p := range f.running() {
-		_, err := p.Kill()
-		errs = append(errs, err)
-		select {
-		case <-p.Done():
-		case <-time.After(timeout):
-			errs = append(errs, fmt.Errorf("%s does not end after SIGKILL", p.ID))
-		}
+// clean undoes the fault that has ended the node's process.
+func (n *node) clean() error {
+	cleanup := n.cleanup
+	if n.cleanup = nil; cleanup == nil {
+		return nil
 	}
-	return errors.Join(errs...)
+	return cleanup()
 }
 
 // usage returns what the running processes use.
@@ -174,27 +156,25 @@ func (f *fleet) usage() (all []Usage, err error) {
 		if !n.runs() {
 			continue
 		}
-		h, err := usageOf(n.now.PID())
-		if err != nil {
+		kilobytes, errRSS := n.now.Counter("status", "VmRSS:", 0)
+		threads, errThreads := n.now.Counter("status", "Threads:", 0)
+		files, errFiles := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.now.PID()))
+		status, errStatus := f.status(n)
+		if err := errors.Join(errRSS, errThreads, errFiles, errStatus); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.id, err)
 		}
-		h.Node = n.id
-		if h.Goroutines, err = f.goroutines(n); err != nil {
-			return nil, fmt.Errorf("%s: %w", n.id, err)
-		}
-		all = append(all, h)
+		all = append(all, Usage{Node: n.id, RSS: int64(kilobytes) << 10, Files: len(files), Threads: int(threads), Goroutines: status.Goroutines})
 	}
 	return all, nil
 }
 
-// goroutines asks a node for its number of goroutines.
-func (f *fleet) goroutines(n *node) (int, error) {
-	argv := append(f.network.through(n.i), f.cfg.Program, "status", "--json", "--addr", f.network.server(n.i))
+// status asks a node for its status.
+func (f *fleet) status(n *node) (s train.Status, err error) {
+	argv := slices.Concat(n.place.Exec, []string{f.cfg.Program, "status", "--json", "--addr", n.place.Server})
 	out, err := exec.Command(argv[0], argv[1:]...).Output()
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", strings.Join(argv, " "), err)
+		return s, fmt.Errorf("%q: %w", argv, err)
 	}
-	var s train.Status
 	err = json.Unmarshal(out, &s)
-	return s.Goroutines, err
+	return s, err
 }

@@ -1,12 +1,12 @@
 package chaos
 
 import (
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -19,6 +19,8 @@ type Played struct {
 	End            time.Time `json:"end"`                // or when the process was started again; zero if the run ended before
 	Noticed        time.Time `json:"noticed,omitzero"`   // of faults that end the process: when that was seen
 	Survived       bool      `json:"survived,omitempty"` // OutOfMem: the kernel did not kill the process in time
+
+	victim int // from 0
 }
 
 // Cost is the time that a fault cost the other nodes. A Partition has two, one for each side.
@@ -35,60 +37,32 @@ type Cost struct {
 	Back  time.Duration `json:"back_ns"`      // if Whole: from the fault's end until then
 }
 
-// moment is a journal entry that begins a view or completes a step.
-type moment struct {
-	at         time.Time
-	known      time.Time        // of an opening: when the node knew that the view before was over
-	opening    report.EventKind // kind of the event that began a view; "" for a step
-	about      []string         // of an opening: the nodes in the event
-	generation uint64
-	view       string
-}
-
-// losses are the kinds of events that start a view after a fault.
-var losses = []report.EventKind{report.EventLost, report.EventLink}
-
-// trackOf returns the moments of each node by time.
-func trackOf(all []proc.Incarnation) map[string][]moment {
-	track := map[string][]moment{}
-	for _, l := range all {
-		for _, r := range l.Records {
-			m := moment{at: r.Time, known: r.Time.Add(-time.Duration(r.Millis * float64(time.Millisecond))), generation: r.Generation, view: r.View}
-			switch opening, _ := journal.Opening(r.EventKind(), r.About); {
-			case opening:
-				m.opening, m.about = r.EventKind(), namesIn(r.About)
-			case r.T != "step":
-				continue
-			}
-			track[l.Node] = append(track[l.Node], m)
-		}
-	}
-	for _, ms := range track {
-		slices.SortStableFunc(ms, func(a, b moment) int { return a.at.Compare(b.at) })
-	}
-	return track
-}
-
-// namesIn returns the names in the text of an event: "node-1 (coordinator), node-2", "the ring".
-func namesIn(about string) (names []string) {
-	for part := range strings.SplitSeq(about, ", ") {
-		name, _, _ := strings.Cut(part, " ")
-		names = append(names, name)
-	}
-	return names
+// measure finds the costs of the played faults and the joins in the journals. Usual must be set.
+func (r *Report) measure(t *journal.Timeline) {
+	dateDeaths(r.Played, t)
+	r.Costs, r.Joins = costs(r.Played, t, r.Nodes), joins(r.Played, t, r.Usual)
 }
 
 // costs returns the cost of each fault.
-func costs(played []*Played, track map[string][]moment) (all []Cost) {
-	whole := wholeTimes(track)
+func costs(played []*Played, t *journal.Timeline, nodes int) (all []Cost) {
+	views := rig.Views(t)
+	whole := wholeTimes(views, nodes)
 	for _, x := range played {
-		interferes := func(from, to time.Time) bool {
-			return slices.ContainsFunc(played, func(y *Played) bool { return y != x && y.active(from, to) })
+		interferes := func(to time.Time) bool {
+			return slices.ContainsFunc(played, func(y *Played) bool { return y != x && y.active(x.Start, to) })
 		}
-		for _, left := range leftBehind(x, track) {
-			c := costOf(x, left, lastEffect(x, played))
-			c.Alone = whole.at(x.Start) && !interferes(x.Start, x.Start.Add(max(c.Known, c.Next, c.Gap)))
-			if back, ok := whole.after(x.End); ok && !x.End.IsZero() && !interferes(x.Start, back) {
+		for _, lost := range x.sides(nodes) {
+			c := Cost{Fault: x.N, Kind: x.Kind, Role: "worker"}
+			if x.WasCoordinator {
+				c.Role = "coordinator"
+			}
+			if r := rig.RecoveryFrom(views, x.Start, lastEffect(x, played), lost...); len(r.Next) > 0 {
+				c.Lost, c.Known, c.Next = true, slices.Min(r.Known), slices.Min(r.Next)
+			}
+			c.Gap = rig.LongestPause(t, x.Start, x.Start.Add(max(c.Next, x.End.Sub(x.Start))), lost...)
+			since, ok := whole.after(x.Start)
+			c.Alone = ok && !since.After(x.Start) && !interferes(x.Start.Add(max(c.Known, c.Next, c.Gap)))
+			if back, ok := whole.after(x.End); ok && !x.End.IsZero() && !interferes(back) {
 				c.Whole, c.Back = true, max(0, back.Sub(x.End))
 			}
 			all = append(all, c)
@@ -97,88 +71,45 @@ func costs(played []*Played, track map[string][]moment) (all []Cost) {
 	return all
 }
 
-// wholes are the times in which all nodes were in one view by their journals.
+// sides returns the groups of nodes that the remaining ones may lose: the victims, and for a Partition also the others.
+func (x *Played) sides(nodes int) [][]string {
+	if x.Kind != Partition {
+		return [][]string{x.Victims}
+	}
+	var others []string
+	for i := range nodes {
+		if !slices.Contains(x.Victims, nodeName(i)) {
+			others = append(others, nodeName(i))
+		}
+	}
+	return [][]string{x.Victims, others}
+}
+
+// wholes are the intervals in which all nodes were in one view by their journals. The last one may have no end.
 type wholes []struct{ from, to time.Time }
 
-func wholeTimes(track map[string][]moment) (all wholes) {
-	type turn struct {
-		moment
-		node string
-	}
-	var turns []turn
-	for node, ms := range track {
-		for _, m := range ms {
-			if m.opening != "" {
-				turns = append(turns, turn{m, node})
-			}
-		}
-	}
-	slices.SortStableFunc(turns, func(a, b turn) int { return a.at.Compare(b.at) })
+func wholeTimes(views []journal.View, nodes int) (all wholes) {
 	in := map[string]string{} // node to view
-	for _, t := range turns {
+	for _, v := range views {
 		if n := len(all); n > 0 && all[n-1].to.IsZero() {
-			all[n-1].to = t.at
+			all[n-1].to = v.Time
 		}
-		in[t.node] = t.view
-		same := len(in) == len(track)
-		for _, view := range in {
-			same = same && view == t.view
-		}
-		if same {
-			all = append(all, struct{ from, to time.Time }{from: t.at})
+		in[v.Node] = v.View
+		if len(in) == nodes && len(slices.Compact(slices.Collect(maps.Values(in)))) == 1 {
+			all = append(all, struct{ from, to time.Time }{from: v.Time})
 		}
 	}
 	return all
 }
 
-func (w wholes) at(t time.Time) bool {
-	for _, x := range w {
-		if !x.from.After(t) && (x.to.IsZero() || x.to.After(t)) {
-			return true
-		}
-	}
-	return false
-}
-
-// after returns the first time from t on at which all nodes were in one view.
-func (w wholes) after(t time.Time) (at time.Time, ok bool) {
+// after returns the beginning of the first interval that has not ended at t.
+func (w wholes) after(t time.Time) (from time.Time, ok bool) {
 	for _, x := range w {
 		if x.to.IsZero() || x.to.After(t) {
 			return x.from, true
 		}
 	}
-	return at, false
-}
-
-// leftBehind returns the nodes that lose the victims, and for a Partition also the victims, which lose the others.
-func leftBehind(x *Played, track map[string][]moment) []left {
-	var others, victims left
-	for node, ms := range track {
-		if slices.Contains(x.Victims, node) {
-			victims.tracks = append(victims.tracks, ms)
-			others.lose = append(others.lose, node)
-		} else {
-			others.tracks = append(others.tracks, ms)
-			victims.lose = append(victims.lose, node)
-		}
-	}
-	if x.Kind == Partition {
-		return []left{others, victims}
-	}
-	return []left{others}
-}
-
-// left has the tracks of some nodes, and the names of the nodes they lose.
-type left struct {
-	tracks [][]moment
-	lose   []string
-}
-
-// matches reports whether an opening names a node that they lose, or names none.
-func (l left) matches(m moment) bool {
-	return slices.ContainsFunc(m.about, func(name string) bool {
-		return name == "" || name == "the" || slices.Contains(l.lose, name)
-	})
+	return from, false
 }
 
 // active reports whether a fault lasts at some time between from and to.
@@ -204,77 +135,6 @@ func lastEffect(x *Played, played []*Played) time.Time {
 	return until
 }
 
-func costOf(x *Played, l left, until time.Time) Cost {
-	c := Cost{Fault: x.N, Kind: x.Kind, Role: "worker"}
-	if x.WasCoordinator {
-		c.Role = "coordinator"
-	}
-	for _, ms := range l.tracks {
-		known, next, ok := recovered(ms, l, x.Start, until)
-		if !ok {
-			continue
-		}
-		if !c.Lost || known < c.Known {
-			c.Known = known
-		}
-		if !c.Lost || next < c.Next {
-			c.Next = next
-		}
-		c.Lost = true
-	}
-	end := x.Start.Add(max(c.Next, x.End.Sub(x.Start)))
-	c.Gap = longestGap(l.tracks, x.Start, end)
-	return c
-}
-
-// recovered finds the first view of a node that began with a loss after the fault, and the next step. It returns the times
-// from the fault until the node knew and until that step.
-func recovered(ms []moment, l left, start, until time.Time) (known, next time.Duration, ok bool) {
-	i, _ := slices.BinarySearchFunc(ms, start, func(m moment, t time.Time) int { return m.at.Compare(t) })
-	lost := -1
-	for ; i < len(ms); i++ {
-		switch m := ms[i]; {
-		case lost < 0 && m.known.After(until):
-			return 0, 0, false
-		case lost < 0 && slices.Contains(losses, m.opening) && l.matches(m):
-			lost = i
-		case lost >= 0 && m.opening == "" && m.generation >= ms[lost].generation:
-			known := ms[lost].known
-			if !known.After(start) { // the view before was over already, for another reason
-				known = ms[lost].at
-			}
-			return known.Sub(start), m.at.Sub(start), true
-		}
-	}
-	return 0, 0, false
-}
-
-// longestGap returns the longest time without a step of any of some nodes that begins between start and end.
-func longestGap(tracks [][]moment, start, end time.Time) (longest time.Duration) {
-	var steps []time.Time
-	for _, ms := range tracks {
-		i, _ := slices.BinarySearchFunc(ms, start, func(m moment, t time.Time) int { return m.at.Compare(t) })
-		for ; i < len(ms); i++ {
-			if ms[i].opening == "" {
-				steps = append(steps, ms[i].at)
-				if ms[i].at.After(end) {
-					break
-				}
-			}
-		}
-	}
-	slices.SortFunc(steps, time.Time.Compare)
-	last := start
-	for _, at := range steps {
-		if last.After(end) {
-			break
-		}
-		longest = max(longest, at.Sub(last))
-		last = at
-	}
-	return longest
-}
-
 // Join is the pause in the other nodes' steps when a node joined, beyond the time of a usual step.
 type Join struct {
 	At    time.Time     `json:"at"`
@@ -283,65 +143,33 @@ type Join struct {
 }
 
 // joins finds the views that began with a join.
-func joins(played []*Played, track map[string][]moment, usual time.Duration) (all []Join) {
-	type view struct {
-		generation uint64
-		second     int64 // two halves of a cut network may have views of one generation
-	}
-	seen := map[view]int{}
-	for _, ms := range track {
-		var last time.Time // step
-		for i, m := range ms {
-			if m.opening == "" {
-				last = m.at
-			}
-			if m.opening != report.EventJoined || last.IsZero() {
+func joins(played []*Played, t *journal.Timeline, usual time.Duration) []Join {
+	byView := map[string]Join{}
+	for _, p := range t.Processes {
+		views := p.Views()
+		for i, v := range views {
+			stepless := v.Next.IsZero() || i+1 < len(views) && views[i+1].Time.Before(v.Next)
+			if v.EventKind() != report.EventJoined || v.Before.IsZero() || stepless {
 				continue
 			}
-			k := slices.IndexFunc(ms[i:], func(n moment) bool { return n.opening == "" && n.generation >= m.generation })
-			if k < 0 || slices.ContainsFunc(ms[i+1:i+k], func(n moment) bool { return n.opening != "" }) {
-				continue // no step in this view
-			}
-			next := ms[i+k].at
-			j := Join{At: m.at, Pause: max(0, next.Sub(last)-usual)}
-			j.Alone = !slices.ContainsFunc(played, func(x *Played) bool { return x.active(last, next) })
-			key := view{m.generation, m.at.Unix() / 10}
-			if at, ok := seen[key]; ok {
-				all[at].Pause = min(all[at].Pause, j.Pause) // the joined node itself took longer
-				continue
-			}
-			seen[key] = len(all)
-			all = append(all, j)
-		}
-	}
-	slices.SortFunc(all, func(a, b Join) int { return a.At.Compare(b.At) })
-	return all
-}
-
-// usualStep returns the median time between two steps of a node in one view.
-func usualStep(track map[string][]moment) time.Duration {
-	var gaps []time.Duration
-	for _, ms := range track {
-		for i := 1; i < len(ms); i++ {
-			if a, b := ms[i-1], ms[i]; a.opening == "" && b.opening == "" && a.generation == b.generation {
-				gaps = append(gaps, b.at.Sub(a.at))
+			j := Join{At: v.Time, Pause: max(0, v.Next.Sub(v.Before)-usual)}
+			j.Alone = !slices.ContainsFunc(played, func(x *Played) bool { return x.active(v.Before, v.Next) })
+			if other, ok := byView[v.View]; !ok || j.Pause < other.Pause { // the joined node itself took longer
+				byView[v.View] = j
 			}
 		}
 	}
-	return proc.Quantile(gaps, 0.5)
+	return slices.SortedFunc(maps.Values(byView), func(a, b Join) int { return a.At.Compare(b.At) })
 }
 
 // dateDeaths sets the time at which the kernel killed processes for lack of memory to the last entry of their journals. Nodes
 // write their journals every 50 ms, so the time is early by at most that much.
-func dateDeaths(played []*Played, track map[string][]moment) {
+func dateDeaths(played []*Played, t *journal.Timeline) {
 	for _, x := range played {
-		if x.Kind != OutOfMem || x.Survived {
-			continue
-		}
-		ms := track[x.Victims[0]]
-		i, _ := slices.BinarySearchFunc(ms, x.Noticed, func(m moment, t time.Time) int { return m.at.Compare(t) })
-		if i > 0 && ms[i-1].at.After(x.Start) {
-			x.Start = ms[i-1].at
+		for _, p := range t.Processes {
+			if x.Kind == OutOfMem && !x.Survived && p.Node == x.Victims[0] && p.Last.After(x.Start) && p.Last.Before(x.Noticed) {
+				x.Start = p.Last
+			}
 		}
 	}
 }

@@ -9,20 +9,30 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 
-// incarnation returns the journal of a process.
-func incarnation(node string, entries ...[]journal.Record) proc.Incarnation {
-	l := proc.Incarnation{Node: node, Records: []journal.Record{{T: "open", Time: begin}}}
-	for _, w := range entries {
-		l.Records = append(l.Records, w...)
+// process returns the journal of a process.
+func process(node string, entries ...[]journal.Record) *journal.Process {
+	p := &journal.Process{Source: &journal.Source{Node: node}}
+	for _, r := range slices.Concat(entries...) {
+		r.Node, p.Last = node, r.Time
+		p.Records = append(p.Records, &r)
 	}
-	return l
+	return p
+}
+
+func timeline(all ...*journal.Process) *journal.Timeline {
+	t := &journal.Timeline{Merger: &journal.Merger{Processes: all}}
+	for _, p := range all {
+		t.Records = append(t.Records, p.Records...)
+	}
+	slices.SortStableFunc(t.Records, func(a, b *journal.Record) int { return a.Time.Compare(b.Time) })
+	return t
 }
 
 func stepping(generation uint64, from, to int) (all []journal.Record) {
@@ -38,40 +48,35 @@ func opening(kind string, generation uint64, ms, after int) []journal.Record {
 
 // killed is a run in which node-3 is killed at 1000 ms. The others know after 30 and 50 ms, complete a step after 80 and 90, and
 // node-3 joins again at 2000.
-func killed() []proc.Incarnation {
-	return []proc.Incarnation{
-		incarnation("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, 1070, 40), stepping(2, 1080, 1990), opening("joined", 3, 2010, 5), stepping(3, 2040, 3000)),
-		incarnation("node-2", opening("view", 1, 0, 0), stepping(1, 10, 990), opening("lost", 2, 1060, 10), stepping(2, 1090, 1990), opening("joined", 3, 2010, 5), stepping(3, 2050, 3000)),
-		incarnation("node-3", opening("view", 1, 0, 0), stepping(1, 10, 990)),
-		incarnation("node-3", opening("view", 3, 2010, 0), stepping(3, 2040, 3000)),
-	}
+func killed() *journal.Timeline {
+	return timeline(
+		process("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, 1070, 40), stepping(2, 1080, 1990), opening("joined", 3, 2010, 5), stepping(3, 2040, 3000)),
+		process("node-2", opening("view", 1, 0, 0), stepping(1, 10, 990), opening("lost", 2, 1060, 10), stepping(2, 1090, 1990), opening("joined", 3, 2010, 5), stepping(3, 2050, 3000)),
+		process("node-3", opening("view", 1, 0, 0), stepping(1, 10, 990)),
+		process("node-3", opening("view", 3, 2010, 0), stepping(3, 2040, 3000)),
+	)
 }
 
 func TestCostOfAKill(t *testing.T) {
-	track := trackOf(killed())
 	x := &Played{Fault: Fault{N: 1, Kind: Kill}, Victims: []string{"node-3"}, Start: at(1000), End: at(1500)}
-	got := costs([]*Played{x}, track)
+	got := costs([]*Played{x}, killed(), 3)
 	want := Cost{Fault: 1, Kind: Kill, Role: "worker", Lost: true, Known: 30 * time.Millisecond, Next: 80 * time.Millisecond, Gap: 80 * time.Millisecond, Alone: true, Whole: true, Back: 510 * time.Millisecond}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	usual := usualStep(track)
-	if usual != 10*time.Millisecond {
-		t.Errorf("a usual step takes %v", usual)
-	}
-	js := joins([]*Played{x}, track, usual)
+	js := joins([]*Played{x}, killed(), 10*time.Millisecond)
 	if len(js) != 1 || js[0].Pause != 40*time.Millisecond || !js[0].Alone {
 		t.Errorf("joins: %+v, want one pause of 40 ms", js)
 	}
 }
 
 func TestAFaultWithoutALossCostsAGap(t *testing.T) {
-	all := []proc.Incarnation{
-		incarnation("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
-		incarnation("node-2", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
-	}
+	all := timeline(
+		process("node-1", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
+		process("node-2", opening("view", 1, 0, 0), stepping(1, 10, 1000), stepping(1, 1400, 3000)),
+	)
 	x := &Played{Fault: Fault{N: 4, Kind: Pause}, Victims: []string{"node-2"}, Start: at(995), End: at(1390)}
-	got := costs([]*Played{x}, trackOf(all))
+	got := costs([]*Played{x}, all, 2)
 	want := Cost{Fault: 4, Kind: Pause, Role: "worker", Gap: 400 * time.Millisecond, Alone: true, Whole: true}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -79,11 +84,11 @@ func TestAFaultWithoutALossCostsAGap(t *testing.T) {
 }
 
 func TestAPartitionHasTwoCosts(t *testing.T) {
-	side := func(node string, next int) proc.Incarnation {
-		return incarnation(node, opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, next-10, 20), stepping(2, next, 4000))
+	side := func(node string, next int) *journal.Process {
+		return process(node, opening("view", 1, 0, 0), stepping(1, 10, 1000), opening("lost", 2, next-10, 20), stepping(2, next, 4000))
 	}
 	x := &Played{Fault: Fault{N: 2, Kind: Partition}, Victims: []string{"node-3"}, Start: at(1000), End: at(3500), WasCoordinator: true}
-	got := costs([]*Played{x}, trackOf([]proc.Incarnation{side("node-1", 3000), side("node-2", 3100), side("node-3", 2800)}))
+	got := costs([]*Played{x}, timeline(side("node-1", 3000), side("node-2", 3100), side("node-3", 2800)), 3)
 	next := []time.Duration{got[0].Next, got[1].Next}
 	if slices.Sort(next); len(got) != 2 || next[0] != 1800*time.Millisecond || next[1] != 2*time.Second {
 		t.Errorf("got %+v", got)
@@ -91,7 +96,6 @@ func TestAPartitionHasTwoCosts(t *testing.T) {
 }
 
 func TestOverlappingFaultsAreNotAlone(t *testing.T) {
-	track := trackOf(killed())
 	kill := &Played{Fault: Fault{N: 1, Kind: Kill}, Victims: []string{"node-3"}, Start: at(1000), End: at(1500)}
 	for _, other := range []struct {
 		start, end int
@@ -102,7 +106,7 @@ func TestOverlappingFaultsAreNotAlone(t *testing.T) {
 		{1100, 1200, true}, // begins after the recovery
 	} {
 		y := &Played{Fault: Fault{N: 2, Kind: Starve}, Victims: []string{"node-2"}, Start: at(other.start), End: at(other.end)}
-		if got := costs([]*Played{kill, y}, track)[0].Alone; got != other.alone {
+		if got := costs([]*Played{kill, y}, killed(), 3)[0].Alone; got != other.alone {
 			t.Errorf("a fault from %d to %d ms: the kill at 1000 is alone: %v", other.start, other.end, got)
 		}
 	}
@@ -111,7 +115,7 @@ func TestOverlappingFaultsAreNotAlone(t *testing.T) {
 func TestAFaultInADividedClusterIsNotAlone(t *testing.T) {
 	for when, alone := range map[int]bool{500: true, 1500: false, 2500: true} {
 		x := &Played{Fault: Fault{N: 1, Kind: Pause}, Victims: []string{"node-2"}, Start: at(when), End: at(when + 10)}
-		if got := costs([]*Played{x}, trackOf(killed()))[0].Alone; got != alone {
+		if got := costs([]*Played{x}, killed(), 3)[0].Alone; got != alone {
 			t.Errorf("a pause at %d ms is alone: %v", when, got)
 		}
 	}
@@ -119,16 +123,14 @@ func TestAFaultInADividedClusterIsNotAlone(t *testing.T) {
 
 func TestTheLossOfAnotherNodeIsNotCounted(t *testing.T) {
 	all := killed()
-	for i := range all[:2] {
-		for k := range all[i].Records {
-			if all[i].Records[k].Kind == "lost" {
-				all[i].Records[k].About = "node-3 (coordinator), node-1"
-			}
+	for _, r := range all.Records {
+		if r.Kind == "lost" {
+			r.About = "node-3, node-1"
 		}
 	}
 	for victim, lost := range map[string]bool{"node-3": true, "node-1": true, "node-2": false} {
 		x := &Played{Fault: Fault{N: 1, Kind: Freeze}, Victims: []string{victim}, Start: at(1000), End: at(1500)}
-		if got := costs([]*Played{x}, trackOf(all))[0].Lost; got != lost {
+		if got := costs([]*Played{x}, all, 3)[0].Lost; got != lost {
 			t.Errorf("%s is lost: %v", victim, got)
 		}
 	}
@@ -136,17 +138,17 @@ func TestTheLossOfAnotherNodeIsNotCounted(t *testing.T) {
 
 func TestAnOutOfMemoryKillIsDatedByTheJournal(t *testing.T) {
 	x := &Played{Fault: Fault{Kind: OutOfMem}, Victims: []string{"node-3"}, Start: at(700), Noticed: at(1015), End: at(1500)}
-	dateDeaths([]*Played{x}, trackOf(killed()))
+	dateDeaths([]*Played{x}, killed())
 	if !x.Start.Equal(at(990)) {
 		t.Errorf("dated %v after the beginning, want 990 ms", x.Start.Sub(begin))
 	}
 }
 
 func TestReport(t *testing.T) {
-	track := trackOf(killed())
 	r := &Report{Options: options(1), Played: []*Played{{Fault: Fault{N: 1, Kind: Kill}, Victims: []string{"node-3"}, Start: at(1000), End: at(1500)}}, Took: time.Second}
-	r.Costs, r.Joins = costs(r.Played, track), joins(r.Played, track, 10*time.Millisecond)
-	r.Want = Outcome{Model: "abc"}
+	r.Nodes, r.Usual = 3, 10*time.Millisecond
+	r.measure(killed())
+	r.Want = rig.Outcome{Model: "abc"}
 	r.Outcomes = []NodeOutcome{{"node-1", r.Want}}
 	var out bytes.Buffer
 	if err := r.Write(&out); err != nil {

@@ -4,26 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
-
-// Outcome is the result of the job.
-type Outcome struct {
-	Model      string `json:"model_sha256"`
-	State      string `json:"state_sha256"`
-	Step       uint64 `json:"step"`
-	Transition uint64 `json:"transition"`
-}
 
 // NodeOutcome is the result that a process reported.
 type NodeOutcome struct {
 	Node string `json:"node"`
-	Outcome
+	rig.Outcome
 }
 
 // Usage is what a process uses.
@@ -46,7 +39,7 @@ type Report struct {
 	Played      []*Played     `json:"played"`
 	Before      []Usage       `json:"usage_before"`
 	After       []Usage       `json:"usage_after"` // empty if the job ended before it was measured
-	Want        Outcome       `json:"want"`
+	Want        rig.Outcome   `json:"want"`
 	Outcomes    []NodeOutcome `json:"verdicts"`
 	Checkpoints int           `json:"checkpoints"` // valid ones on the nodes' disks
 	Starts      int           `json:"starts"`      // of processes
@@ -103,22 +96,23 @@ func (r *Report) Write(w io.Writer) error {
 	pace := r.Took / time.Duration(max(1, len(r.Played)))
 	fmt.Fprintf(w, "%d faults in %s, one per %.1f s, on %d nodes: %s\n", len(r.Played), r.Took.Round(time.Second), pace.Seconds(), r.Nodes, r.Network)
 	fmt.Fprintf(w, "%d steps of %.1f ms in the median, %d processes, %d valid checkpoints; all nodes in one view %.1f s after the last fault\n",
-		r.Want.Step, proc.Millis(r.Usual), r.Starts, r.Checkpoints, r.Settled.Seconds())
+		r.Want.Step, rig.Millis(r.Usual), r.Starts, r.Checkpoints, r.Settled.Seconds())
 	r.writeTable(w, "faults that don't overlap", func(c Cost) bool { return c.Alone })
 	r.writeTable(w, "all faults", func(Cost) bool { return true })
-	fmt.Fprintf(w, "\npause when a node joined, beyond a usual step: %s; with overlapping faults: %s\n", proc.Summary(r.joinPauses(true)), proc.Summary(r.joinPauses(false)))
-	r.writeUsage(w)
+	fmt.Fprintf(w, "\npause when a node joined, beyond a usual step: %s; with overlapping faults: %s\n", rig.Summary(r.joinPauses(true)), rig.Summary(r.joinPauses(false)))
+	writeUsage(w, r.Before, "at the start")
+	writeUsage(w, r.After, "at the end")
 	fmt.Fprintln(w)
 	for _, g := range Goals() {
 		times := g.of(r)
 		met := "met"
-		switch got := proc.Quantile(times, g.Q); {
+		switch got := rig.Quantile(times, g.Q); {
 		case len(times) == 0:
 			met = "not measured"
 		case got > g.Most:
 			met = "MISSED"
 		}
-		fmt.Fprintf(w, "goal  %-30s %6.0f ms, limit %6.0f ms, n = %d: %s\n", g.What, proc.Millis(proc.Quantile(times, g.Q)), proc.Millis(g.Most), len(times), met)
+		fmt.Fprintf(w, "goal  %-30s %6.0f ms, limit %6.0f ms, n = %d: %s\n", g.What, rig.Millis(rig.Quantile(times, g.Q)), rig.Millis(g.Most), len(times), met)
 	}
 	fmt.Fprintf(w, "\nmodel SHA-256  %s  one process, no fault\n", r.Want.Model)
 	for _, v := range r.Outcomes {
@@ -154,11 +148,7 @@ func (r *Report) writeTable(w io.Writer, title string, in func(Cost) bool) {
 		kind, _, _ := strings.Cut(name, ",")
 		return slices.Index(Kinds(), Kind(kind))
 	}
-	names := make([]string, 0, len(rows))
-	for name := range rows {
-		names = append(names, name)
-	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(order(a)-order(b), -strings.Compare(a, b)) })
+	names := slices.SortedFunc(maps.Keys(rows), func(a, b string) int { return cmp.Or(order(a)-order(b), -strings.Compare(a, b)) })
 	fmt.Fprintf(w, "\n%s; milliseconds\n", title)
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "FAULT\tN\tLOST\tKNOWN p50\tp99\tMAX\tNEXT STEP p50\tp99\tMAX\tNO STEP FOR p50\tp99\tMAX\tBACK p50\tp99\tMAX\t")
@@ -183,19 +173,12 @@ func cells(times []time.Duration) string {
 	if len(times) == 0 {
 		return "-\t-\t-"
 	}
-	return fmt.Sprintf("%.0f\t%.0f\t%.0f", proc.Millis(proc.Quantile(times, 0.5)), proc.Millis(proc.Quantile(times, 0.99)), proc.Millis(slices.Max(times)))
+	return fmt.Sprintf("%.0f\t%.0f\t%.0f", rig.Millis(rig.Quantile(times, 0.5)), rig.Millis(rig.Quantile(times, 0.99)), rig.Millis(slices.Max(times)))
 }
 
-func (r *Report) writeUsage(w io.Writer) {
-	for _, u := range []struct {
-		when string
-		all  []Usage
-	}{{"at the start", r.Before}, {"at the end", r.After}} {
-		if len(u.all) == 0 {
-			continue
-		}
-		m := largest(u.all)
-		fmt.Fprintf(w, "a process used at most %.0f MB, %d files, %d threads, %d goroutines %s\n", float64(m.RSS)/1e6, m.Files, m.Threads, m.Goroutines, u.when)
+func writeUsage(w io.Writer, all []Usage, when string) {
+	if m := largest(all); len(all) > 0 {
+		fmt.Fprintf(w, "a process used at most %.0f MB, %d files, %d threads, %d goroutines %s\n", float64(m.RSS)/1e6, m.Files, m.Threads, m.Goroutines, when)
 	}
 }
 
@@ -218,20 +201,15 @@ func grown(before, after []Usage) (bad []string) {
 	}
 	b, a := largest(before), largest(after)
 	for _, g := range []struct {
-		what            string
-		before, after   int
-		factor, further int
+		what                  string
+		before, after, growth int
 	}{
-		{"MB of memory", int(b.RSS / 1e6), int(a.RSS / 1e6), 2, donated >> 20},
-		{"files", b.Files, a.Files, 0, 8},
-		{"goroutines", b.Goroutines, a.Goroutines, 2, 0},
-		{"threads", b.Threads, a.Threads, 0, 8},
+		{"MB of memory", int(b.RSS / 1e6), int(a.RSS / 1e6), int(b.RSS/2e6) + donated>>20},
+		{"files", b.Files, a.Files, 8},
+		{"goroutines", b.Goroutines, a.Goroutines, b.Goroutines / 2},
+		{"threads", b.Threads, a.Threads, 8},
 	} {
-		limit := g.before + g.further
-		if g.factor > 0 {
-			limit += g.before / g.factor
-		}
-		if g.after > limit {
+		if g.after > g.before+g.growth {
 			bad = append(bad, fmt.Sprintf("a node uses %d %s at the end, %d at the start", g.after, g.what, g.before))
 		}
 	}

@@ -91,11 +91,7 @@ func (f Fault) String() string {
 	text := fmt.Sprintf("%8.2f s  #%-3d %-9s %s", f.At.Seconds(), f.N, f.Kind, whom)
 	switch f.Kind {
 	case Partition:
-		var with []string
-		for _, i := range f.With {
-			with = append(with, nodeName(i))
-		}
-		text += " with " + strings.Join(with, ", ")
+		text += " with " + strings.Join(nodeNames(f.With), ", ")
 	case OneWay:
 		text += ", " + string(f.Direction)
 		if f.Direction == Pair {
@@ -116,6 +112,13 @@ func (f Fault) String() string {
 }
 
 func nodeName(i int) string { return fmt.Sprintf("node-%d", i+1) }
+
+func nodeNames(nodes []int) (names []string) {
+	for _, i := range nodes {
+		names = append(names, nodeName(i))
+	}
+	return names
+}
 
 // Options determine a script.
 type Options struct {
@@ -199,7 +202,7 @@ func drawFault(rnd *rand.Rand, o Options) (Fault, time.Duration) {
 	between := func(least, most float64) float64 { return least + rnd.Float64()*(most-least) }
 	switch f.Kind {
 	case Partition:
-		f.With = rnd.Perm(o.Nodes)[:o.Nodes/2] // see side
+		f.With = rnd.Perm(o.Nodes)[:o.Nodes/2] // see affected
 	case OneWay:
 		f.Direction = []Direction{Out, In, Pair}[rnd.IntN(3)]
 		f.With = []int{(f.Node + 1 + rnd.IntN(o.Nodes-1)) % o.Nodes}
@@ -217,22 +220,15 @@ func drawFault(rnd *rand.Rand, o Options) (Fault, time.Duration) {
 	return f, k.settle
 }
 
-// side returns the nodes on the victim's side of a Partition.
-func (f Fault) side(victim, nodes int) []int {
-	side := []int{victim}
-	for _, i := range f.With {
-		if i != victim && len(side) < nodes/2 {
-			side = append(side, i)
-		}
+// affected returns the nodes that the others may lose, beginning with the victim: its side of a Partition, both nodes of a
+// Pair, or the victim alone.
+func (f Fault) affected(victim, nodes int) []int {
+	all := append([]int{victim}, slices.DeleteFunc(slices.Clone(f.With), func(i int) bool { return i == victim })...)
+	switch {
+	case f.Kind == Partition:
+		return all[:nodes/2]
+	case f.Direction == Pair:
+		return append(all, (victim+1)%nodes)[:2]
 	}
-	slices.Sort(side)
-	return side
-}
-
-// other returns the other node of a Pair.
-func (f Fault) other(victim, nodes int) int {
-	if f.With[0] != victim {
-		return f.With[0]
-	}
-	return (victim + 1) % nodes
+	return all[:1]
 }

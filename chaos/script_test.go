@@ -1,12 +1,11 @@
 package chaos
 
 import (
-	"errors"
-	"math/rand/v2"
 	"reflect"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 func options(seed uint64) Options {
@@ -68,135 +67,30 @@ func TestAScriptHasOnlyTheKindsOfItsOptions(t *testing.T) {
 	}
 }
 
-func TestAPartitionCutsAllWaysBetweenItsSides(t *testing.T) {
-	for _, f := range Draw(options(4)) {
-		if f.Kind != Partition {
-			continue
-		}
-		for victim := range 5 {
-			side := f.side(victim, 5)
-			if len(side) != 2 || !slices.Contains(side, victim) {
-				t.Fatalf("%v: node %d is on the side %v", f, victim, side)
-			}
-			all := ways(f, victim, 5)
-			if len(all) != 2*2*3 {
-				t.Fatalf("%v cuts %v", f, all)
-			}
-			for _, w := range all {
-				if slices.Contains(side, w.from) == slices.Contains(side, w.to) {
-					t.Fatalf("%v cuts %v, side %v", f, w, side)
-				}
-			}
-		}
+func TestFaultsAddUpToLinks(t *testing.T) {
+	on := func(victim int, f Fault) *Played { return &Played{Fault: f, victim: victim} }
+	oneWay := func(victim int, d Direction) *Played {
+		return on(victim, Fault{Kind: OneWay, Direction: d, With: []int{2}})
 	}
-}
-
-func TestAOneWayCutLeavesTheWayBack(t *testing.T) {
-	for _, f := range Draw(options(5)) {
-		if f.Kind != OneWay {
-			continue
-		}
-		for victim := range 5 {
-			all := ways(f, victim, 5)
-			want := map[Direction]int{Out: 4, In: 4, Pair: 1}[f.Direction]
-			if len(all) != want {
-				t.Fatalf("%v cuts %v", f, all)
-			}
-			for _, w := range all {
-				if w.from == w.to || slices.Contains(all, way{w.to, w.from}) || (w.to == victim) != (f.Direction == In) {
-					t.Fatalf("%v at node %d cuts %v", f, victim, all)
-				}
+	for name, c := range map[string]struct {
+		active []*Played
+		want   [4]rig.Link
+	}{
+		"partition":                 {[]*Played{on(1, Fault{Kind: Partition, With: []int{3, 0}})}, [4]rig.Link{{Cut: []int{1, 3}}, {Cut: []int{0, 2}}, {Cut: []int{1, 3}}, {Cut: []int{0, 2}}}},
+		"partition with the victim": {[]*Played{on(1, Fault{Kind: Partition, With: []int{1, 0}})}, [4]rig.Link{{Cut: []int{2, 3}}, {Cut: []int{2, 3}}, {Cut: []int{0, 1}}, {Cut: []int{0, 1}}}},
+		"out":                       {[]*Played{oneWay(1, Out)}, [4]rig.Link{1: {Cut: []int{0, 2, 3}}}},
+		"in":                        {[]*Played{oneWay(0, In)}, [4]rig.Link{{}, {Cut: []int{0}}, {Cut: []int{0}}, {Cut: []int{0}}}},
+		"pairs":                     {[]*Played{oneWay(0, Pair), oneWay(2, Pair)}, [4]rig.Link{0: {Cut: []int{2}}, 2: {Cut: []int{3}}}},
+		"down and slow":             {[]*Played{on(0, Fault{Kind: LinkDown}), on(1, Fault{Kind: Bandwidth, Amount: 5})}, [4]rig.Link{{Down: true}, {Rate: 5e6}}},
+		"delays":                    {[]*Played{on(0, Fault{Kind: Delay, Amount: 20}), on(0, Fault{Kind: Delay, Amount: 30})}, [4]rig.Link{{Delay: 50 * time.Millisecond}}},
+		"losses":                    {[]*Played{on(0, Fault{Kind: Loss, Amount: 0.5}), on(0, Fault{Kind: Loss, Amount: 0.5})}, [4]rig.Link{{Loss: 0.75}}},
+		"no fault of a link":        {[]*Played{on(0, Fault{Kind: Starve, Amount: 0.5})}, [4]rig.Link{}},
+	} {
+		for i, want := range c.want {
+			want.Burst = linkBurst
+			if got := linkOf(i, 4, 0, c.active); !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: node %d has the link %+v, want %+v", name, i, got, want)
 			}
 		}
-	}
-}
-
-func TestAWayIsCutAsLongAsAnyFaultCutsIt(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 1))
-	c, shut := newCuts(5), map[way]bool{}
-	set := func(to bool) func([]way) error {
-		return func(all []way) error {
-			for _, w := range all {
-				if shut[w] == to {
-					t.Fatalf("%v is cut twice, or opened twice", w)
-				}
-				shut[w] = to
-			}
-			return nil
-		}
-	}
-	type lasting struct {
-		ways []way
-		heal func() error
-	}
-	var now []lasting
-	for _, f := range Draw(Options{Seed: 9, Faults: 500, Every: time.Second, Nodes: 5, Kinds: []Kind{Partition, OneWay}}) {
-		all := ways(f, f.Node, 5)
-		heal, err := c.inject(all, set(true), set(false))
-		if err != nil {
-			t.Fatal(err)
-		}
-		now = append(now, lasting{all, heal})
-		for len(now) > 0 && rnd.IntN(4) == 0 {
-			k := rnd.IntN(len(now))
-			if err := now[k].heal(); err != nil {
-				t.Fatal(err)
-			}
-			now = slices.Delete(now, k, k+1)
-		}
-		for i := range 5 {
-			for j := range 5 {
-				w := way{i, j}
-				want := slices.ContainsFunc(now, func(l lasting) bool { return slices.Contains(l.ways, w) })
-				if shut[w] != want {
-					t.Fatalf("%v is cut: %v, want %v", w, shut[w], want)
-				}
-			}
-		}
-	}
-}
-
-func TestACutThatFailsIsUndone(t *testing.T) {
-	c := newCuts(3)
-	broken := errors.New("no")
-	_, err := c.inject([]way{{0, 1}}, func([]way) error { return broken }, func(all []way) error {
-		if !slices.Equal(all, []way{{0, 1}}) {
-			t.Errorf("opened %v", all)
-		}
-		return nil
-	})
-	if !errors.Is(err, broken) || c[0][1] != 0 {
-		t.Errorf("%v, and the way is counted as cut %d times", err, c[0][1])
-	}
-}
-
-func TestImpairmentsAddUp(t *testing.T) {
-	impairment := newImpairment(1)
-	if hold, lost := impairment.pass(); hold != 0 || lost {
-		t.Errorf("without faults a packet is held for %v (%v)", hold, lost)
-	}
-	liftA := impairment.add(Fault{N: 1, Kind: Delay, Amount: 20})
-	liftB := impairment.add(Fault{N: 2, Kind: Delay, Amount: 30})
-	liftC := impairment.add(Fault{N: 3, Kind: Loss, Amount: 0.25})
-	lost := 0
-	for range 4000 {
-		hold, gone := impairment.pass()
-		if gone {
-			lost++
-		} else if hold != 50*time.Millisecond {
-			t.Fatalf("held for %v", hold)
-		}
-	}
-	if lost < 850 || lost > 1150 {
-		t.Errorf("of 4000 packets %d are lost, want a quarter", lost)
-	}
-	if liftA() != 2 || liftC() != 1 {
-		t.Error("wrong number of active faults")
-	}
-	if hold, gone := impairment.pass(); hold != 30*time.Millisecond || gone {
-		t.Errorf("held for %v (%v)", hold, gone)
-	}
-	if liftB() != 0 {
-		t.Error("a fault is left")
 	}
 }

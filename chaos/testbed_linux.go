@@ -1,0 +1,121 @@
+package chaos
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+)
+
+// network is a rig.Network or a rig.Loopback.
+type network interface {
+	Place(i int) rig.Place
+	Set(i int, l rig.Link) error
+	Close() error
+}
+
+// testbed is a network and a machine for each node, with all that this computer allows.
+type testbed struct {
+	name     string // of the network
+	network  network
+	rate     float64 // of a link without faults; 0 if links can't be limited
+	machines []machine
+	cannot   map[Kind]error // why kinds of faults can't be injected
+	undo     []func() error // removes the parts
+}
+
+func newTestbed(cfg Config) (*testbed, error) {
+	b := &testbed{rate: linkRate, machines: make([]machine, cfg.Nodes), cannot: map[Kind]error{}}
+	if err := b.connect(cfg); err != nil {
+		return nil, err
+	}
+	b.undo = append(b.undo, b.network.Close)
+	b.cannot[Delay] = errors.Join(b.network.Set(0, rig.Link{Delay: time.Millisecond}), b.network.Set(0, rig.Link{}))
+	b.cannot[Loss] = b.cannot[Delay]
+	if b.cannot[Bandwidth] = b.impair(nil); b.cannot[Bandwidth] != nil {
+		b.rate = 0
+	}
+	if probe := withClock(1000); exec.Command(probe[0], append(probe[1:], "true")...).Run() != nil {
+		b.cannot[Clock] = errors.New("unshare --time fails")
+	}
+	for i := range b.machines {
+		b.equip(i, filepath.Join(cfg.Dir, fmt.Sprint("disk-", i+1)))
+	}
+	return b, nil
+}
+
+// connect creates the network.
+func (b *testbed) connect(cfg Config) (err error) {
+	size := rig.NetworkConfig{Nodes: cfg.Nodes, Seed: cfg.Seed}
+	if cfg.Network == "" || cfg.Network == "netns" {
+		b.name = "network namespaces, veth links, a bridge"
+		if b.network, err = rig.NewNetwork(size); err == nil || cfg.Network != "" {
+			return err
+		}
+		cfg.Log("no network namespaces: %v", err)
+	}
+	b.name = "loopback, each node behind a proxy"
+	b.network, err = rig.NewLoopback(size)
+	return err
+}
+
+// diskBytes is enough for a few checkpoints of the job.
+const diskBytes = 16 << 20
+
+// equip gives the i-th machine its place, a cgroup and a disk.
+func (b *testbed) equip(i int, disk string) {
+	m := &b.machines[i]
+	m.place = b.network.Place(i)
+	if group, err := rig.NewCgroup(); err != nil {
+		b.cannot[OutOfMem] = err
+	} else {
+		m.group, b.undo = group, append(b.undo, group.Close)
+	}
+	if unmount, err := rig.MountDisk(disk, diskBytes); err != nil {
+		b.cannot[FullDisk] = err
+	} else {
+		m.disk, b.undo = disk, append(b.undo, unmount)
+	}
+}
+
+// choose returns the kinds of faults that were asked for and work here.
+func (b *testbed) choose(cfg Config) (can []Kind, err error) {
+	asked := cfg.Kinds
+	if len(asked) == 0 {
+		asked = Kinds()
+	}
+	for _, k := range asked {
+		if !slices.Contains(Kinds(), k) {
+			return nil, fmt.Errorf("unknown kind of fault %q, want some of %v", k, Kinds())
+		}
+		if why := b.cannot[k]; why != nil {
+			cfg.Log("can't inject %s: %v", k, why)
+		} else {
+			can = append(can, k)
+		}
+	}
+	if len(can) == 0 {
+		return nil, fmt.Errorf("none of %v works here", asked)
+	}
+	return can, nil
+}
+
+// impair sets the links to what some faults add up to.
+func (b *testbed) impair(active []*Played) (err error) {
+	for i := range b.machines { // almost at the same time
+		err = cmp.Or(err, b.network.Set(i, linkOf(i, len(b.machines), b.rate, active)))
+	}
+	return err
+}
+
+func (b *testbed) close() (err error) {
+	for _, undo := range b.undo {
+		err = errors.Join(err, undo())
+	}
+	return err
+}
