@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,10 +32,10 @@ type Loopback struct {
 // proxy stands before a node.
 type proxy struct {
 	*wire
-	gossip, grpc       *socket      // of the proxy
-	ownGossip, ownGRPC net.Addr     // at which the node listens
-	pid                atomic.Int64 // of the node's newest process
-	busy               time.Time    // until when the link is in use; guarded by Loopback.mu
+	gossip, grpc       *socket        // of the proxy
+	ownGossip, ownGRPC netip.AddrPort // at which the node listens
+	pid                atomic.Int64   // of the node's newest process
+	busy               time.Time      // until when the link is in use; guarded by Loopback.mu
 }
 
 // socket is a port for TCP and UDP.
@@ -62,6 +63,8 @@ func (l *Loopback) listen() (s *socket, err error) {
 	return nil, fmt.Errorf("no port is free for TCP and UDP: %w", err)
 }
 
+func (s *socket) addr() netip.AddrPort { return netip.MustParseAddrPort(s.Addr().String()) }
+
 func (s *socket) Close() error { return errors.Join(s.Listener.Close(), s.udp.Close()) }
 
 // NewLoopback starts the proxies, with links that have no limits. It ignores cfg.Stretch.
@@ -78,7 +81,7 @@ func NewLoopback(cfg NetworkConfig) (*Loopback, error) {
 		}
 		defer s[2].Close() // reserves the node's ports until all are chosen
 		defer s[3].Close()
-		l.proxies = append(l.proxies, &proxy{wire: newWire(cfg.Seed, i), gossip: s[0], grpc: s[1], ownGossip: s[2].udp.LocalAddr(), ownGRPC: s[3].Addr()})
+		l.proxies = append(l.proxies, &proxy{wire: newWire(cfg.Seed, i), gossip: s[0], grpc: s[1], ownGossip: s[2].addr(), ownGRPC: s[3].addr()})
 	}
 	for i, p := range l.proxies {
 		l.running.Go(func() { l.accept(i, p.gossip, p.ownGossip) })
@@ -168,12 +171,12 @@ func (l *Loopback) forwardDatagrams(to int) {
 			continue
 		}
 		data := slices.Clone(buffer[:n])
-		time.AfterFunc(hold, func() { _, _ = p.gossip.udp.WriteTo(data, p.ownGossip) }) // a datagram may be lost
+		time.AfterFunc(hold, func() { _, _ = p.gossip.udp.WriteTo(data, net.UDPAddrFromAddrPort(p.ownGossip)) }) // a datagram may be lost
 	}
 }
 
 // accept forwards the connections for a node to one of its addresses, until the Loopback is closed.
-func (l *Loopback) accept(to int, listener net.Listener, own net.Addr) {
+func (l *Loopback) accept(to int, listener net.Listener, own netip.AddrPort) {
 	for {
 		conn, err := listener.Accept()
 		if err != nil {
@@ -184,7 +187,7 @@ func (l *Loopback) accept(to int, listener net.Listener, own net.Addr) {
 }
 
 // forward forwards a connection until both directions have ended, or one has failed.
-func (l *Loopback) forward(near *net.TCPConn, to int, own net.Addr) {
+func (l *Loopback) forward(near *net.TCPConn, to int, own netip.AddrPort) {
 	ctx, fail := context.WithCancel(l.ctx)
 	defer fail()
 	context.AfterFunc(ctx, func() { reset(near) })
@@ -192,7 +195,7 @@ func (l *Loopback) forward(near *net.TCPConn, to int, own net.Addr) {
 	if from < 0 || l.await(from, to) != nil || l.await(to, from) != nil {
 		return // the caller has ended, or the Loopback is closed
 	}
-	far, err := net.DialTCP("tcp", nil, own.(*net.TCPAddr))
+	far, err := net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(own))
 	if err != nil {
 		return // the node doesn't listen
 	}
