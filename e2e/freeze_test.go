@@ -3,67 +3,42 @@
 package e2e
 
 import (
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // The others continue without a frozen node within seconds, and it joins again by itself.
 func TestAFrozenNodeIsLeftBehindAndJoinsAgain(t *testing.T) {
-	if !*full {
-		longtest.Only(t)
-	}
-	j, freeze := network{samples: 2000, features: 32, units: 32, epochs: 250, global: 96, micro: 8, every: 500}.job("light"), time.Duration(0)
-	if *full {
-		j, freeze = network{samples: 4000, features: 256, units: 256, epochs: 900, global: 96, micro: 8, every: 500}.job("heavy"), 20*time.Second
-	}
-	want := j.oracle(t)
-	f := newFleet(t, j)
-	f.brake(want)
-	f.launch(3, options{})
-	f.reach(want.step / 50)
-	frozen, other := f.node("node-2"), f.node("node-1")
-	at := time.Now()
+	needProgram(t)
+	f := newRun(t, ifFull(small(), network{samples: 4000, features: 256, units: 256, epochs: 900, global: 96, micro: 8, every: 500}.job("heavy")))
+	f.brake()
+	nodes := f.launch(3, rig.Node{})
+	f.reach(f.want.Step / 50)
+	frozen, at := nodes[1], time.Now()
 	frozen.signal(syscall.SIGSTOP)
-	lost := other.event("lost")
-	time.Sleep(time.Until(at.Add(freeze)))
+	lost := nodes[0].event("lost")
+	time.Sleep(time.Until(at.Add(ifFull(0, 20*time.Second))))
 	woken := time.Now()
 	frozen.signal(syscall.SIGCONT)
-	frozen.await("a view with the others", func(o proc.Output) bool { return o.Progress.World == 3 && o.Progress.Generation > lost.Generation })
-	f.finish(want)
-	all := f.audit(want)
+	frozen.await("a view with the others", func(o rig.Output) bool { return o.Progress.World == 3 && o.Progress.Generation > lost.Generation })
+	f.finish()
 
-	a := proc.RecoveryFrom(all, at, frozen.ID)
-	if !a.OK || a.Next > 5*time.Second {
-		t.Errorf("the others completed a step %s after the freeze (%v), want 5 s at most", a.Next, a.OK)
+	views := rig.Views(f.audit())
+	next := rig.RecoveryFrom(views, at, woken, frozen.ID).Next
+	if len(next) == 0 || slices.Min(next) > 5*time.Second {
+		t.Fatalf("the others completed a step %v after the freeze, want 5 s at most", next)
 	}
-	back, ok := firstAfter(all, frozen.ID, woken)
-	if !ok {
+	back := slices.IndexFunc(views, func(v journal.View) bool {
+		return v.Node == frozen.ID && v.Generation > lost.Generation && !v.Next.IsZero()
+	})
+	if back < 0 {
 		t.Fatal("the frozen node did not join again")
 	}
-	t.Logf("frozen for %.1f s: the others completed a step after %.0f ms; the node %.0f ms after it continued", woken.Sub(at).Seconds(), proc.Millis(a.Next), proc.Millis(back.Sub(woken)))
-}
-
-// firstAfter returns when a node first completed a step with others after a moment, in a view that began later: messages
-// that had arrived before may complete one more step of the old view.
-func firstAfter(all []proc.Incarnation, node string, moment time.Time) (at time.Time, ok bool) {
-	var old uint64 // generation
-	for _, i := range all {
-		if i.Node != node {
-			continue
-		}
-		i.Steps(func(r journal.Record) {
-			switch {
-			case r.Time.Before(moment):
-				old = max(old, r.Generation)
-			case !ok && r.World > 1 && r.Generation > old:
-				at, ok = r.Time, true
-			}
-		})
-	}
-	return at, ok
+	t.Logf("frozen for %.1f s: the others completed a step after %.0f ms; the node %.0f ms after it continued",
+		woken.Sub(at).Seconds(), rig.Millis(slices.Min(next)), rig.Millis(views[back].Next.Sub(woken)))
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // job is a training job with what the tests must know of it.
@@ -17,15 +19,14 @@ type job struct {
 	file    string // that has yaml; "": each fleet writes its own
 	samples int    // trained on in an epoch
 	micro   int    // microbatches in a full step
-	mnist   bool
+	cache   string // of data sets; "": the tests' own
 }
 
 // network is a job on synthetic data. Its size decides how long a step takes.
 type network struct {
 	samples, features, units, epochs int
 	global, micro                    int
-	every                            int    // steps between checkpoints
-	more                             string // further lines of the job file
+	every                            int // steps between checkpoints
 }
 
 // job makes the job file.
@@ -42,7 +43,7 @@ batch: {global: %d, microbatch: %d}
 epochs: %d
 validation: {split: 0.1}
 checkpoint: {every_steps: %d}
-%s`, name, n.samples, n.features, n.units, n.global, n.micro, n.epochs, n.every, n.more)
+`, name, n.samples, n.features, n.units, n.global, n.micro, n.epochs, n.every)
 	return job{name: name, yaml: text, samples: n.samples - n.samples/10, micro: (n.global + n.micro - 1) / n.micro}
 }
 
@@ -51,21 +52,21 @@ func small() job {
 	return network{samples: 4000, features: 256, units: 256, epochs: 10, global: 96, micro: 8, every: 50}.job("small")
 }
 
-// wide is the example mnist-mlp-wide.
-func wide(t *testing.T) job {
-	t.Helper()
-	text, err := os.ReadFile("../examples/mnist-mlp-wide.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return job{name: "mnist-mlp-wide", yaml: string(text), samples: 54000, micro: 12, mnist: true}
+// brief is a job of half a second.
+func brief() job {
+	return network{samples: 1000, features: 64, units: 64, epochs: 5, global: 96, micro: 8, every: 50}.job("brief")
 }
 
-// theJob is wide with -full, and small without.
+// endless is a job that lasts longer than any test.
+func endless() job {
+	return network{samples: 4000, features: 256, units: 256, epochs: 10000, global: 96, micro: 8, every: 50}.job("endless")
+}
+
+// theJob is the example mnist-mlp-wide with -full, and small without.
 func theJob(t *testing.T) job {
 	t.Helper()
 	if *full && dataDir() != "" {
-		return wide(t)
+		return job{name: "mnist-mlp-wide", yaml: readFile(t, "../examples/mnist-mlp-wide.yaml"), samples: 54000, micro: 12}
 	}
 	return small()
 }
@@ -86,35 +87,24 @@ func dataDir() string {
 	return dir
 }
 
-// alone holds the outcome of each job on one process alone, by job file.
-var alone struct {
-	sync.Mutex
-	by map[string]outcome
-}
+// oracles holds an *oracle for each job file.
+var oracles sync.Map
 
-// outcome is the result of a run.
-type outcome struct {
-	model, state string // SHA-256
-	step         uint64
-	version      uint64 // of the state
+type oracle struct {
+	sync.Mutex
+	rig.Outcome // zero until it is computed
 }
 
 // oracle returns the outcome of the job on one process alone in an empty directory. It is computed once.
-func (j job) oracle(t *testing.T) outcome {
+func (j job) oracle(t *testing.T) rig.Outcome {
 	t.Helper()
-	alone.Lock()
-	defer alone.Unlock()
-	if v, ok := alone.by[j.yaml]; ok {
-		return v
+	known, _ := oracles.LoadOrStore(j.yaml, &oracle{})
+	o := known.(*oracle)
+	o.Lock()
+	defer o.Unlock()
+	if o.Model == "" {
+		o.Outcome = newFleet(t, j).start("alone", rig.Node{}).outcome()
+		t.Logf("%s on one process alone: %+v", j.name, o.Outcome)
 	}
-	f := newFleet(t, j)
-	p := f.start("alone", options{threads: 1})
-	r := p.finish()
-	v := outcome{r.ModelSHA256, r.StateSHA256, r.Step, r.Transition}
-	if alone.by == nil {
-		alone.by = map[string]outcome{}
-	}
-	alone.by[j.yaml] = v
-	t.Logf("oracle: %s alone: %d steps, model %s, state %s", j.name, v.step, v.model[:16], v.state[:16])
-	return v
+	return o.Outcome
 }

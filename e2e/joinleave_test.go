@@ -3,55 +3,57 @@
 package e2e
 
 import (
+	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
-// Nodes join and leave during a run; leaving waits for no time-out.
-func TestJoiningAndLeavingChangesNothing(t *testing.T) {
-	if !*full {
-		longtest.Only(t)
-	}
-	j := theJob(t)
-	want := j.oracle(t)
-	f := newFleet(t, j)
-	f.brake(want)
-	f.launch(2, options{})
-	f.reach(want.step / 10)
-	f.start("node-3", options{}).event("copied")
-	f.reach(want.step / 3)
-	f.start("node-4", options{})
-	f.node("node-1").await("a view of all", func(o proc.Output) bool { return o.Progress.World == 4 })
-	f.reach(want.step / 2)
-	f.leave("node-2")
-	f.reach(want.step * 6 / 10)
-	f.leave("node-1") // the coordinator
-	f.finish(want)
-	all := f.audit(want)
-	for kind, times := range proc.ViewPauses(all) {
-		t.Logf("no node completed a step because a node %s: %s", kind, proc.Summary(times))
-	}
-	if lost := proc.ViewPauses(all)["lost"]; len(lost) > 0 {
-		t.Errorf("no node was killed, but %d views began with a loss", len(lost))
-	}
-}
+// A node joins a run, and then the coordinator is drained: it waits for no time-out, and its exit code says that work is left. One
+// node stays when the run is finished. The drained node returns and a new one comes: both get the final state from the node that
+// stays. So does a machine that only wants the model. SIGTERM ends the node that stays, with 0.
+func TestNodesJoinAndLeaveBeforeAndAfterTheEnd(t *testing.T) {
+	needProgram(t)
+	f := newRun(t, theJob(t))
+	f.brake()
+	drained := f.start("drained", rig.Node{Expect: 2, Flags: []string{"--left-code", "75"}})
+	stays := f.start("stays", rig.Node{Expect: 2, Flags: []string{"--after-end", "stay", "--left-code", "75"}})
+	f.reach(f.want.Step / 10)
+	ends := f.start("ends", rig.Node{})
+	ends.event("copied")
+	stays.awaitWorld(3)
 
-// leave sends SIGTERM and checks that the node ends soon and without an error.
-func (f *fleet) leave(id string) {
-	f.t.Helper()
-	p := f.node(id)
 	began := time.Now()
-	p.signal(syscall.SIGTERM)
-	if code := p.exit(); code != 0 {
-		f.t.Errorf("%s left with exit code %d", id, code)
+	drained.signal(syscall.SIGTERM)
+	if code, took := drained.exit(), time.Since(began); code != 75 || took > 3*time.Second {
+		t.Errorf("the drained node exits with %d after %s, want 75 within 3 s", code, took)
 	}
-	took := time.Since(began)
-	f.t.Logf("%s left %.0f ms after SIGTERM", id, proc.Millis(took))
-	if limit := 3 * time.Second; took > limit {
-		f.t.Errorf("leaving took %s, more than %s: it waited for a time-out", took, limit)
+	f.release()
+	ends.finish()
+	if e := stays.event("finished"); !strings.Contains(e.Text, f.want.Model) {
+		t.Errorf("it reports %q, want model %s", e.Text, f.want.Model)
 	}
+	if e, lost := stays.Output().Event("lost"); lost {
+		t.Errorf("no node was killed, but: %s", e.Text)
+	}
+
+	for _, id := range []string{"drained", "late"} {
+		p := f.start(id, rig.Node{})
+		p.finish()
+		if c, ok := p.Output().Event("copied"); !ok || c.Node != "stays" {
+			t.Errorf("%s has copied no state from the node that stays: %+v", id, c)
+		}
+	}
+	addr, copied := stays.ready().GRPC, filepath.Join(f.dir, "copied")
+	for _, args := range [][]string{{"status", "--addr", addr}, {"checkpoint", "pull", "--from", addr, copied}, {"checkpoint", "ls", copied}} {
+		if s := dlnode(t, args...); !strings.Contains(s, f.want.Model) || args[0] == "status" && !strings.Contains(s, ": finished\n") {
+			t.Errorf("%q does not show the finished model %s:\n%s", args, f.want.Model, s)
+		}
+	}
+	stays.signal(syscall.SIGTERM)
+	stays.finish()
+	f.audit()
 }

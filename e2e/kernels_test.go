@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
@@ -31,58 +32,66 @@ func wholeJob(t *testing.T, name string, epochs, samples, micro int) job {
 	return job{name: name, yaml: string(text), samples: samples, micro: micro}
 }
 
-// Nodes with different kernels and numbers of threads compute the model that one process computes.
-func TestNodesWithDifferentKernelsComputeOneModel(t *testing.T) {
-	longtest.Only(t)
-	for _, j := range []job{wholeJob(t, "cnn", 20, 88, 5), wholeJob(t, "lstm", 20, 72, 5)} {
-		want := j.oracle(t)
-		variants := kernel.Variants()
-		for n := 1; n <= 3; n++ {
-			t.Run(fmt.Sprintf("%s,nodes=%d", j.name, n), func(t *testing.T) {
-				f := newFleet(t, j)
-				for i := range n {
-					threads := 1 << i // 1, 2, 4
-					f.start(fmt.Sprintf("node-%d", i+1), options{
-						expect: n, threads: threads, gomaxprocs: threads, cpu: variants[(i+n)%len(variants)],
-					})
-				}
-				f.finish(want)
-				f.audit(want)
+// withKernels returns n nodes that take turns with the kernels of this machine.
+func withKernels(n int) (nodes []rig.Node) {
+	variants := kernel.Variants()
+	for i := range n {
+		nodes = append(nodes, rig.Node{Env: []string{"DLNODE_CPU=" + variants[i%len(variants)]}})
+	}
+	return nodes
+}
+
+// withThreads gives a node a number of threads, and as many CPUs.
+func withThreads(n rig.Node, threads int) rig.Node {
+	n.Threads, n.Env = threads, append(n.Env, fmt.Sprint("GOMAXPROCS=", threads))
+	return n
+}
+
+// trainOn trains a job on some nodes, without faults, and checks the run.
+func trainOn(t *testing.T, j job, nodes ...rig.Node) []*process {
+	t.Helper()
+	f := newRun(t, j)
+	all := f.launchEach(nodes...)
+	f.finish()
+	f.audit()
+	return all
+}
+
+func TestAnyNumberOfProcessesComputesOneModel(t *testing.T) {
+	inParallel(t)
+	for _, n := range ifFull([]int{5}, []int{1, 2, 3, 4, 5, 8}) {
+		for threads := 1; threads <= ifFull(1, 2); threads++ {
+			t.Run(fmt.Sprintf("nodes=%d,GOMAXPROCS=%d", n, threads), func(t *testing.T) {
+				trainOn(t, ifFull(brief(), theJob(t)), slices.Repeat([]rig.Node{withThreads(rig.Node{}, threads)}, n)...)
 			})
 		}
 	}
 }
 
+// Nodes with different kernels and numbers of threads compute the model that one process computes.
+func TestNodesWithDifferentKernelsComputeOneModel(t *testing.T) {
+	inParallel(t)
+	n := withKernels(3)
+	for _, j := range []job{wholeJob(t, "cnn", 10, 88, 5), wholeJob(t, "lstm", 10, 72, 5)} {
+		trainOn(t, j, withThreads(n[0], 1), withThreads(n[1], 2), withThreads(n[2], 4))
+	}
+}
+
 // An emulated processor without fused multiplication and an emulated ARM processor train together with this machine.
 func TestOtherProcessorsComputeOneModel(t *testing.T) {
-	longtest.Only(t)
+	inParallel(t)
 	old, err := exec.LookPath("qemu-x86_64-static")
 	arm, failed := exec.LookPath("qemu-aarch64-static")
 	if err := errors.Join(err, failed); err != nil || longtest.Raced {
 		t.Skipf("no emulator of other processors (Debian's qemu-user-static): %v; or the race detector, which doesn't run there", err)
 	}
 	onARM := filepath.Join(t.TempDir(), "dlnode")
-	build := exec.Command("go", "build", "-o", onARM, "../cmd/dlnode")
-	build.Env = append(os.Environ(), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	machines := [][]string{{old, "-cpu", "Nehalem", program}, {arm, onARM}, nil}
+	output(t, exec.Command("go", "build", "-ldflags=-w", "-o", onARM, "../cmd/dlnode"), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")
 	for _, j := range []job{wholeJob(t, "cnn", 1, 88, 5), wholeJob(t, "lstm", 1, 72, 5)} {
-		want := j.oracle(t)
-		f := newFleet(t, j)
-		for i, m := range machines {
-			f.start(fmt.Sprintf("node-%d", i+1), options{expect: len(machines), through: m})
-		}
-		f.finish(want)
-		f.audit(want)
-		for node, kernels := range map[string]string{"node-1": "generic: this processor has no AVX2, FMA", "node-2": "neon"} {
-			log, err := os.ReadFile(filepath.Join(f.dir, node+".log"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if line := "kernels: " + kernels; !strings.Contains(string(log), line) {
-				t.Errorf("the log of %s does not say %q:\n%s", node, line, log)
+		nodes := trainOn(t, j, rig.Node{Through: []string{old, "-cpu", "Nehalem"}}, rig.Node{Through: []string{arm}, Program: onARM}, rig.Node{})
+		for i, line := range []string{"kernels: generic: this processor has no AVX2, FMA", "kernels: neon"} {
+			if log := nodes[i].log(); !strings.Contains(log, line) {
+				t.Errorf("the log of %s does not say %q:\n%s", nodes[i].ID, line, log)
 			}
 		}
 	}

@@ -4,14 +4,21 @@ package e2e
 
 import (
 	"cmp"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+)
+
+var (
+	seed = flag.Uint64("seed", 1, "random seed for the times and victims of kills")
+	runs = flag.Int("runs", 0, "number of runs with random kills (default 2, with -full 30)")
+	only = flag.String("victim", "", "kill only this kind of victim: worker, coordinator, pair or joiner")
 )
 
 // fault is one SIGKILL, or two at once.
@@ -29,7 +36,7 @@ type killPlan struct {
 	faults []fault
 }
 
-var victims = []string{"coordinator", "worker", "pair", "joiner"}
+var victims = []string{"coordinator", "pair", "worker", "joiner"}
 
 // newKillPlan draws one to three faults. The kind of the first victim depends on the run, so that few runs have all kinds.
 func newKillPlan(run int, rnd *rand.Rand) killPlan {
@@ -58,10 +65,10 @@ type killed struct {
 	what    string
 }
 
-// inject injects a fault.
-func (f *fleet) inject(x fault, steps uint64, n int) killed {
+// inject injects the n-th fault of a run.
+func (f *fleet) inject(x fault, n int) killed {
 	f.t.Helper()
-	f.reach(uint64(x.after * float64(steps)))
+	f.reach(uint64(x.after * float64(f.want.Step)))
 	time.Sleep(x.jitter)
 	var dead []*process
 	switch x.victim {
@@ -86,116 +93,80 @@ func (f *fleet) inject(x fault, steps uint64, n int) killed {
 	if x.restart {
 		c.what += ", restarted"
 		for _, p := range dead {
-			p.exit()
-			f.start(p.ID, options{cpu: p.cpu})
+			p.restart()
 		}
 	}
 	return c
 }
 
-// pick chooses victims, but never all nodes that have the state.
+// pick chooses n victims, coordinators or workers as far as there are any, but never all nodes that have the state.
 func (f *fleet) pick(n int, coordinator bool) []*process {
-	f.t.Helper()
-	var chosen []*process
-	members := f.members()
-	n = min(n, len(members)-1)
-	head := f.coordinator()
-	if coordinator && head != nil && n > 0 {
-		return []*process{head}
+	members := slices.DeleteFunc(f.running(), func(p *process) bool { return p.progress().World == 0 })
+	isCoordinator := func(p *process) bool {
+		return slices.ContainsFunc(members, func(q *process) bool { return q.progress().Coordinator == p.ID })
 	}
+	var chosen, others []*process
 	for _, p := range members {
-		if p != head && len(chosen) < n {
+		if isCoordinator(p) == coordinator {
 			chosen = append(chosen, p)
+		} else {
+			others = append(others, p)
 		}
 	}
-	return chosen
-}
-
-// members returns the running nodes that are in a view.
-func (f *fleet) members() (all []*process) {
-	for _, p := range f.running() {
-		if p.progress().World > 0 {
-			all = append(all, p)
-		}
-	}
-	return all
+	return append(chosen, others...)[:max(0, min(n, len(members)-1))]
 }
 
 // joiner starts a new node and returns it when it listens (early), or when it is in a view and starts to copy the state.
 func (f *fleet) joiner(id string, early bool) []*process {
-	p := f.start(id, options{})
+	p := f.start(id, rig.Node{})
 	if early {
-		p.await("its ready line", func(o proc.Output) bool { return o.Ready != nil })
+		p.ready()
 	} else {
 		p.event("view")
 	}
 	return []*process{p}
 }
 
-// step returns the last step that a running node reported.
-func (f *fleet) step() (most uint64) {
-	for _, p := range f.running() {
-		most = max(most, p.progress().Step)
-	}
-	return most
-}
-
 // SIGKILL of any node at random moments costs time and nothing else.
 func TestNoKillChangesABit(t *testing.T) {
-	j := theJob(t)
-	want := j.oracle(t)
-	n := *runs
-	if n == 0 {
-		n = longtest.Or(1, 3)
-		if *full {
-			n = 30
-		}
-	}
+	inParallel(t)
+	n := cmp.Or(*runs, ifFull(2, 30))
 	t.Logf("seed %d, %d runs", *seed, n)
 	var known, next, pauses []time.Duration
-	kills := 0
 	for run := range n {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
-			f := newFleet(t, j)
-			cuts := f.play(newKillPlan(run, rand.New(rand.NewPCG(*seed, uint64(run)))), want)
-			kills += len(cuts)
-			pauses = append(pauses, proc.LongestPause(f.journals()))
-			for _, c := range cuts {
-				r := proc.RecoveryFrom(f.journals(), c.at, c.victims...)
-				known = append(known, r.Known...)
-				line := c.what + ": no node lost it"
-				if r.OK {
-					next = append(next, r.Next)
-					line = fmt.Sprintf("%s: known after %.0f ms, next step after %.0f ms", c.what, proc.Millis(proc.Quantile(r.Known, 1)), proc.Millis(r.Next))
+			kills, timeline := newRun(t, theJob(t)).play(newKillPlan(run, rand.New(rand.NewPCG(*seed, uint64(run)))))
+			steps := rig.Steps(timeline.Records)
+			first, last := steps[0].Time, steps[len(steps)-1].Time
+			pauses = append(pauses, rig.LongestPause(timeline, first, last))
+			for _, c := range kills {
+				if c.at.Before(first) || c.at.After(last) {
+					t.Errorf("%s: killed at %v, training went from %v to %v", c.what, c.at, first, last)
 				}
-				t.Log(line)
+				r := rig.RecoveryFrom(rig.Views(timeline), c.at, last, c.victims...)
+				if known = append(known, r.Known...); len(r.Next) > 0 {
+					next = append(next, slices.Min(r.Next))
+				}
+				t.Logf("%s: known after %v, next step after %v", c.what, r.Known, r.Next)
 			}
 		})
 	}
-	t.Logf("%d runs, %d faults, one model", n, kills)
-	t.Logf("from a kill until others know of it:    %s", proc.Summary(known))
-	t.Logf("from a kill until the next step:        %s", proc.Summary(next))
-	t.Logf("longest time without a step of each run: %s", proc.Summary(pauses))
+	t.Logf("from a kill until others know of it:    %s", rig.Summary(known))
+	t.Logf("from a kill until the next step:        %s", rig.Summary(next))
+	t.Logf("longest time without a step of each run: %s", rig.Summary(pauses))
 }
 
 // play runs the plan and checks the result and the journals.
-func (f *fleet) play(p killPlan, want outcome) (cuts []killed) {
+func (f *fleet) play(p killPlan) (kills []killed, t *journal.Timeline) {
 	f.t.Helper()
-	f.brake(want)
-	f.launch(p.nodes, options{})
+	f.t.Logf("plan: %+v", p)
+	f.brake()
+	f.launch(p.nodes, rig.Node{})
 	for i, x := range p.faults {
-		cuts = append(cuts, f.inject(x, want.step, i))
-	}
-	f.finish(want)
-	steps := proc.StepTimes(f.audit(want))
-	first, last := steps[0], steps[len(steps)-1]
-	for _, c := range cuts {
-		if !c.at.IsZero() && (c.at.Before(first) || c.at.After(last)) {
-			f.t.Errorf("%s was killed at %s, training went from %s to %s", c.what, c.at.Format(time.StampMilli), first.Format(time.StampMilli), last.Format(time.StampMilli))
+		if c := f.inject(x, i); !c.at.IsZero() {
+			kills = append(kills, c)
 		}
 	}
-	if f.t.Failed() {
-		f.t.Logf("plan: %+v", p)
-	}
-	return slices.DeleteFunc(cuts, func(c killed) bool { return c.at.IsZero() })
+	f.finish()
+	return kills, f.audit()
 }

@@ -3,58 +3,116 @@
 package e2e
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 var (
-	full  = flag.Bool("full", false, "run all tests in full length")
-	seed  = flag.Uint64("seed", 1, "random seed for the times and victims of kills")
-	runs  = flag.Int("runs", 0, "number of runs with random kills (default 1, in long tests 3, with -full 30)")
-	only  = flag.String("victim", "", "kill only this kind of victim: worker, coordinator, pair or joiner")
-	given = flag.String("jobs", "", "`files`, comma-separated, of jobs that TestGivenJobsAreTheSameEverywhere trains")
-	keep  = flag.Bool("keep", false, "keep the run directories of tests that pass")
+	full    = flag.Bool("full", false, "run all tests in full length")
+	keep    = flag.Bool("keep", false, "keep the run directories of tests that pass")
+	timeout = flag.Duration("wait", rig.Timeout, "how long to wait for a process, such as until it has trained")
 )
 
-// timeout bounds every wait for a process. It is long, as the race detector is slow on a busy machine.
-var timeout = 2 * time.Minute
-
-// program is the path of the binary under test.
+// program is the path of the binary under test, which exists after needProgram.
 var program string
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 2 && os.Args[1] == measureWord {
-		os.Exit(measure(os.Args[2:]))
-	}
-	flag.DurationVar(&timeout, "wait", timeout, "how long to wait for a process, such as until it has trained")
-	flag.Parse()
-	os.Exit(buildAndRun(m))
-}
-
-func buildAndRun(m *testing.M) int {
 	dir, err := os.MkdirTemp("", "dlnode-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		return 1
+		os.Exit(1)
 	}
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "dlnode")
-	args := []string{"build", "-tags", "flips", "-o", program}
-	if longtest.Raced {
-		args = append(args, "-race")
+	m.Run()
+}
+
+var build = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-tags=flips", "-ldflags=-w", fmt.Sprint("-race=", longtest.Raced), "-o", program, "../cmd/dlnode").CombinedOutput()
+})
+
+// needProgram builds the program. It skips the test unless long tests run, or -full or -run asks for it.
+func needProgram(t *testing.T) {
+	t.Helper()
+	if !*full && flag.Lookup("test.run").Value.String() == "" {
+		longtest.Only(t)
 	}
-	build := exec.Command("go", append(args, "../cmd/dlnode")...)
-	build.Stdout, build.Stderr = os.Stderr, os.Stderr
-	if err := build.Run(); err != nil {
-		fmt.Fprintln(os.Stderr, "building the program:", err)
-		return 1
+	if out, err := build(); err != nil {
+		t.Fatalf("building the program: %v\n%s", err, out)
 	}
-	return m.Run()
+}
+
+// inParallel is needProgram for a test that depends on no time, and so may run beside others. With -full it runs alone, since it
+// may report times.
+func inParallel(t *testing.T) {
+	t.Helper()
+	if needProgram(t); !*full {
+		t.Parallel()
+	}
+}
+
+// ifFull returns long with -full, and short without.
+func ifFull[T any](short, long T) T {
+	if *full {
+		return long
+	}
+	return short
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// cleanUp calls undo when the test has ended.
+func cleanUp(t *testing.T, undo func() error) {
+	t.Cleanup(func() {
+		if err := undo(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	check(t, err)
+	return string(text)
+}
+
+// writeFile writes a file and returns its path.
+func writeFile(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	check(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// output runs a command, with further environment variables, and returns its standard output.
+func output(t *testing.T, cmd *exec.Cmd, env ...string) string {
+	t.Helper()
+	var complaint bytes.Buffer
+	cmd.Env, cmd.Stderr = append(cmd.Environ(), env...), &complaint
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &complaint)
+	}
+	return string(out)
+}
+
+// dlnode runs the program and returns its standard output.
+func dlnode(t *testing.T, args ...string) string {
+	t.Helper()
+	return output(t, exec.Command(program, args...))
 }

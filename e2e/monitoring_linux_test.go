@@ -3,14 +3,11 @@ package e2e
 import (
 	"encoding/json"
 	"math"
-	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // monitoring has the configuration of Prometheus, the alerts and the dashboard.
@@ -20,14 +17,13 @@ const monitoring = "../deploy/monitoring/"
 // the test is over.
 func TestPrometheusAnswersTheDashboard(t *testing.T) {
 	needsPrometheus(t)
-	f := newFleet(t, network{samples: 4000, features: 256, units: 256, epochs: 10000, global: 96, micro: 8, every: 50}.job("watched"))
-	watched := f.withSecret("--http", "0.0.0.0:0")
-	f.launch(3, watched)
+	f := newFleet(t, endless())
+	nodes := f.launch(3, f.withSecret("--http", "0.0.0.0:0"))
 	p := f.startPrometheus()
 	p.scrape(f.running())
 	run := p.await(`count by (run) (dlnode_run_completed_steps > 0) == 3`)[0].labels["run"]
-	f.node("node-3").kill()
-	f.start("node-3", watched).event("view")
+	nodes[2].kill()
+	nodes[2].restart().event("view")
 	p.scrape(f.running())
 
 	vars := strings.NewReplacer("$run", run, "$node", ".*", "$__rate_interval", "1h", "[1m]", "[1h]") // this machine may be slow
@@ -42,24 +38,16 @@ func TestPrometheusAnswersTheDashboard(t *testing.T) {
 
 func TestPrometheusAcceptsAlertsAndMetrics(t *testing.T) {
 	needsPrometheus(t)
-	promtool := func(args ...string) *exec.Cmd { return exec.Command("promtool", args...) }
-	if out, err := promtool("test", "rules", monitoring+"alerts_test.yaml").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-	golden, err := os.Open("../observe/metrics/testdata/training.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer golden.Close()
-	check := promtool("check", "metrics")
-	check.Stdin = golden
-	if out, err := check.CombinedOutput(); err != nil || len(out) > 0 {
+	output(t, exec.Command("promtool", "test", "rules", monitoring+"alerts_test.yaml"))
+	lint := exec.Command("promtool", "check", "metrics")
+	lint.Stdin = strings.NewReader(readFile(t, "../observe/metrics/testdata/training.txt"))
+	if out, err := lint.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
 func needsPrometheus(t *testing.T) {
-	longtest.Only(t)
+	inParallel(t)
 	for _, name := range []string{"prometheus", "promtool"} {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skip(err)
@@ -70,10 +58,6 @@ func needsPrometheus(t *testing.T) {
 // queries returns those of the dashboard, by what they are for.
 func queries(t *testing.T) map[string]string {
 	t.Helper()
-	b, err := os.ReadFile(monitoring + "dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var d struct {
 		Panels []struct {
 			Title   string
@@ -84,9 +68,7 @@ func queries(t *testing.T) map[string]string {
 			List []struct{ Name, Type, Query string }
 		}
 	}
-	if err := json.Unmarshal(b, &d); err != nil {
-		t.Fatal(err)
-	}
+	check(t, json.Unmarshal([]byte(readFile(t, monitoring+"dashboard.json")), &d))
 	all := map[string]string{}
 	for i, p := range d.Panels {
 		for _, q := range p.Targets {

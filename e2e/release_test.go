@@ -3,37 +3,28 @@
 package e2e
 
 import (
-	"archive/tar"
-	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"io"
 	"math"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // testdata/d352bc2.tar.gz was written by that commit: a finished run on a table, on texts and on images, one of each that
 // was interrupted, the packed texts, and what the finished runs predicted.
 func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
-	longtest.Only(t)
-	dir := filepath.Join(unpack(t, "testdata/d352bc2.tar.gz"), "d352bc2")
-	dlnode := func(args ...string) []byte {
+	inParallel(t)
+	dir := filepath.Join(t.TempDir(), "d352bc2")
+	output(t, exec.Command("tar", "-xzf", "testdata/d352bc2.tar.gz", "-C", filepath.Dir(dir)))
+	dlnode := func(args ...string) string {
 		t.Helper()
 		cmd := exec.Command(program, args...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "DLNODE_DATA="+filepath.Join(dir, "cache"))
-		var problem bytes.Buffer
-		cmd.Stderr = &problem
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%q: %v\n%s%s", args, err, out, problem.Bytes())
-		}
-		return out
+		cmd.Dir = dir
+		return output(t, cmd, "DLNODE_DATA="+filepath.Join(dir, "cache"))
 	}
 	for _, kind := range []string{"table", "texts", "images"} {
 		dlnode("checkpoint", "verify", "run-"+kind)
@@ -42,13 +33,9 @@ func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
 	dlnode("plot", "-o", "run.png", "run-table")
 
 	predicted := dlnode("predict", "--format", "json", "run-images", "shapes/circle/03.png", "shapes/square/05.png")
-	predicted = append(predicted, dlnode("predict", "--format", "json", "run-texts", "texts/good/01.txt", "texts/bad/02.txt")...)
-	predicted = append(predicted, dlnode("predict", "--format", "json", "run-table", "two.csv")...)
-	want, err := os.ReadFile(filepath.Join(dir, "predicted.jsonl"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	samePredictions(t, predicted, want)
+	predicted += dlnode("predict", "--format", "json", "run-texts", "texts/good/01.txt", "texts/bad/02.txt")
+	predicted += dlnode("predict", "--format", "json", "run-table", "two.csv")
+	samePredictions(t, predicted, readFile(t, filepath.Join(dir, "predicted.jsonl")))
 
 	for kind, step := range map[string]uint64{"table": 192, "texts": 206, "images": 311} {
 		run := "half-" + kind
@@ -72,7 +59,7 @@ func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
 	dlnode("launch", "-n", "1", "--dir", "from-packed", "from-packed.yaml")
 }
 
-func samePredictions(t *testing.T, got, want []byte) {
+func samePredictions(t *testing.T, got, want string) {
 	t.Helper()
 	type prediction struct {
 		File   string
@@ -80,7 +67,7 @@ func samePredictions(t *testing.T, got, want []byte) {
 		Name   string
 		Output []float64
 	}
-	g, w := json.NewDecoder(bytes.NewReader(got)), json.NewDecoder(bytes.NewReader(want))
+	g, w := json.NewDecoder(strings.NewReader(got)), json.NewDecoder(strings.NewReader(want))
 	for {
 		var a, b prediction
 		errG, errW := g.Decode(&a), w.Decode(&b)
@@ -93,44 +80,6 @@ func samePredictions(t *testing.T, got, want []byte) {
 		}
 		if !same {
 			t.Fatalf("predicted %+v (%v), the release %+v (%v)", a, errG, b, errW)
-		}
-	}
-}
-
-// unpack returns a temporary directory with the files of an archive.
-func unpack(t *testing.T, archive string) string {
-	t.Helper()
-	f, err := os.Open(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if err == io.EOF {
-			return dir
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if h.Typeflag == tar.TypeDir {
-			continue
-		}
-		text, err := io.ReadAll(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		name := filepath.Join(dir, h.Name)
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, text, 0o644); err != nil {
-			t.Fatal(err)
 		}
 	}
 }

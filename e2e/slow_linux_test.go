@@ -3,15 +3,12 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // slowShares are the nodes' shares of a CPU. In proportion, the 48 microbatches are 20.6, 20.6 and 6.9.
@@ -49,12 +46,13 @@ func TestASlowNodeGetsLessToDo(t *testing.T) {
 	if !*full {
 		t.Skip("takes a minute and a half: -full")
 	}
+	needProgram(t)
 	j := slowed(200)
 	want, ideal := eachAlone(t, j)
 	bySpeed, within := runSlowed(t, j, want, nil)
 	even, never := runSlowed(t, j, want, []string{"DLNODE_EVEN=1"})
 	t.Logf("the slow node gets less work from step %d on; a step takes %.1f ms, with equal work %.1f ms, ideally %.1f ms: %.2f times the ideal, %.2f times as fast as with equal work; model %.16s",
-		within, 1e3*bySpeed, 1e3*even, 1e3*ideal, bySpeed/ideal, even/bySpeed, want.model)
+		within, 1e3*bySpeed, 1e3*even, 1e3*ideal, bySpeed/ideal, even/bySpeed, want.Model)
 	if within == 0 || within > slowDeadline {
 		t.Errorf("the slow node gets less work from step %d on, want within %d", within, slowDeadline)
 	}
@@ -71,109 +69,81 @@ func TestASlowNodeGetsLessToDo(t *testing.T) {
 
 // eachAlone trains the job on each node alone, at the same time, until the fast ones have finished. It returns the outcome
 // and the ideal time of a step of all nodes, in seconds.
-func eachAlone(t *testing.T, j job) (want outcome, ideal float64) {
+func eachAlone(t *testing.T, j job) (want rig.Outcome, ideal float64) {
 	t.Helper()
-	f, q := newFleet(t, j), newQuotas(t, slowShares)
-	for i := range slowShares {
-		f.start(fmt.Sprintf("alone-%d", i+1), options{through: q.through(i), alone: true, more: []string{"--label", fmt.Sprintf("%s-%d", f.label, i+1)}})
+	nodes, f := slowNodes(t), newFleet(t, j)
+	for i, n := range nodes {
+		n.Flags = []string{"--label", fmt.Sprint(filepath.Base(f.dir), "-", i+1)}
+		f.startApart(fmt.Sprint("alone-", i+1), n)
 	}
 	for _, p := range f.procs[:2] {
-		r := p.finish()
-		want = outcome{r.ModelSHA256, r.StateSHA256, r.Step, r.Transition}
+		want = p.outcome()
 	}
-	f.procs[2].kill()
-	<-f.procs[2].Done()
+	f.killAll()
 	speed := 0.0
-	for _, i := range f.journals() {
-		times := stepTimes(i, 5)
-		t.Logf("%s: %s", i.Node, proc.Summary(times))
-		speed += 1 / mean(times)
+	for _, p := range f.timeline().Processes {
+		speed += 1 / meanStep(t, p, 5)
 	}
 	return want, 1 / speed
 }
 
 // runSlowed trains on three nodes, one of which is slow. It returns the mean time of a step in seconds, and the first step in
 // which the slow node has less than half the microbatches of each other.
-func runSlowed(t *testing.T, j job, want outcome, env []string) (stepTime float64, less uint64) {
+func runSlowed(t *testing.T, j job, want rig.Outcome, env []string) (stepTime float64, less uint64) {
 	t.Helper()
-	f, q := newFleet(t, j), newQuotas(t, slowShares)
-	for i := range slowShares {
-		f.start(fmt.Sprintf("node-%d", i+1), options{expect: len(slowShares), through: q.through(i), env: env})
+	nodes, f := slowNodes(t, env...), newFleet(t, j)
+	f.want = want
+	f.launchEach(nodes...)
+	f.finish()
+	timeline := f.audit()
+	counts := map[uint64]map[string]int{} // microbatches by step and node
+	for _, r := range timeline.Records {
+		if !r.IsUpdate() {
+			continue
+		}
+		if counts[r.Step] == nil {
+			counts[r.Step] = map[string]int{}
+		}
+		counts[r.Step][r.Node] = r.Hi - r.Lo
 	}
-	f.finish(want)
-	all := f.audit(want)
-	counts := map[uint64][]int{} // microbatches by step and node
-	for _, i := range all {
-		i.Steps(func(r journal.Record) {
-			if r.Kind == string(step.Update) {
-				counts[r.Step] = append(counts[r.Step], r.Hi-r.Lo)
-			}
-		})
-	}
-	for s := uint64(1); s <= want.step && less == 0; s++ {
-		if n := counts[s]; len(n) == len(slowShares) && 2*n[2] < min(n[0], n[1]) {
+	for s := uint64(1); s <= want.Step && less == 0; s++ {
+		if n := counts[s]; len(n) == len(nodes) && 2*n["node-3"] < min(n["node-1"], n["node-2"]) {
 			less = s
 		}
 	}
-	times := stepTimes(all[0], slowWarmup)
-	t.Logf("microbatches of the last step: %v; steps: %s", counts[want.step], proc.Summary(times))
-	return mean(times), less
+	t.Logf("microbatches of the last step: %v", counts[want.Step])
+	return meanStep(t, timeline.Processes[0], slowWarmup), less
 }
 
-// stepTimes returns the times between updates in a process, after a step.
-func stepTimes(i proc.Incarnation, after uint64) (times []time.Duration) {
-	var at time.Time
-	i.Steps(func(r journal.Record) {
-		if r.Kind == string(step.Update) && r.Step > after {
-			times = append(times, r.Time.Sub(at))
-		}
-		at = r.Time
-	})
-	return times
-}
-
-// mean returns the mean in seconds.
-func mean(times []time.Duration) float64 {
+// meanStep returns the mean time in seconds of the updates in a process, after a step.
+func meanStep(t *testing.T, p *journal.Process, after uint64) float64 {
+	var times []time.Duration
 	var sum time.Duration
-	for _, d := range times {
-		sum += d
+	steps := rig.Steps(p.Records)
+	for i, r := range steps {
+		if r.IsUpdate() && r.Step > after {
+			took := r.Time.Sub(steps[i-1].Time)
+			times, sum = append(times, took), sum+took
+		}
 	}
+	t.Logf("steps of %s: %s", p.Node, rig.Summary(times))
 	return sum.Seconds() / float64(len(times))
 }
 
-// quotas are control groups, each with a share of a CPU.
-type quotas []string
-
-// newQuotas creates the groups, which needs root. Their weight is the largest, so that a node gets its share on a busy machine.
-func newQuotas(t *testing.T, shares []float64) (q quotas) {
+// slowNodes returns nodes in cgroups with slowShares, which needs root. Their weight is the largest, so that a node gets its share
+// on a busy machine.
+func slowNodes(t *testing.T, env ...string) (nodes []rig.Node) {
 	t.Helper()
-	root := proc.CgroupRoot
-	weight, most := "cpu.weight", "10000"
-	if !proc.CgroupV2() {
-		root, weight, most = filepath.Join(root, "cpu"), "cpu.shares", "100000"
-	}
-	t.Cleanup(func() {
-		for _, dir := range q {
-			if err := os.Remove(dir); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	for _, share := range shares {
-		dir, err := os.MkdirTemp(root, "dlnode-e2e-")
+	for _, share := range slowShares {
+		g, err := rig.NewCgroup()
 		if err != nil {
-			t.Skipf("no control groups: %v", err)
+			t.Skip(err)
 		}
-		q = append(q, dir)
-		err = errors.Join(proc.LimitCPU(dir, share, quotaPeriod), proc.WriteFile(dir, weight, most))
-		if err != nil {
-			t.Skipf("no quotas of CPU time: %v", err)
+		cleanUp(t, g.Close)
+		if err := errors.Join(g.LimitCPU(share, quotaPeriod), g.SetNice(-20)); err != nil {
+			t.Skip("no quotas of CPU time: ", err)
 		}
+		nodes = append(nodes, rig.Node{Through: g.Exec(), Env: env})
 	}
-	return q
-}
-
-// through returns the command that starts the program in the i-th group.
-func (q quotas) through(i int) []string {
-	return slices.Concat([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, q[i]}, []string{program})
+	return nodes
 }

@@ -17,67 +17,45 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // study is the job of an example on the first samples of its data.
 type study struct {
 	name    string
-	samples int // without -full
+	samples int // with -full
+	few     int // without
 	epochs  int
 	// data writes the first n samples into a directory and returns the data section of the job file, with %s for the directory.
-	data  func(t *testing.T, dir string, n int) string
-	cells []string // "SOURCE,nodes=N" to train without -full; the last one if long tests are off
+	data func(t *testing.T, dir string, n int) string
+	cell string // "SOURCE,nodes=N" to train without -full; "": none
 }
 
 var studies = []study{
-	{"mnist-mlp-deep", 4000, 3, digits, []string{"packed,nodes=2", "web,nodes=3", "peers,nodes=2"}},
-	{"mnist-cnn", 700, 2, digits, []string{"path,nodes=2"}},
-	{"imdb-lstm", 1000, 3, reviews, []string{"path,nodes=3", "web,nodes=1"}},
-	{"cats-vs-dogs", 60, 2, photos, []string{"packed,nodes=2"}},
-	{"cats-vs-dogs-augmented", 60, 2, photos, []string{"peers,nodes=2"}},
-}
-
-// larger is the factor for samples with -full.
-const larger = 4
-
-// source is a place where nodes read their data.
-type source struct {
-	name    string
-	flags   func(p *prepared, i int) []string // of the i-th node
-	missing func(i int) bool                  // whether the i-th node is missing the data that the job file names
-}
-
-var sources = []source{
-	{"path", func(*prepared, int) []string { return nil }, func(int) bool { return false }},
-	{"packed", func(p *prepared, _ int) []string { return []string{"--data", p.packed} }, func(int) bool { return true }},
-	{"web", func(p *prepared, _ int) []string { return []string{"--data", p.url} }, func(int) bool { return true }},
-	{"peers", func(_ *prepared, i int) []string {
-		if i == 0 {
-			return nil
-		}
-		return []string{"--data", "peers"}
-	}, func(i int) bool { return i > 0 }},
+	{"mnist-mlp-deep", 16000, 1500, 3, digits, "web,nodes=3"},
+	{"mnist-cnn", 2800, 0, 2, digits, ""},
+	{"imdb-lstm", 4000, 500, 3, reviews, "packed,nodes=2"},
+	{"cats-vs-dogs", 240, 0, 2, photos, ""},
+	{"cats-vs-dogs-augmented", 240, 60, 2, photos, "peers,nodes=2"},
 }
 
 // Each study has one model for 1, 2 and 3 nodes with the data from the path in the job file, from packed shards, from a web
 // server and from another node, and with a node that is killed.
 func TestEverySourceOfDataGivesOneModel(t *testing.T) {
-	if !*full {
-		longtest.Only(t)
-	}
+	inParallel(t)
 	for _, s := range studies {
+		if !*full && s.cell == "" {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
 			p := s.prepare(t)
-			for _, from := range sources {
+			for _, from := range []string{"path", "packed", "web", "peers"} {
 				for nodes := 1; nodes <= 3; nodes++ {
-					cell := fmt.Sprintf("%s,nodes=%d", from.name, nodes)
-					if from.name == "peers" && nodes == 1 || !*full && !slices.Contains(s.cells, cell) {
+					cell := fmt.Sprintf("%s,nodes=%d", from, nodes)
+					if from == "peers" && nodes == 1 || !*full && cell != s.cell {
 						continue // a node alone has no peers
 					}
 					t.Run(cell, func(t *testing.T) { p.train(t, from, nodes) })
@@ -90,83 +68,59 @@ func TestEverySourceOfDataGivesOneModel(t *testing.T) {
 // prepared is a study with its data in every form.
 type prepared struct {
 	job
-	want   outcome
-	cache  string // of the data set at the path
-	packed string
-	url    string
-	bare   string // job file with a path that doesn't exist
+	flags map[string]string // values of --data, by source
+	bare  string            // job file with a path that doesn't exist
 }
 
 func (s study) prepare(t *testing.T) *prepared {
 	if dataDir() == "" {
 		t.Skip("no real data: set DLNODE_TEST_DATA to a directory that holds mnist/*.gz and the two archives")
 	}
-	text, err := os.ReadFile("../examples/" + s.name + ".yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, dir := s.samples, t.TempDir()
-	if *full {
-		n *= larger
-	}
+	n, dir := ifFull(s.few, s.samples), t.TempDir()
 	line := s.data(t, dir, n)
-	job := regexp.MustCompile(`(?m)^data: .*$`).ReplaceAllLiteralString(string(text), "data: {"+line+"}")
-	job = regexp.MustCompile(`(?m)^epochs: .*$`).ReplaceAllLiteralString(job, fmt.Sprintf("epochs: %d", s.epochs))
-	job += "checkpoint: {every_steps: 4}\n"
+	text := regexp.MustCompile(`(?m)^data: .*$`).ReplaceAllLiteralString(readFile(t, "../examples/"+s.name+".yaml"), "data: {"+line+"}")
+	text = regexp.MustCompile(`(?m)^epochs: .*$`).ReplaceAllLiteralString(text, fmt.Sprintf("epochs: %d", s.epochs))
+	text += "checkpoint: {every_steps: 4}\n"
 	split := 5
-	if strings.Contains(job, "split: 0.1") {
+	if strings.Contains(text, "split: 0.1") {
 		split = 10
 	}
-	p := &prepared{cache: filepath.Join(dir, "cache"), packed: filepath.Join(dir, "packed")}
-	p.job.name, p.samples, p.micro = s.name, n-n/split, 4
-	p.yaml, p.bare = strings.ReplaceAll(job, "%s", dir), strings.ReplaceAll(job, "%s", filepath.Join(dir, "nowhere"))
-
-	f := newFleet(t, p.job)
-	r := f.start("alone", options{cache: p.cache}).finish()
-	p.want = outcome{r.ModelSHA256, r.StateSHA256, r.Step, r.Transition}
-	pack := exec.Command(program, "data", "pack", f.jobFile(), p.packed)
-	pack.Env = append(os.Environ(), "DLNODE_DATA="+p.cache)
-	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("packing: %v\n%s", err, out)
-	}
-	server := httptest.NewServer(http.FileServer(http.Dir(p.packed)))
+	p := &prepared{job: job{name: s.name, yaml: strings.ReplaceAll(text, "%s", dir), cache: filepath.Join(dir, "cache"), samples: n - n/split, micro: 4}}
+	p.bare = writeFile(t, dir, "bare.yaml", strings.ReplaceAll(text, "%s", filepath.Join(dir, "nowhere")))
+	packed := filepath.Join(dir, "packed")
+	output(t, exec.Command(program, "data", "pack", writeFile(t, dir, "job.yaml", p.yaml), packed), "DLNODE_DATA="+p.cache)
+	server := httptest.NewServer(http.FileServer(http.Dir(packed)))
 	t.Cleanup(server.Close)
-	p.url = server.URL
+	p.flags = map[string]string{"packed": packed, "web": server.URL, "peers": "peers"}
 	return p
 }
 
-// train trains with data from a source, and kills and restarts the last node after a third of the steps.
-func (p *prepared) train(t *testing.T, from source, nodes int) {
-	began := time.Now()
-	f := newFleet(t, p.job)
-	f.brake(p.want)
-	bare := filepath.Join(f.dir, "bare.yaml")
-	if err := os.WriteFile(bare, []byte(p.bare), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	start := func(i, expect int) *process {
-		o := options{expect: expect, more: from.flags(p, i), cache: p.cache}
-		if from.missing(i) {
-			o.job, o.cache = bare, t.TempDir()
+// train trains with data from a source, and kills and restarts the last node after a third of the steps. A node with another
+// source has neither the path nor a cache. The first node reads the path for its peers.
+func (p *prepared) train(t *testing.T, from string, count int) {
+	f := newRun(t, p.job)
+	f.brake()
+	node := func(i int) rig.Node {
+		if from == "path" || from == "peers" && i == 0 {
+			return rig.Node{}
 		}
-		return f.start(fmt.Sprintf("node-%d", i+1), o)
+		return rig.Node{Job: p.bare, Flags: []string{"--data", p.flags[from]}, Env: []string{"DLNODE_DATA=" + t.TempDir()}}
 	}
-	for i := range nodes {
-		start(i, nodes)
+	var nodes []rig.Node
+	for i := range count {
+		nodes = append(nodes, node(i))
 	}
-	f.reach(p.want.step / 3)
-	victim := f.node(fmt.Sprintf("node-%d", nodes))
+	victim := f.launchEach(nodes...)[count-1]
+	f.reach(f.want.Step / 3)
 	victim.kill()
-	victim.exit()
-	if victim.Output().Result != nil {
+	if victim.exit(); victim.Output().Result != nil {
 		t.Errorf("%s had finished before it was killed", victim.ID)
 	}
-	start(nodes-1, 0)
-	f.finish(p.want)
-	if nodes > 1 {
-		f.audit(p.want)
-	} // else it computed the steps after the last checkpoint twice
-	t.Logf("%d steps, model %s, %.1f s", p.want.step, p.want.model[:16], time.Since(began).Seconds())
+	f.start(victim.ID, node(count-1))
+	f.finish()
+	if count > 1 { // else it computed the steps after the last checkpoint twice
+		f.audit()
+	}
 }
 
 // digits writes the first images of MNIST.
@@ -180,34 +134,17 @@ func digits(t *testing.T, dir string, n int) string {
 			head, each int
 		}{{"images-idx3-ubyte", 16, 28 * 28}, {"labels-idx1-ubyte", 8, 1}} {
 			name := part.name + "-" + file.name
-			raw := unzipped(t, filepath.Join(dataDir(), "mnist", name+".gz"))
-			cut := raw[:file.head+part.n*file.each]
+			z, err := gzip.NewReader(strings.NewReader(readFile(t, filepath.Join(dataDir(), "mnist", name+".gz"))))
+			check(t, err)
+			cut := make([]byte, file.head+part.n*file.each)
+			_, err = io.ReadFull(z, cut)
+			check(t, err)
 			binary.BigEndian.PutUint32(cut[4:], uint32(part.n))
-			if err := os.WriteFile(filepath.Join(dir, name), cut, 0o644); err != nil {
-				t.Fatal(err)
-			}
+			check(t, os.WriteFile(filepath.Join(dir, name), cut, 0o644))
 		}
 	}
 	return "idx: {train_images: %s/train-images-idx3-ubyte, train_labels: %s/train-labels-idx1-ubyte, " +
 		"test_images: %s/t10k-images-idx3-ubyte, test_labels: %s/t10k-labels-idx1-ubyte, classes: 10}"
-}
-
-func unzipped(t *testing.T, path string) []byte {
-	t.Helper()
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close() // only read from
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return raw
 }
 
 // reviews writes the first reviews of IMDb, half of them positive.
@@ -247,25 +184,19 @@ func cutArchive(t *testing.T, name, to string, want map[string]int) {
 		if errors.Is(err, io.EOF) {
 			t.Fatalf("%s: %d files of %v are missing", name, left, want)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		for end, n := range want {
 			if n == 0 || h.Typeflag != tar.TypeReg || !strings.HasSuffix("/"+path.Dir(h.Name), "/"+end) {
 				continue
 			}
 			want[end]--
 			left--
-			if err := cut.WriteHeader(h); err != nil {
-				t.Fatal(err)
-			}
+			check(t, cut.WriteHeader(h))
 			if _, err := io.Copy(cut, from); err != nil {
 				t.Fatal(err)
 			}
 			break
 		}
 	}
-	if err := errors.Join(cut.Close(), os.WriteFile(to, out.Bytes(), 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	check(t, errors.Join(cut.Close(), os.WriteFile(to, out.Bytes(), 0o644)))
 }

@@ -5,18 +5,16 @@ package e2e
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // With one microbatch in a step, the second node has no work.
 func TestANodeOnStandbyFinishesTheRunOfOneThatIsKilled(t *testing.T) {
-	longtest.Only(t)
+	inParallel(t)
 	j := network{samples: 400, features: 16, units: 16, epochs: 10, global: 8, micro: 8, every: 50}.job("standby")
-	want := j.oracle(t)
-	f := newFleet(t, j)
-	f.brake(want)
-	nodes := f.launch(2, options{more: []string{"--no-standby=false"}})
+	f := newRun(t, j)
+	f.brake()
+	nodes := f.launch(2, rig.Node{Standby: true})
 	var trainer, standby *process
 	f.until("a node that trains alone", func() bool {
 		for i, p := range nodes {
@@ -30,6 +28,6 @@ func TestANodeOnStandbyFinishesTheRunOfOneThatIsKilled(t *testing.T) {
 	if lost := standby.event("lost"); lost.Node != trainer.ID {
 		t.Errorf("%s was killed, and %s reports: %s", trainer.ID, standby.ID, lost.Text)
 	}
-	standby.await("a view of its own", func(o proc.Output) bool { return o.Progress.World == 1 })
-	f.finish(want)
+	standby.awaitWorld(1)
+	f.finish()
 }

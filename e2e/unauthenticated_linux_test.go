@@ -2,27 +2,18 @@ package e2e
 
 import (
 	"flag"
-	"fmt"
 	"net"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/testutil/longtest"
-	"github.com/dlnode/dlnode/internal/testutil/proc"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
 // withSecret makes a node use a secret.
-func (f *fleet) withSecret(more ...string) options {
-	file := filepath.Join(f.dir, "secret")
-	if err := os.WriteFile(file, []byte("0123456789abcdef0123456789abcdef\n"), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
-	return options{more: append([]string{"--secret-file", file}, more...)}
+func (f *fleet) withSecret(more ...string) rig.Node {
+	file := writeFile(f.t, f.dir, "secret", "0123456789abcdef0123456789abcdef\n")
+	return rig.Node{Flags: append([]string{"--secret-file", file}, more...)}
 }
 
 // dialWithoutSecret opens n unauthenticated connections to a node that this test has started. Each sends payload and stays open
@@ -53,25 +44,6 @@ func dialWithoutSecret(t *testing.T, addr, payload string, n int) (closeAll func
 	}
 }
 
-// processorTime returns the CPU time that a process has used so far.
-func processorTime(t *testing.T, pid int) time.Duration {
-	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	ticks := 0
-	for _, f := range fields[11:13] { // in user mode, and in the system
-		n, err := strconv.Atoi(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * time.Second / 100
-}
-
 // callers is the number of connections that TestUnauthenticatedPeersCostLittleCPU opens to each port.
 var callers = flag.Int("unauthenticated", 0, "measure the CPU cost of this many unauthenticated `connections`, such as 10000")
 
@@ -80,17 +52,22 @@ func TestUnauthenticatedPeersCostLittleCPU(t *testing.T) {
 	if *callers == 0 {
 		t.Skip("a measurement: set -unauthenticated")
 	}
+	needProgram(t)
 	const during = 20 * time.Second
 	f := newFleet(t, small())
 	p := f.start("idle", f.withSecret("--min-nodes", "2")) // waits for another node
-	p.await("its ready line", func(o proc.Output) bool { return o.Ready != nil })
-	ready := p.Output().Ready
+	ready := p.ready()
 	time.Sleep(2 * time.Second)
+	cpuTime := func() time.Duration {
+		d, err := p.CPUTime()
+		check(t, err)
+		return d
+	}
 	used := func(do func()) float64 {
-		started, before := time.Now(), processorTime(t, ready.PID)
+		started, before := time.Now(), cpuTime()
 		do()
 		time.Sleep(during - time.Since(started))
-		return float64(processorTime(t, ready.PID)-before) / float64(time.Since(started))
+		return float64(cpuTime()-before) / float64(time.Since(started))
 	}
 	idle := used(func() {})
 	for port, addr := range map[string]string{"calls": ready.GRPC, "gossip": ready.Gossip} {
@@ -107,20 +84,18 @@ func TestUnauthenticatedPeersCostLittleCPU(t *testing.T) {
 }
 
 func TestUnauthenticatedPeersInterruptNoStep(t *testing.T) {
-	longtest.Only(t)
-	j := small()
-	want := j.oracle(t)
-	f := newFleet(t, j)
-	f.brake(want)
+	needProgram(t)
+	f := newRun(t, small())
+	f.brake()
 	nodes := f.launch(2, f.withSecret())
 	f.reach(1)
-	ready := nodes[0].Output().Ready
+	ready := nodes[0].ready()
 	for _, addr := range []string{ready.GRPC, ready.Gossip} {
 		for _, payload := range []string{"", "rubbish, rubbish, rubbish"} {
 			defer dialWithoutSecret(t, addr, payload, 4000)()
 		}
 	}
-	f.finish(want)
+	f.finish()
 	for _, p := range nodes {
 		if e, lost := p.Output().Event("lost"); lost {
 			t.Errorf("%s: %s", p.ID, e.Text)
