@@ -230,7 +230,7 @@ func (c *blockColumn) match(v cell, name label) match {
 		m := match{share: (mean - s.low) / max(spread, math.SmallestNonzeroFloat64)}
 		exact := 1e-9 * math.Abs(s.sum)
 		if v.places > 0 {
-			exact += 0.5 * math.Pow10(-v.places)
+			exact += float64(0.5 * math.Pow10(-v.places))
 		}
 		most := max(math.Abs(s.low), math.Abs(s.high))
 		named := name != ordinary
@@ -247,7 +247,7 @@ func (c *blockColumn) match(v cell, name label) match {
 			m.fit, m.proof = fitsSum, 1
 			return m
 		case name == onlyMean && math.Abs(x-mean) <= max(exact, 1e-3*math.Abs(mean)), !named && v.places > 1 && math.Abs(x-mean) <= exact:
-			m.fit, m.proof = fitsMean, math.Log10(spread*math.Pow10(v.places)+1)
+			m.fit, m.proof = fitsMean, math.Log10(float64(spread*math.Pow10(v.places))+1)
 			return m
 		}
 	}
