@@ -72,7 +72,7 @@ func TestEveryDatasetCanComeFromTheUsersFiles(t *testing.T) {
 			e.Files[i] = File{Name: e.Files[i].Name, Size: int64(len(b)), SHA256: hex.EncodeToString(sum[:])}
 			have[e.Files[i].Name] = b
 		}
-		dir, env := writeFiles(t, have), Env{CacheDir: t.TempDir(), Offline: true}
+		dir, env := writeTree(t, have), Env{CacheDir: t.TempDir(), Offline: true}
 		if _, err := e.adopt(t.Context(), dir, env); err != nil || !e.Cached(env.CacheDir) {
 			t.Errorf("%s from a directory: %v", e.Name, err)
 		}
@@ -113,5 +113,41 @@ func TestNamesOfFilesDifferFromTemporaryOnes(t *testing.T) {
 				t.Errorf("%s: digest or size is malformed", f.Name)
 			}
 		}
+	}
+}
+
+func TestAnArchiveOfTheUserIsAdopted(t *testing.T) {
+	archive := filepath.Join(writeTree(t, map[string][]byte{"mine.tar": asTar(t, reviews())}), "mine.tar")
+	env := Env{CacheDir: t.TempDir(), Offline: true}
+	if _, _, err := Open(t.Context(), newIMDb(), env); err == nil || !strings.Contains(err.Error(), "aclImdb_v1.tar.gz could not be downloaded") {
+		t.Errorf("before: %v", err)
+	}
+	dir, err := Adopt(t.Context(), "imdb", archive, env)
+	if err != nil || dir != filepath.Join(env.CacheDir, "imdb") {
+		t.Fatal(dir, err)
+	}
+	if !imdb().Cached(env.CacheDir) {
+		t.Error("it counts as missing")
+	}
+	if train, test := opened(t, newIMDb(), env); train.Len() != 4 || test.Len() != 2 {
+		t.Errorf("%d and %d samples", train.Len(), test.Len())
+	}
+	if err := os.Truncate(filepath.Join(dir, "own-mine.tar"), 99); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := Open(t.Context(), newIMDb(), env); err == nil || !strings.Contains(err.Error(), "own-mine.tar: 99 bytes, want ") {
+		t.Errorf("corrupt: %v", err)
+	}
+	for from, want := range map[string]string{
+		filepath.Join(writeTree(t, map[string][]byte{"x.tar": asTar(t, photos(t))}), "x.tar"):    "none of its 13 files matches *.txt",
+		filepath.Join(writeTree(t, map[string][]byte{"x": []byte("nothing of that sort")}), "x"): "not a tar, tar.gz or zip file",
+		t.TempDir(): "aclImdb_v1.tar.gz could not be downloaded from any source",
+	} {
+		if _, err := Adopt(t.Context(), "imdb", from, env); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", from, err, want)
+		}
+	}
+	if _, err := Adopt(t.Context(), "mnist", archive, env); err == nil || !strings.Contains(err.Error(), "train-images-idx3-ubyte.gz could not be downloaded") {
+		t.Errorf("no file of MNIST: %v", err)
 	}
 }

@@ -56,7 +56,7 @@ func cifarSpecs() map[string]cifar {
 // decodeCIFAR reads an archive as open does, but for the digest of the published one.
 func decodeCIFAR(t testing.TB, c cifar, tar []byte) (train, test Dataset, err error) {
 	t.Helper()
-	at := filepath.Join(writeFiles(t, map[string][]byte{"cifar.tar.gz": zipped(t, tar)}), "cifar.tar.gz")
+	at := filepath.Join(writeTree(t, map[string][]byte{"cifar.tar.gz": zipped(t, tar)}), "cifar.tar.gz")
 	train, test, err = c.decode(t.Context(), Env{CacheDir: t.TempDir()}, at)
 	t.Cleanup(func() {
 		for _, d := range []Dataset{train, test} {
@@ -126,7 +126,7 @@ func TestErrorsInCIFARFilesNameTheFile(t *testing.T) {
 // the cache stays as it was.
 func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 	mine := zipped(t, asTar(t, cifarFiles((&CIFAR10{}).format(), 1)))
-	dir := writeFiles(t, map[string][]byte{"cifar-10-binary.tar.gz": mine})
+	dir := writeTree(t, map[string][]byte{"cifar-10-binary.tar.gz": mine})
 	for _, from := range []string{dir, filepath.Join(dir, "cifar-10-binary.tar.gz")} {
 		env := Env{CacheDir: t.TempDir()}
 		_, err := Adopt(t.Context(), "cifar10", from, env)
@@ -148,7 +148,7 @@ func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 	// And what has the digest is taken, from a file of any name or a directory.
 	big.SHA256 = hex.EncodeToString(sum[:])
 	e.Files = []File{big}
-	other := filepath.Join(writeFiles(t, map[string][]byte{"download (1).gz": mine}), "download (1).gz")
+	other := filepath.Join(writeTree(t, map[string][]byte{"download (1).gz": mine}), "download (1).gz")
 	for _, from := range []string{dir, other} {
 		cache := t.TempDir()
 		at, err := e.adopt(t.Context(), from, Env{CacheDir: cache})
@@ -197,7 +197,7 @@ func FuzzCIFARArchive(f *testing.F) {
 			files[name] = batch
 		}
 		tar := asTar(t, files)
-		dir := writeFiles(t, map[string][]byte{"x": tar[:len(tar)-int(cut)]})
+		dir := writeTree(t, map[string][]byte{"x": tar[:len(tar)-int(cut)]})
 		src, err := archive.Open(filepath.Join(dir, "x"))
 		if err != nil {
 			t.Fatal(err)

@@ -1,12 +1,10 @@
 package dataset
 
 import (
-	"archive/zip"
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"image/color"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,7 +86,7 @@ func FuzzTextCSV(f *testing.F) {
 func FuzzTextFolder(f *testing.F) {
 	f.Add([]byte("A good film"), []byte("bad"), uint8(0))
 	f.Add([]byte("\ufeffone\r\ntwo"), []byte("caf\xe9"), uint8(1))
-	f.Add(utf16("words"), []byte("a\x00b"), uint8(1))
+	f.Add([]byte("\xff\xfew\x00o\x00"), []byte("a\x00b"), uint8(1))
 	f.Fuzz(func(t *testing.T, a, b []byte, how uint8) {
 		spec := newTextFolder()
 		spec.Path, spec.MaxLen = ".", int(how>>4)
@@ -101,7 +99,7 @@ func FuzzTextFolder(f *testing.F) {
 
 // FuzzImageFolder puts any bytes into an image, beside sound ones.
 func FuzzImageFolder(f *testing.F) {
-	red := plain(f, 3, 2, color.NRGBA{255, 0, 0, 255})
+	red := asPNG(f, 3, 2, "ff0000")
 	f.Add(red, uint8(0))
 	f.Add(red[:40], uint8(1))
 	f.Add([]byte("\xff\xd8\xff\xe0"), uint8(3))
@@ -123,7 +121,7 @@ func FuzzFolderArchive(f *testing.F) {
 	f.Add(whole)
 	f.Add(whole[:1024])
 	f.Add(zipped(f, whole))
-	f.Add(zipOf(f, reviews(), func(*zip.FileHeader) {}))
+	f.Add(asZip(f, reviews()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = "x", "skip"
@@ -138,11 +136,7 @@ func FuzzNPZ(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(golden, uint8(0))
-	head := func(shape string) []byte {
-		text := "{'descr': '|u1', 'fortran_order': False, 'shape': " + shape + ", }\n"
-		return append([]byte{0x93, 'N', 'U', 'M', 'P', 'Y', 1, 0, byte(len(text)), 0}, text...)
-	}
-	tiny := zipOf(f, map[string][]byte{"u1.npy": append(head("(2, 1)"), 7, 9), "y.npy": append(head("(2,)"), 0, 1)}, func(*zip.FileHeader) {})
+	tiny := asZip(f, map[string][]byte{"u1.npy": append(npyHead("|u1", "2,1"), 7, 9), "y.npy": append(npyHead("|u1", "2,"), 0, 1)})
 	f.Add(tiny, uint8(1))
 	f.Add(tiny[:len(tiny)-9], uint8(0))
 	f.Fuzz(func(t *testing.T, b []byte, how uint8) {

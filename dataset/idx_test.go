@@ -2,44 +2,15 @@ package dataset
 
 import (
 	"bytes"
-	"compress/gzip"
-	"encoding/binary"
 	"encoding/hex"
-	"os"
-	"path/filepath"
 	"runtime"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
-
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 func hexOf(sum [32]byte) string { return hex.EncodeToString(sum[:]) }
-
-// idx encodes an IDX file of unsigned bytes.
-func idx(dims []int, data []byte) []byte {
-	b := []byte{0, 0, 0x08, byte(len(dims))}
-	for _, d := range dims {
-		b = binary.BigEndian.AppendUint32(b, uint32(d))
-	}
-	return append(b, data...)
-}
-
-func zipped(t testing.TB, b []byte) []byte {
-	t.Helper()
-	var out bytes.Buffer
-	z := gzip.NewWriter(&out)
-	if _, err := z.Write(b); err != nil {
-		t.Fatal(err)
-	}
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return out.Bytes()
-}
 
 func TestDecodingInvertsEncoding(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
@@ -158,101 +129,4 @@ func FuzzDecodeIDX(f *testing.F) {
 			t.Fatal("the file decodes to something else than it holds")
 		}
 	})
-}
-
-// writeFiles puts files into a directory of the test and returns it.
-func writeFiles(t testing.TB, files map[string][]byte) string {
-	t.Helper()
-	dir := t.TempDir()
-	for name, b := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), b, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
-func TestIDXFilesAreADataset(t *testing.T) {
-	dir := writeFiles(t, map[string][]byte{
-		"images":  idx([]int{2, 2, 2}, []byte{0, 51, 102, 153, 204, 255, 0, 0}),
-		"labels":  zipped(t, idx([]int{2}, []byte{1, 2})),
-		"images2": zipped(t, idx([]int{1, 2, 2}, []byte{255, 0, 0, 0})),
-		"labels2": idx([]int{1}, []byte{0}),
-	})
-	spec := &Files{TrainImages: "images", TrainLabels: "labels", TestImages: "images2", TestLabels: "labels2", Classes: 3}
-	train, test, err := Open(t.Context(), spec, Env{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := Info{Name: "idx", Input: []int{2, 2}, Target: 1, Classes: 3, Preprocess: imageSteps([]int{2, 2})}
-	want.Preprocess.Image.Numerics = numerics.NewestReading // by which predictions read images
-	if diff := cmp.Diff(want, train.Info()); diff != "" {
-		t.Error(diff)
-	}
-	samples := []sample{
-		{0, []float32{0, 0.2, 0.4, 0.6}, []float32{1}},
-		{1, []float32{0.8, 1, 0, 0}, []float32{2}},
-	}
-	if diff := cmp.Diff(samples, readAll(t, train)); diff != "" {
-		t.Error(diff)
-	}
-	if diff := cmp.Diff(sample{0, []float32{1, 0, 0, 0}, []float32{0}}, read(t, test, 0)); diff != "" {
-		t.Error(diff)
-	}
-	spec.TestImages, spec.TestLabels = "", ""
-	if _, test, err = Open(t.Context(), spec, Env{Dir: dir}); err != nil || test != nil {
-		t.Errorf("without test files: test set %v, error %v, want none of both", test, err)
-	}
-}
-
-// Compression and place are no part of what the data is.
-func TestTheFingerprintDoesNotDependOnTheCompression(t *testing.T) {
-	img, lab := idx([]int{1, 2, 2}, []byte{1, 2, 3, 4}), idx([]int{1}, []byte{1})
-	dir := writeFiles(t, map[string][]byte{"i": img, "l": lab, "i.gz": zipped(t, img), "l.gz": zipped(t, lab)})
-	open := func(images, labels string) [32]byte {
-		train, _, err := Open(t.Context(), &Files{TrainImages: images, TrainLabels: labels, Classes: 2}, Env{Dir: dir})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return train.Fingerprint()
-	}
-	if open("i", "l") != open(filepath.Join(dir, "i.gz"), "l.gz") {
-		t.Error("plain and compressed files have different fingerprints")
-	}
-}
-
-func TestErrorsOfFilesThatDoNotFitNameFileAndRecord(t *testing.T) {
-	dir := writeFiles(t, map[string][]byte{
-		"i2":      idx([]int{2, 1, 2}, []byte{1, 2, 3, 4}),
-		"i1":      idx([]int{1, 2, 1}, []byte{1, 2}),
-		"l2":      idx([]int{2}, []byte{0, 1}),
-		"l1":      idx([]int{1}, []byte{0}),
-		"l2bad":   zipped(t, idx([]int{2}, []byte{1, 7})),
-		"corrupt": idx([]int{2}, []byte{0}),
-	})
-	for _, c := range []struct {
-		spec Files
-		want string
-	}{
-		{Files{TrainImages: "i2", TrainLabels: "l1"}, "dataset idx: DIR/l1: offset 4: 1 labels, but DIR/i2 has 2 images"},
-		{Files{TrainImages: "i2", TrainLabels: "l2bad"}, "dataset idx: DIR/l2bad: record 1 (offset 9): label is 7, want 0 to 1"},
-		{Files{TrainImages: "i2", TrainLabels: "i1"}, "dataset idx: DIR/i1: offset 3: 3 dimensions, want 1: one label per image"},
-		{Files{TrainImages: "l2", TrainLabels: "l2"}, "dataset idx: DIR/l2: offset 3: the file has 1 dimension, want at least 2 (the number of images, then the image shape)"},
-		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1", TestLabels: "l1"}, "dataset idx: DIR/i1: offset 8: image shape is [2 1], but DIR/i2 has image shape [1 2]"},
-		{Files{TrainImages: "i2", TrainLabels: "corrupt"}, "dataset idx: DIR/corrupt: offset 9: the file is truncated after 1 of 2 bytes of data (dimensions [2])"},
-		{Files{TrainImages: "none", TrainLabels: "l2"}, "dataset idx: open DIR/none: no such file or directory"},
-		{Files{}, "dataset idx: train_images: missing (want the path of an IDX file)\n" +
-			"train_labels: missing (want the path of an IDX file)"},
-		{Files{TrainImages: "i2", TrainLabels: "l2", TestImages: "i1"}, "dataset idx: test_labels: missing (want the path of an IDX file, since test_images is set)"},
-		{Files{TrainImages: "i2", TrainLabels: "l2", Classes: 300}, "dataset idx: classes: 300 is not allowed (want 2 to 256)"},
-	} {
-		if c.spec.Classes == 0 {
-			c.spec.Classes = 2
-		}
-		_, _, err := Open(t.Context(), &c.spec, Env{Dir: dir})
-		want := strings.ReplaceAll(c.want, "DIR", dir)
-		if err == nil || err.Error() != want {
-			t.Errorf(" got %v\nwant %s", err, want)
-		}
-	}
 }

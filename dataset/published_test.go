@@ -50,16 +50,8 @@ func counts(t testing.TB, d Dataset) []int {
 func opened(t testing.TB, spec Spec, env Env) (train, test Dataset) {
 	t.Helper()
 	train, test, err := Open(t.Context(), spec, env)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		for _, d := range []Dataset{train, test} {
-			if p, ok := d.(*packed); ok {
-				p.Close()
-			}
-		}
-	})
+	must(t, err)
+	t.Cleanup(func() { must(t, Close(train, test)) })
 	return train, test
 }
 

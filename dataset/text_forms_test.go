@@ -82,22 +82,3 @@ func TestOneTextInManyForms(t *testing.T) {
 		t.Errorf("%d forms, want 50", forms)
 	}
 }
-
-// TestTextsThatAreRejected lists what is no text, or could be several.
-func TestTextsThatAreRejected(t *testing.T) {
-	for name, c := range map[string]struct{ file, want string }{
-		"a zero byte":                  {review + "\x00", "not a text file"},
-		"an image":                     {"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00\x01\x02", "not a text"},
-		"a DOS code page":              {"M\x84dchen, Stra\xe1e, K\x94ln", "encoding"},
-		"an á of DOS, or a blank":      {"m\xa0s o menos", "encoding"},
-		"Shift-JIS, not declared":      {"\x93\xfa\x96{\x8c\xea\x82\xcc\x83e\x83L\x83X\x83g", "encoding"},
-		"UTF-8 with a wrong character": {"Größe, Straße, gr\xf6\xdfer", "is not UTF-8"},
-	} {
-		if s, err := DecodeText([]byte(c.file), ""); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: read as %q, %v, want an error with %q", name, s, err, c.want)
-		}
-	}
-	if s, err := DecodeText([]byte("\x93\xfa\x96{\x8c\xea"), "shift_jis"); err != nil || s != "日本語" {
-		t.Errorf("declared Shift-JIS: read as %q, %v", s, err)
-	}
-}

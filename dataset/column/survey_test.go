@@ -2,6 +2,7 @@ package column
 
 import (
 	"fmt"
+	"math/big"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -155,4 +156,19 @@ func TestAZeroWithAUnitIsNotACategory(t *testing.T) {
 	if codes := surveyOf("0 %", "0", "5 %", "007").LeadingZeros(); codes.N != 1 || codes.Field != "007" {
 		t.Errorf("%+v", codes)
 	}
+}
+
+func TestSumsAreExact(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		values := rapid.SliceOfN(rapid.Float64Range(-1e30, 1e30), 1, 50).Draw(t, "values")
+		var s Sum
+		want := new(big.Rat)
+		for _, v := range values {
+			s.Add(v)
+			want.Add(want, new(big.Rat).SetFloat64(v))
+		}
+		if s.Rat().Cmp(want) != 0 {
+			t.Fatalf("sum of %v is %v, want %v", values, s.Rat(), want)
+		}
+	})
 }

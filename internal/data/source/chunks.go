@@ -122,6 +122,20 @@ func unpacked(in io.Reader) (io.Reader, error) {
 	return transform.NewReader(b, wide.NewDecoder()), nil
 }
 
+// ScanLines is like bufio.ScanLines, but accepts \n, \r\n and \r as line endings.
+func ScanLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	i := bytes.IndexAny(data, "\r\n")
+	switch {
+	case i < 0 && atEOF && len(data) > 0:
+		return len(data), data, nil
+	case i < 0, data[i] == '\r' && i+1 == len(data) && !atEOF:
+		return 0, nil, nil
+	case bytes.HasPrefix(data[i:], []byte("\r\n")):
+		return i + 2, data[:i], nil
+	}
+	return i + 1, data[:i], nil
+}
+
 // lineEnd returns an offset of at most limit at which to cut a text. No tokenizer merges a line break with the following letter,
 // so a cut there does not change the tokens. Without a nearby line break it cuts before whitespace, or at least between
 // characters.

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // maxLine is the size limit of a line of text, in bytes.
@@ -24,7 +25,7 @@ func (r *Reader) lines(path string, b *bufio.Reader) error {
 	}
 	s := bufio.NewScanner(b)
 	s.Buffer(nil, maxLine)
-	s.Split(anyLine)
+	s.Split(source.ScanLines)
 	for n, line := 0, 1; s.Scan(); line++ {
 		if text := bytes.Clone(s.Bytes()); len(bytes.TrimSpace(text)) == 0 {
 			err = r.blank(path, line)
@@ -51,20 +52,6 @@ func (r *Reader) blank(path string, line int) error {
 		return nil
 	}
 	return r.Use(Sample{File: path, Line: line})
-}
-
-// anyLine is like bufio.ScanLines, but accepts \n, \r\n and \r as line endings.
-func anyLine(data []byte, atEOF bool) (advance int, line []byte, err error) {
-	i := bytes.IndexAny(data, "\r\n")
-	switch {
-	case i < 0 && atEOF && len(data) > 0:
-		return len(data), data, nil
-	case i < 0, data[i] == '\r' && i+1 == len(data) && !atEOF:
-		return 0, nil, nil
-	case bytes.HasPrefix(data[i:], []byte("\r\n")):
-		return i + 2, data[:i], nil
-	}
-	return i + 1, data[:i], nil
 }
 
 // idx reads 8-bit images and scales them to [0, 1].
