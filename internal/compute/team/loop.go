@@ -85,7 +85,7 @@ func (l *lane) take(front bool) (part int, ok bool) {
 }
 
 // close waits until all parts are done. All of them must be taken.
-func (l *loop) close(wait *lookout, poll bool) {
+func (l *loop) close(wait *spinner, poll bool) {
 	l.width.Store(0)
 	done := func() bool { return l.left.Load() == 0 }
 	if !done() && !(poll && wait.poll(done)) {

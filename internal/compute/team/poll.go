@@ -6,13 +6,13 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
 
-// lookout polls for an event that another thread will trigger soon. Waking a sleeping thread takes 50 µs or more, which is longer
+// spinner polls for an event that another thread will trigger soon. Waking a sleeping thread takes 50 µs or more, which is longer
 // than many loops, and the scheduler may then move it to another CPU with a cold cache.
 //
 // If processes share the CPUs, the other thread may not be running, and polling delays it further. Under a CPU quota, polling
 // consumes the quota. So a search, from the first poll until work is found, is free only if it succeeds within shortSearch. All
 // other polling is charged to a credit, which grows by a small fraction of the process's CPU time.
-type lookout struct {
+type spinner struct {
 	threads int // that share the CPU time
 	credit  time.Duration
 	counted time.Time     // when credit was given last
@@ -31,7 +31,7 @@ const (
 )
 
 // poll begins or continues a search. It returns true as soon as ready does, and false if the search is given up.
-func (l *lookout) poll(ready func() bool) bool {
+func (l *spinner) poll(ready func() bool) bool {
 	if l.started.IsZero() {
 		now := time.Now()
 		if l.earn(now); l.credit < shortSearch {
@@ -51,21 +51,21 @@ func (l *lookout) poll(ready func() bool) bool {
 }
 
 // found ends a search with success.
-func (l *lookout) found() { l.end(max(0, l.spent-shortSearch)) }
+func (l *spinner) found() { l.end(max(0, l.spent-shortSearch)) }
 
 // end ends the search, if there is one, and charges price to the credit.
-func (l *lookout) end(price time.Duration) {
+func (l *spinner) end(price time.Duration) {
 	l.credit, l.started, l.spent = l.credit-price, time.Time{}, 0
 }
 
 // sleep ends a search and waits for a channel.
-func (l *lookout) sleep(wake <-chan struct{}) {
+func (l *spinner) sleep(wake <-chan struct{}) {
 	l.found()
 	<-wake
 }
 
 // earn credits a fraction of the CPU time used since the last call. If the system doesn't report CPU time, it uses the wall clock.
-func (l *lookout) earn(now time.Time) {
+func (l *spinner) earn(now time.Time) {
 	passed := now.Sub(l.counted)
 	if passed < countEvery {
 		return

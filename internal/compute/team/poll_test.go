@@ -8,7 +8,7 @@ import (
 )
 
 func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
-	l := lookout{threads: 1}
+	l := spinner{threads: 1}
 	searches, started := 0, time.Now()
 	for range 10000 {
 		polled := false
@@ -26,7 +26,7 @@ func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
 
 func TestOnlyShortSearchesAreFree(t *testing.T) {
 	for spent, price := range map[time.Duration]time.Duration{shortSearch: 0, shortSearch + time.Millisecond: time.Millisecond} {
-		l := lookout{credit: maxCredit, started: time.Now(), spent: spent}
+		l := spinner{credit: maxCredit, started: time.Now(), spent: spent}
 		if l.found(); l.credit != maxCredit-price {
 			t.Errorf("a success after %v has cost %v, want %v", spent, maxCredit-l.credit, price)
 		}
@@ -35,7 +35,7 @@ func TestOnlyShortSearchesAreFree(t *testing.T) {
 
 // A thread that sees loops come and go, and gets no part of any, doesn't poll for ever.
 func TestASearchEndsUnlessSomethingIsFound(t *testing.T) {
-	l := lookout{threads: 1, credit: maxCredit}
+	l := spinner{threads: 1, credit: maxCredit}
 	for l.poll(func() bool { return true }) {
 	}
 	if l.credit != reserve {

@@ -6,7 +6,7 @@ import "github.com/dlnode/dlnode/internal/compute/kernel"
 type Seat struct {
 	team    *Team
 	loop    *loop
-	lookout lookout // for the end of a loop
+	spinner spinner // for the end of a loop
 	large   int     // counts down the loops after the last large one
 }
 
@@ -49,7 +49,7 @@ func (s *Seat) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Sc
 	s.loop.open(threads, parts, do)
 	t.post(min(t.cpus, threads*t.busyThreads()))
 	s.loop.work(own, 0)
-	s.loop.close(&s.lookout, t.mayPoll)
+	s.loop.close(&s.spinner, t.mayPoll)
 }
 
 // ParallelFor calls do(0) to do(n-1), each once, on the caller's thread and on idle threads. It returns when all calls have

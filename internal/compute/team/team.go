@@ -11,7 +11,7 @@
 // The thread that submits a loop works on it too, and takes all unclaimed parts. So it never waits for a thread to wake up or be
 // scheduled, only for parts that are in progress. A loop is not split if no thread is idle, or if it is too short.
 //
-// An idle thread polls briefly before it sleeps: see lookout.
+// An idle thread polls briefly before it sleeps: see spinner.
 package team
 
 import (
@@ -68,7 +68,7 @@ type linePad [64]byte
 type thread struct {
 	index   int
 	scratch kernel.Scratch
-	lookout lookout
+	spinner spinner
 	asleep  atomic.Bool   // whoever resets it sends to wake
 	wake    chan struct{} // has capacity 1
 }
@@ -81,10 +81,10 @@ func New(c Config) *Team {
 		least: cmp.Or(c.LeastCost, defaultMinCost), tasks: newLoop(c.Threads),
 	}
 	for i := range c.Threads {
-		t.threads = append(t.threads, &thread{index: i, lookout: lookout{threads: c.Threads}, wake: make(chan struct{}, 1)})
+		t.threads = append(t.threads, &thread{index: i, spinner: spinner{threads: c.Threads}, wake: make(chan struct{}, 1)})
 	}
 	for range c.Threads + 1 {
-		t.seats = append(t.seats, &Seat{team: t, lookout: lookout{threads: c.Threads}, loop: newLoop(t.cpus)})
+		t.seats = append(t.seats, &Seat{team: t, spinner: spinner{threads: c.Threads}, loop: newLoop(t.cpus)})
 	}
 	for _, h := range t.threads[1:] {
 		t.wg.Go(func() { t.serve(h, t.closed.Load) })
@@ -140,7 +140,7 @@ func (t *Team) Tasks(n int, do func(i int)) {
 	})
 	t.post(n)
 	t.serve(caller, func() bool { return t.busy.Load() == 0 })
-	t.tasks.close(&caller.lookout, t.mayPoll)
+	t.tasks.close(&caller.spinner, t.mayPoll)
 }
 
 // ParallelFor is [Seat.ParallelFor] for goroutines without a seat. While one of them runs a loop, the others work alone.
@@ -163,8 +163,8 @@ func (t *Team) serve(h *thread, done func() bool) {
 			return
 		}
 		if t.work(h) {
-			h.lookout.found()
-		} else if !t.polls() || !h.lookout.poll(func() bool { return t.posted.Load() != seen || !t.polls() }) {
+			h.spinner.found()
+		} else if !t.polls() || !h.spinner.poll(func() bool { return t.posted.Load() != seen || !t.polls() }) {
 			t.sleep(h, seen)
 		}
 	}
@@ -195,7 +195,7 @@ func (t *Team) sleep(h *thread, seen uint64) {
 	if t.posted.Load() != seen {
 		t.wakeUp(h)
 	}
-	h.lookout.sleep(h.wake)
+	h.spinner.sleep(h.wake)
 }
 
 // post announces work for the given number of threads, and wakes as many as are missing.
