@@ -16,12 +16,7 @@ var (
 // ulp (GELU), 0.500001 ulp (ELU) and 0.500001 ulp (Swish).
 
 // LeakyReLU sets dst[i] to x[i] if x[i] > 0 and to x[i]*slope otherwise. dst may be x.
-func LeakyReLU(dst, x []float32, slope float32) {
-	same("LeakyReLU", len(x), len(dst))
-	for lo, hi := piece(0, len(x)); lo < hi; lo, hi = piece(hi, len(x)) {
-		leakyKernel.run(dst[lo:hi], x[lo:hi], x[lo:hi], slope)
-	}
-}
+func LeakyReLU(dst, x []float32, slope float32) { LeakyReLUGrad(dst, x, x, slope) }
 
 // LeakyReLUGrad sets dx[i] to dy[i] if y[i] > 0 and to dy[i]*slope otherwise; y is
 // LeakyReLU's result or its argument. dx may be dy.

@@ -321,7 +321,7 @@ func softmaxRowsGeneric(s, stats []float32, rows, stride, seen, slope, end int, 
 		}
 		clear(row[n:])
 		inverse := float32(0)
-		if total := tree32(&sum); total != 0 {
+		if total := tree(&sum); total != 0 {
 			inverse = 1 / total
 		}
 		stats[2*i], stats[2*i+1] = top, inverse
@@ -342,23 +342,13 @@ func softmaxRowsGradGeneric(s, d, stats []float32, rows, stride, seen, slope, en
 			w[j] = float32(power(float32((x-stats[2*i])*scale)) * stats[2*i+1])
 			sum[j%lanes] = fmath.FMA32(w[j], dw[j], sum[j%lanes])
 		}
-		mean := tree32(&sum) + 0 // no -0
+		mean := tree(&sum) + 0 // no -0
 		for j, x := range w[:n] {
 			dw[j] = float32(float32(x*(dw[j]-mean)) * factor)
 		}
 		clear(w[n:])
 		clear(dw[n:])
 	}
-}
-
-// tree32 adds 16 lanes, upper half onto lower half.
-func tree32(l *[lanes]float32) float32 {
-	for h := lanes / 2; h > 0; h /= 2 {
-		for j := range h {
-			l[j] += l[j+h]
-		}
-	}
-	return l[0]
 }
 
 // power returns 2^x for x ≤ 0, and +0 below -126.5. It rounds x to an integer k and approximates 2^(x-k) by a polynomial

@@ -89,7 +89,7 @@ func (a attentionCase) slow() (o, dq, dk, dv []float32) {
 				p[j] = float32(p[j] * inverse)
 				lanes16[j%lanes] = fmath.FMA32(p[j], dp[j], lanes16[j%lanes])
 			}
-			mean := tree32(&lanes16)
+			mean := tree(&lanes16)
 			for j := range p {
 				ds := float32(float32(p[j]*(dp[j]-mean)) * factor)
 				if a.at.Drop != nil {

@@ -38589,9 +38589,9 @@ end:
 	VZEROUPPER
 	RET
 
-// func foldCRC(state *[256]byte, p []byte)
+// func foldCRCAVX512(state *[256]byte, p []byte)
 // Requires: AVX, AVX512F, VPCLMULQDQ
-TEXT ·foldCRC(SB), $0-32
+TEXT ·foldCRCAVX512(SB), $0-32
 	MOVQ       state+0(FP), AX
 	MOVQ       p_base+8(FP), CX
 	MOVQ       p_len+16(FP), DX

@@ -49,7 +49,7 @@ import (
 	"math"
 )
 
-//go:generate sh -c "cd gen && go run . -set avx2 -out ../avx2_amd64.s -table ../avx2_amd64.go"
+//go:generate sh -c "cd gen && go run . -set avx2 -out ../avx2_amd64.s -table ../vec256.go"
 //go:generate sh -c "cd gen && go run . -set avx512 -out ../avx512_amd64.s -table ../avx512_amd64.go"
 //go:generate sh -c "cd gen && go run ./neon .."
 

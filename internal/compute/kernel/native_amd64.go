@@ -22,10 +22,13 @@ func native() []variant {
 // assembly returns a variant's code for a function of the table; nil if there is none, or
 // none that this CPU can run.
 func assembly(function, variant string) any {
-	if function == "foldCRC" && !cpu.X86.HasAVX512VPCLMULQDQ {
+	switch {
+	case variant == "generic", function == "foldCRC" && !cpu.X86.HasAVX512VPCLMULQDQ:
 		return nil
+	case variant == "avx512" && avx512Functions[function] != nil:
+		return avx512Functions[function]
 	}
-	return findAssembly(function, variant, avx2Functions, avx512Functions)
+	return vec256Functions[function]
 }
 
 // lacks lists the instruction sets that the AVX2 variant needs and that this CPU or its operating system does not support.

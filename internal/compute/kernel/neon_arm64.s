@@ -2,7 +2,7 @@
 
 #include "textflag.h"
 
-TEXT ·productNEON(SB), $16-8
+TEXT ·productVec256(SB), $16-8
 	MOVD $constants<>(SB), R0
 	MOVD w+0(FP), R1
 	MOVD 168(R1), R2
@@ -16711,7 +16711,7 @@ packfull6number:
 	FSTPQ (F22, F23), 32(R0)
 	RET
 
-TEXT ·winogradInputNEON(SB), $0-96
+TEXT ·winogradInputVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -16810,7 +16810,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·winogradInputGradNEON(SB), $0-96
+TEXT ·winogradInputGradVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -16941,7 +16941,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·winogradOutputNEON(SB), $0-96
+TEXT ·winogradOutputVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -17046,7 +17046,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·winogradOutputGradNEON(SB), $0-96
+TEXT ·winogradOutputGradVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -17129,7 +17129,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·winogradTapsNEON(SB), $0-96
+TEXT ·winogradTapsVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -17210,7 +17210,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·winogradTapsGradNEON(SB), $0-96
+TEXT ·winogradTapsGradVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
 	MOVD count+56(FP), R2
@@ -17304,7 +17304,7 @@ vectors:
 	BNE next
 	RET
 
-TEXT ·copyTilesNEON(SB), $0-56
+TEXT ·copyTilesVec256(SB), $0-56
 	MOVD dst+0(FP), R0
 	MOVD src+8(FP), R1
 	MOVD tiles+16(FP), R2
@@ -17333,7 +17333,7 @@ step:
 	BNE tile
 	RET
 
-TEXT ·prefetchNEON(SB), $0-16
+TEXT ·prefetchVec256(SB), $0-16
 	MOVD at+0(FP), R0
 	MOVD n+8(FP), R1
 	ADD R0, R1, R1
@@ -17346,7 +17346,7 @@ line:
 	BLO line
 	RET
 
-TEXT ·addNEON(SB), $0-48
+TEXT ·addVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
@@ -17397,7 +17397,7 @@ underloop:
 done:
 	RET
 
-TEXT ·sumF64NEON(SB), $0-72
+TEXT ·sumF64Vec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -17451,7 +17451,7 @@ underloop:
 done:
 	RET
 
-TEXT ·sumShortNEON(SB), $0-72
+TEXT ·sumShortVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -17519,7 +17519,7 @@ underloop:
 done:
 	RET
 
-TEXT ·sumShortsNEON(SB), $0-72
+TEXT ·sumShortsVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -17587,7 +17587,7 @@ underloop:
 done:
 	RET
 
-TEXT ·shortenNEON(SB), $0-56
+TEXT ·shortenVec256(SB), $0-56
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -17653,7 +17653,7 @@ done:
 	MOVD R0, lost+48(FP)
 	RET
 
-TEXT ·lengthenNEON(SB), $0-48
+TEXT ·lengthenVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -17709,7 +17709,7 @@ underloop:
 done:
 	RET
 
-TEXT ·roundAddNEON(SB), $0-68
+TEXT ·roundAddVec256(SB), $0-68
 	MOVD $constants<>(SB), R0
 	MOVD acc_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -17847,7 +17847,7 @@ done:
 	MOVW R0, top+64(FP)
 	RET
 
-TEXT ·roundNewNEON(SB), $0-68
+TEXT ·roundNewVec256(SB), $0-68
 	MOVD $constants<>(SB), R0
 	MOVD acc_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -17977,7 +17977,7 @@ done:
 	MOVW R0, top+64(FP)
 	RET
 
-TEXT ·narrowNEON(SB), $0-64
+TEXT ·narrowVec256(SB), $0-64
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -18102,7 +18102,7 @@ done:
 	MOVD R0, sum+56(FP)
 	RET
 
-TEXT ·narrowDivNEON(SB), $0-72
+TEXT ·narrowDivVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -18233,7 +18233,7 @@ done:
 	MOVD R0, sum+64(FP)
 	RET
 
-TEXT ·regridNEON(SB), $0-80
+TEXT ·regridVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -18391,7 +18391,7 @@ done:
 	MOVW R0, top+76(FP)
 	RET
 
-TEXT ·regridAddNEON(SB), $0-80
+TEXT ·regridAddVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -18556,7 +18556,7 @@ done:
 	MOVW R0, top+76(FP)
 	RET
 
-TEXT ·maxBitsNEON(SB), $0-28
+TEXT ·maxBitsVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
 	FMOVQ 400(R0), F0
@@ -18604,7 +18604,7 @@ done:
 	MOVW R0, ret+24(FP)
 	RET
 
-TEXT ·minusZeroNEON(SB), $0-28
+TEXT ·minusZeroVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
 	FMOVQ 400(R0), F0
@@ -18652,7 +18652,7 @@ done:
 	MOVW R0, ret+24(FP)
 	RET
 
-TEXT ·unitNEON(SB), $0-48
+TEXT ·unitVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
@@ -18683,7 +18683,7 @@ loop:
 done:
 	RET
 
-TEXT ·reluNEON(SB), $0-48
+TEXT ·reluVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -18726,7 +18726,7 @@ underloop:
 done:
 	RET
 
-TEXT ·reluGradNEON(SB), $0-72
+TEXT ·reluGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -18783,7 +18783,7 @@ underloop:
 done:
 	RET
 
-TEXT ·expNEON(SB), $0-48
+TEXT ·expVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -19189,7 +19189,7 @@ underone:
 done:
 	RET
 
-TEXT ·tanhNEON(SB), $0-48
+TEXT ·tanhVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -19643,7 +19643,7 @@ underone:
 done:
 	RET
 
-TEXT ·sigmoidNEON(SB), $0-48
+TEXT ·sigmoidVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -20081,7 +20081,7 @@ underone:
 done:
 	RET
 
-TEXT ·logNEON(SB), $0-48
+TEXT ·logVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -20523,7 +20523,7 @@ underone:
 done:
 	RET
 
-TEXT ·eluNEON(SB), $0-48
+TEXT ·eluVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -20975,7 +20975,7 @@ underone:
 done:
 	RET
 
-TEXT ·geluNEON(SB), $0-48
+TEXT ·geluVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -21742,7 +21742,7 @@ underone:
 done:
 	RET
 
-TEXT ·geluGradNEON(SB), $0-72
+TEXT ·geluGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -22549,7 +22549,7 @@ underone:
 done:
 	RET
 
-TEXT ·swishNEON(SB), $0-48
+TEXT ·swishVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -23005,7 +23005,7 @@ underone:
 done:
 	RET
 
-TEXT ·swishGradNEON(SB), $0-72
+TEXT ·swishGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -23499,7 +23499,7 @@ underone:
 done:
 	RET
 
-TEXT ·geluTanhNEON(SB), $0-48
+TEXT ·geluTanhVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -23983,7 +23983,7 @@ underone:
 done:
 	RET
 
-TEXT ·geluTanhGradNEON(SB), $0-72
+TEXT ·geluTanhGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -24541,7 +24541,7 @@ underone:
 done:
 	RET
 
-TEXT ·sigmoidGradNEON(SB), $0-72
+TEXT ·sigmoidGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -24603,7 +24603,7 @@ underloop:
 done:
 	RET
 
-TEXT ·tanhGradNEON(SB), $0-72
+TEXT ·tanhGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -24665,7 +24665,7 @@ underloop:
 done:
 	RET
 
-TEXT ·multiplyNEON(SB), $0-72
+TEXT ·multiplyVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -24717,7 +24717,7 @@ underloop:
 done:
 	RET
 
-TEXT ·eluGradNEON(SB), $0-72
+TEXT ·eluGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -24787,7 +24787,7 @@ underloop:
 done:
 	RET
 
-TEXT ·relu6NEON(SB), $0-48
+TEXT ·relu6Vec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -24850,7 +24850,7 @@ underloop:
 done:
 	RET
 
-TEXT ·relu6GradNEON(SB), $0-72
+TEXT ·relu6GradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -24918,7 +24918,7 @@ underloop:
 done:
 	RET
 
-TEXT ·hardSigmoidNEON(SB), $0-48
+TEXT ·hardSigmoidVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -25055,7 +25055,7 @@ underone:
 done:
 	RET
 
-TEXT ·hardSigmoidGradNEON(SB), $0-72
+TEXT ·hardSigmoidGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -25129,7 +25129,7 @@ underloop:
 done:
 	RET
 
-TEXT ·hardSwishNEON(SB), $0-48
+TEXT ·hardSwishVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -25276,7 +25276,7 @@ underone:
 done:
 	RET
 
-TEXT ·hardSwishGradNEON(SB), $0-72
+TEXT ·hardSwishGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -25449,7 +25449,7 @@ underone:
 done:
 	RET
 
-TEXT ·softplusNEON(SB), $0-48
+TEXT ·softplusVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -26142,7 +26142,7 @@ underone:
 done:
 	RET
 
-TEXT ·softplusGradNEON(SB), $0-72
+TEXT ·softplusGradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -26608,7 +26608,7 @@ underone:
 done:
 	RET
 
-TEXT ·leakyNEON(SB), $0-76
+TEXT ·leakyVec256(SB), $0-76
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -26674,7 +26674,7 @@ underloop:
 done:
 	RET
 
-TEXT ·preluNEON(SB), $0-72
+TEXT ·preluVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -26736,7 +26736,7 @@ underloop:
 done:
 	RET
 
-TEXT ·preluGradNEON(SB), $0-96
+TEXT ·preluGradVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -26805,7 +26805,7 @@ underloop:
 done:
 	RET
 
-TEXT ·preluSlopeNEON(SB), $0-72
+TEXT ·preluSlopeVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD sum_base+0(FP), R1
 	MOVD dy_base+24(FP), R25
@@ -26874,7 +26874,7 @@ underloop:
 done:
 	RET
 
-TEXT ·blendNEON(SB), $0-80
+TEXT ·blendVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -26938,7 +26938,7 @@ underloop:
 done:
 	RET
 
-TEXT ·scaleNEON(SB), $0-52
+TEXT ·scaleVec256(SB), $0-52
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -26985,7 +26985,7 @@ underloop:
 done:
 	RET
 
-TEXT ·lessNEON(SB), $0-52
+TEXT ·lessVec256(SB), $0-52
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -27032,7 +27032,7 @@ underloop:
 done:
 	RET
 
-TEXT ·divideNEON(SB), $0-52
+TEXT ·divideVec256(SB), $0-52
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -27079,7 +27079,7 @@ underloop:
 done:
 	RET
 
-TEXT ·sumLanesNEON(SB), $0-152
+TEXT ·sumLanesVec256(SB), $0-152
 	MOVD x_base+64(FP), R0
 	MOVD x_len+72(FP), R1
 	MOVD $l_0+0(FP), R2
@@ -27107,7 +27107,7 @@ underloop:
 	FSTPQ (F2, F3), (R0)
 	RET
 
-TEXT ·squareLanesNEON(SB), $0-152
+TEXT ·squareLanesVec256(SB), $0-152
 	MOVD x_base+64(FP), R0
 	MOVD x_len+72(FP), R1
 	MOVD $l_0+0(FP), R2
@@ -27143,7 +27143,7 @@ underloop:
 	FSTPQ (F2, F3), (R0)
 	RET
 
-TEXT ·maxKeyNEON(SB), $0-28
+TEXT ·maxKeyVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
 	MOVD x_len+8(FP), R2
@@ -27201,7 +27201,7 @@ underloop:
 	MOVW R0, ret+24(FP)
 	RET
 
-TEXT ·adamNEON(SB), $0-132
+TEXT ·adamVec256(SB), $0-132
 	MOVD $constants<>(SB), R0
 	MOVD p_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -28298,7 +28298,7 @@ numbers:
 	ADD $512, R3, R3
 	JMP block
 
-TEXT ·lstmForwardNEON(SB), $0-192
+TEXT ·lstmForwardVec256(SB), $0-192
 	MOVD $constants<>(SB), R0
 	MOVD i_base+0(FP), R1
 	MOVD f_base+24(FP), R2
@@ -29105,7 +29105,7 @@ underloop:
 done:
 	RET
 
-TEXT ·lstmBackwardNEON(SB), $0-192
+TEXT ·lstmBackwardVec256(SB), $0-192
 	MOVD $constants<>(SB), R0
 	MOVD i_base+0(FP), R1
 	MOVD f_base+24(FP), R2
@@ -29393,7 +29393,7 @@ underloop:
 done:
 	RET
 
-TEXT ·gruForwardNEON(SB), $0-144
+TEXT ·gruForwardVec256(SB), $0-144
 	MOVD $constants<>(SB), R0
 	MOVD z_base+0(FP), R1
 	MOVD r_base+24(FP), R2
@@ -29903,7 +29903,7 @@ underloop:
 done:
 	RET
 
-TEXT ·gruBackwardNEON(SB), $0-144
+TEXT ·gruBackwardVec256(SB), $0-144
 	MOVD $constants<>(SB), R0
 	MOVD z_base+0(FP), R1
 	MOVD r_base+24(FP), R2
@@ -30152,7 +30152,7 @@ underloop:
 done:
 	RET
 
-TEXT ·poolMaxNEON(SB), $0-160
+TEXT ·poolMaxVec256(SB), $0-160
 	MOVD $constants<>(SB), R0
 	MOVD w_x_base+0(FP), R1
 	MOVD w_y_base+24(FP), R2
@@ -30322,7 +30322,7 @@ next:
 	BNE pixel
 	RET
 
-TEXT ·poolMaxGradNEON(SB), $0-160
+TEXT ·poolMaxGradVec256(SB), $0-160
 	MOVD $constants<>(SB), R0
 	MOVD w_x_base+0(FP), R1
 	MOVD w_y_base+24(FP), R2
@@ -30469,7 +30469,7 @@ next:
 	BNE pixel
 	RET
 
-TEXT ·poolAverageNEON(SB), $0-160
+TEXT ·poolAverageVec256(SB), $0-160
 	MOVD $constants<>(SB), R0
 	MOVD w_x_base+0(FP), R1
 	MOVD w_y_base+24(FP), R2
@@ -30587,7 +30587,7 @@ next:
 	BNE pixel
 	RET
 
-TEXT ·poolAverageGradNEON(SB), $0-160
+TEXT ·poolAverageGradVec256(SB), $0-160
 	MOVD $constants<>(SB), R0
 	MOVD w_x_base+0(FP), R1
 	MOVD w_y_base+24(FP), R2
@@ -30702,7 +30702,7 @@ next:
 	BNE pixel
 	RET
 
-TEXT ·filterNEON(SB), $32-200
+TEXT ·filterVec256(SB), $32-200
 	MOVD $constants<>(SB), R0
 	MOVD f_x_base+0(FP), R1
 	MOVD f_y_base+48(FP), R2
@@ -32979,7 +32979,7 @@ tile1end:
 	MOVD R8, 32(RSP)
 	JMP next
 
-TEXT ·filterGradNEON(SB), $0-200
+TEXT ·filterGradVec256(SB), $0-200
 	MOVD $constants<>(SB), R0
 	MOVD f_x_base+0(FP), R1
 	MOVD f_y_base+48(FP), R2
@@ -35976,7 +35976,7 @@ taps2x5fewpixel:
 taps2x5end:
 	RET
 
-TEXT ·sumRowsNEON(SB), $0-64
+TEXT ·sumRowsVec256(SB), $0-64
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -36128,7 +36128,7 @@ tailrow:
 done:
 	RET
 
-TEXT ·normSumsNEON(SB), $0-112
+TEXT ·normSumsVec256(SB), $0-112
 	MOVD $constants<>(SB), R0
 	MOVD sum_base+0(FP), R1
 	MOVD square_base+24(FP), R2
@@ -36373,7 +36373,7 @@ row:
 done:
 	RET
 
-TEXT ·normApplyNEON(SB), $0-144
+TEXT ·normApplyVec256(SB), $0-144
 	MOVD $constants<>(SB), R0
 	MOVD y_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -36578,7 +36578,7 @@ next:
 	BNE row
 	RET
 
-TEXT ·normGradSumsNEON(SB), $0-136
+TEXT ·normGradSumsVec256(SB), $0-136
 	MOVD $constants<>(SB), R0
 	MOVD sum_base+0(FP), R1
 	MOVD along_base+24(FP), R2
@@ -36856,7 +36856,7 @@ row:
 done:
 	RET
 
-TEXT ·normGradNEON(SB), $16-176
+TEXT ·normGradVec256(SB), $16-176
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -37097,7 +37097,7 @@ next:
 	BNE row
 	RET
 
-TEXT ·rowSumsNEON(SB), $0-48
+TEXT ·rowSumsVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
 	WORD $0x6f00e400 // movi v0.2d, #0x0
@@ -37321,7 +37321,7 @@ done:
 	FMOVD F0, square+40(FP)
 	RET
 
-TEXT ·rowApplyNEON(SB), $0-112
+TEXT ·rowApplyVec256(SB), $0-112
 	MOVD $constants<>(SB), R0
 	MOVD y_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -37414,7 +37414,7 @@ underloop:
 done:
 	RET
 
-TEXT ·rowGradSumsNEON(SB), $0-152
+TEXT ·rowGradSumsVec256(SB), $0-152
 	MOVD $constants<>(SB), R0
 	MOVD plain_base+0(FP), R1
 	MOVD along_base+24(FP), R2
@@ -37860,7 +37860,7 @@ done:
 	FMOVD F0, dot+144(FP)
 	RET
 
-TEXT ·rowGradColumnsNEON(SB), $0-160
+TEXT ·rowGradColumnsVec256(SB), $0-160
 	MOVD $constants<>(SB), R0
 	MOVD sum_base+0(FP), R1
 	MOVD along_base+24(FP), R2
@@ -38172,7 +38172,7 @@ row:
 done:
 	RET
 
-TEXT ·rowGradNEON(SB), $0-128
+TEXT ·rowGradVec256(SB), $0-128
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -38293,7 +38293,7 @@ underloop:
 done:
 	RET
 
-TEXT ·gelu32NEON(SB), $0-48
+TEXT ·gelu32Vec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -38551,7 +38551,7 @@ underloop:
 done:
 	RET
 
-TEXT ·gelu32GradNEON(SB), $0-72
+TEXT ·gelu32GradVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dy_base+24(FP), R2
@@ -38826,7 +38826,7 @@ underloop:
 done:
 	RET
 
-TEXT ·softmaxRowsNEON(SB), $0-92
+TEXT ·softmaxRowsVec256(SB), $0-92
 	MOVD $constants<>(SB), R0
 	MOVD s_base+0(FP), R1
 	MOVD seen+64(FP), R2
@@ -39185,7 +39185,7 @@ clearend:
 	BNE row
 	RET
 
-TEXT ·softmaxRowsGradNEON(SB), $0-120
+TEXT ·softmaxRowsGradVec256(SB), $0-120
 	MOVD $constants<>(SB), R0
 	MOVD s_base+0(FP), R1
 	MOVD d_base+24(FP), R2
@@ -39572,7 +39572,7 @@ clearend:
 	BNE row
 	RET
 
-TEXT ·dropNEON(SB), $0-72
+TEXT ·dropVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -40259,7 +40259,7 @@ underloop:
 done:
 	RET
 
-TEXT ·mulRowsNEON(SB), $0-80
+TEXT ·mulRowsVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -40367,7 +40367,7 @@ next:
 	BNE row
 	RET
 
-TEXT ·addRowsNEON(SB), $0-80
+TEXT ·addRowsVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -40475,7 +40475,7 @@ next:
 	BNE row
 	RET
 
-TEXT ·maximumNEON(SB), $0-72
+TEXT ·maximumVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
@@ -40541,7 +40541,7 @@ underloop:
 done:
 	RET
 
-TEXT ·maximumGradNEON(SB), $0-96
+TEXT ·maximumGradVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD dx_base+0(FP), R1
 	MOVD dm_base+24(FP), R2
@@ -40622,7 +40622,7 @@ underloop:
 done:
 	RET
 
-TEXT ·momentumNEON(SB), $0-80
+TEXT ·momentumVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD p_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -40708,7 +40708,7 @@ underloop:
 done:
 	RET
 
-TEXT ·nesterovNEON(SB), $0-80
+TEXT ·nesterovVec256(SB), $0-80
 	MOVD $constants<>(SB), R0
 	MOVD p_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -40802,7 +40802,7 @@ underloop:
 done:
 	RET
 
-TEXT ·rmspropNEON(SB), $0-88
+TEXT ·rmspropVec256(SB), $0-88
 	MOVD $constants<>(SB), R0
 	MOVD p_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -40912,7 +40912,7 @@ underloop:
 done:
 	RET
 
-TEXT ·rmspropUnderNEON(SB), $0-88
+TEXT ·rmspropUnderVec256(SB), $0-88
 	MOVD $constants<>(SB), R0
 	MOVD p_base+0(FP), R1
 	MOVD g_base+24(FP), R25
@@ -41022,7 +41022,7 @@ underloop:
 done:
 	RET
 
-TEXT ·pack64NEON(SB), $520-56
+TEXT ·pack64Vec256(SB), $520-56
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -41933,7 +41933,7 @@ end:
 	MOVD R0, ret+48(FP)
 	RET
 
-TEXT ·unpack64NEON(SB), $72-64
+TEXT ·unpack64Vec256(SB), $72-64
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
@@ -42659,7 +42659,7 @@ end:
 	MOVD R0, read+56(FP)
 	RET
 
-TEXT ·unpackAdd64NEON(SB), $72-64
+TEXT ·unpackAdd64Vec256(SB), $72-64
 	MOVD $constants<>(SB), R0
 	MOVD acc_base+0(FP), R1
 	MOVD src_base+24(FP), R2
@@ -43481,7 +43481,7 @@ end:
 	MOVD R0, read+56(FP)
 	RET
 
-TEXT ·pack32NEON(SB), $520-56
+TEXT ·pack32Vec256(SB), $520-56
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
@@ -44520,7 +44520,7 @@ end:
 	MOVD R0, ret+48(FP)
 	RET
 
-TEXT ·unpack32NEON(SB), $72-64
+TEXT ·unpack32Vec256(SB), $72-64
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
@@ -45322,7 +45322,7 @@ end:
 	MOVD R0, read+56(FP)
 	RET
 
-TEXT ·transposeNEON(SB), $0-40
+TEXT ·transposeVec256(SB), $0-40
 	MOVD dst+0(FP), R0
 	MOVD src+8(FP), R1
 	MOVD blocks+16(FP), R2
@@ -45410,7 +45410,7 @@ loop:
 	BNE loop
 	RET
 
-TEXT ·quantizeNEON(SB), $0-40
+TEXT ·quantizeVec256(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
 	FMOVQ 2304(R0), F0

@@ -97,16 +97,6 @@ func RowGrad(dx, dy, x []float32, scale []float64, mean, inv, p, q float64) {
 	}
 }
 
-// tree adds 16 lanes, upper half onto lower half.
-func tree(l *[lanes]float64) float64 {
-	for h := lanes / 2; h > 0; h /= 2 {
-		for j := range h {
-			l[j] += l[j+h]
-		}
-	}
-	return l[0]
-}
-
 func rowSumsGeneric(x []float32, at float64) (sum, square float64) {
 	var a, b [lanes]float64
 	for i, v := range x {

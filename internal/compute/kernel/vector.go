@@ -124,12 +124,17 @@ func Sum(x []float32) float32 {
 	for j, e := range x[whole:] {
 		l[j] += e
 	}
+	return quiet32(tree(&l))
+}
+
+// tree adds 16 lanes, upper half onto lower half.
+func tree[T float32 | float64](l *[lanes]T) T {
 	for h := lanes / 2; h > 0; h /= 2 {
 		for j := range h {
 			l[j] += l[j+h]
 		}
 	}
-	return quiet32(l[0])
+	return l[0]
 }
 
 // sumLanesGeneric adds x, whole sixteens, to the lanes.

@@ -134,19 +134,6 @@ func geluGrad64(s isa, x []VecVirtual) {
 	}
 }
 
-// where64 replaces into by from where a compares with b.
-func (s isa) where64(predicate U8, a, b, from, into VecVirtual) {
-	if s.wide {
-		k := K()
-		VCMPPD(predicate, b, a, k)
-		VMOVAPD(from, k, into)
-		return
-	}
-	t := s.vec()
-	VCMPPD(predicate, b, a, t)
-	VBLENDVPD(t, from, into, into)
-}
-
 // negative returns -x for each.
 func (s isa) negative(x []VecVirtual) []VecVirtual {
 	y := make([]VecVirtual, len(x))
@@ -226,39 +213,8 @@ func log64(s isa, x []VecVirtual) {
 // logCoeff are 2/15 down to 2/1.
 var logCoeff = []float64{2.0 / 15, 2.0 / 13, 2.0 / 11, 2.0 / 9, 2.0 / 7, 2.0 / 5, 2.0 / 3, 2}
 
-const (
-	notGE   = U8(9)    // less, or unordered
-	greater = U8(0x1e) // and ordered
-)
-
-// gradient writes a function of dy and y, both float32 as all it computes: f returns
-// the result from d and v, which it may overwrite.
-func gradient(s isa, name string, f func(d, v VecVirtual) VecVirtual) {
-	two(s, name, "dx", "dy", "y", f)
-}
-
-// two is gradient for parameters of any name.
-func two(s isa, name, to, from, with string, f func(d, v VecVirtual) VecVirtual) {
-	s.function(name)
-	dst, x, y := open(to, 4), open(from, 4), open(with, 4)
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	walk(with, s.lanes(4), []stream{dst, x, y}, s.narrow, func(k []*mask) {
-		r := f(s.get(x, s.vec(), pick(k, 0)), s.get(y, s.vec(), pick(k, 0)))
-		s.quiet32(r, nan, t)
-		s.store(r, dst.mem(), pick(k, 0), 4)
-	})
-	finish()
-}
-
-func times(s isa) {
-	two(s, "multiply", "dst", "x", "y", func(d, v VecVirtual) VecVirtual {
-		VMULPS(v, d, d)
-		return d
-	})
-}
-
 func sigmoidGrad(s isa) {
-	gradient(s, "sigmoidGrad", func(d, v VecVirtual) VecVirtual {
+	s.binary("sigmoidGrad", func(d, v VecVirtual) VecVirtual {
 		VMULPS(v, d, d)
 		VSUBPS(v, s.ones(), v)
 		VMULPS(v, d, d)
@@ -267,7 +223,7 @@ func sigmoidGrad(s isa) {
 }
 
 func tanhGrad(s isa) {
-	gradient(s, "tanhGrad", func(d, v VecVirtual) VecVirtual {
+	s.binary("tanhGrad", func(d, v VecVirtual) VecVirtual {
 		VMULPS(v, v, v)
 		VSUBPS(v, s.ones(), v)
 		VMULPS(v, d, d)
@@ -279,7 +235,7 @@ func tanhGrad(s isa) {
 func (s isa) ones() VecVirtual { return all32bits(s.vec(), one32) }
 
 func eluGrad(s isa) {
-	gradient(s, "eluGrad", func(d, v VecVirtual) VecVirtual {
+	s.binary("eluGrad", func(d, v VecVirtual) VecVirtual {
 		low := s.vec()
 		VADDPS(s.ones(), v, low)
 		VMULPS(low, d, low)
@@ -288,84 +244,60 @@ func eluGrad(s isa) {
 	})
 }
 
-// wherePositive replaces into by from where v > 0.
-func (s isa) wherePositive(v, from, into VecVirtual) {
-	zero := s.zero()
-	if s.wide {
-		k := K()
-		VCMPPS(greater, zero, v, k)
-		VMOVAPS(from, k, into)
-		return
-	}
-	VCMPPS(greater, zero, v, zero)
-	VBLENDVPS(zero, from, into, into)
-}
-
 // leaky scales x where y is not above 0.
 func leaky(s isa) {
-	s.function("leaky")
-	dst, x, y := open("dst", 4), open("x", 4), open("y", 4)
-	slope, nan, t := s.vec(), all32bits(s.vec(), nan32), s.vec()
-	VBROADCASTSS(address(Param("slope")), slope)
-	walk("x", s.lanes(4), []stream{dst, x, y}, s.narrow, func(k []*mask) {
-		v, low := s.get(x, s.vec(), pick(k, 0)), s.vec()
-		VMULPS(slope, v, low)
-		s.wherePositive(s.get(y, s.vec(), pick(k, 0)), v, low)
-		s.quiet32(low, nan, t)
-		s.store(low, dst.mem(), pick(k, 0), 4)
+	s.formula("leaky", "x", func(arg argument) VecVirtual {
+		v, low := arg("x"), s.vec()
+		VMULPS(arg("slope"), v, low)
+		s.wherePositive(arg("y"), v, low)
+		return low
 	})
-	finish()
 }
 
-// sumLanes adds x to sixteen lanes.
-func sumLanes(s isa) {
-	s.function("sumLanes")
-	x := open("x", 4)
-	n := Load(Param("x").Len(), GP64()).(GPVirtual)
-	var sums []VecVirtual
-	for i := range 16 / s.lanes(4) {
-		sums = append(sums, s.vec())
-		VMOVUPS(address(Param("l").Index(i*s.lanes(4))), sums[i])
-	}
-	repeat("loop", n, 16, []stream{x}, func([]*mask) {
-		for i, v := range sums {
-			VADDPS(x.at(i*s.lanes(4)), v, v)
-		}
+func prelu(s isa) {
+	s.binary("prelu", func(x, slope VecVirtual) VecVirtual {
+		VMULPS(slope, x, slope)
+		s.wherePositive(x, x, slope)
+		return slope
 	})
-	for i, v := range sums {
-		VMOVUPS(v, address(ReturnIndex(0).Index(i*s.lanes(4))))
-	}
-	finish()
 }
 
-// maxKey returns the greatest of x, of which there are whole sixteens, as integers
-// that are ordered as the numbers are, with -0 below +0 and NaN above all.
-func maxKey(s isa) {
-	s.function("maxKey")
-	x := open("x", 4)
-	n := Load(Param("x").Len(), GP64()).(GPVirtual)
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	abs := all32bits(s.vec(), 0x7fffffff)
-	var top []VecVirtual
-	for range 16 / s.lanes(4) {
-		top = append(top, all32bits(s.vec(), 0x80000000))
-	}
-	repeat("loop", n, 16, []stream{x}, func([]*mask) {
-		for i, m := range top {
-			v, sign := s.vec(), s.vec()
-			VMOVUPS(x.at(i*s.lanes(4)), v)
-			s.quiet32(v, nan, t)
-			VPSRAD(U8(31), v, sign)
-			VANDPS(abs, sign, sign)
-			VXORPS(sign, v, v)
-			VPMAXSD(v, m, m)
-		}
+func preluGrad(s isa) {
+	s.formula("preluGrad", "x", func(arg argument) VecVirtual {
+		d, low := arg("dy"), arg("slope")
+		VMULPS(low, d, low)
+		s.wherePositive(arg("x"), d, low)
+		return low
 	})
-	for _, m := range top[1:] {
-		VPMAXSD(m, top[0], top[0])
-	}
-	r := GP32()
-	VMOVD(s.fold(top[0], 4, func(from, into VecVirtual) { VPMAXSD(from, into, into) }), r)
-	Store(r, ReturnIndex(0))
-	finish()
+}
+
+// preluSlope adds +0 where x is positive, as the portable code does: that turns -0 into +0.
+func preluSlope(s isa) {
+	s.formula("preluSlope", "x", func(arg argument) VecVirtual {
+		d, v := arg("dy"), arg("x")
+		VMULPS(v, d, d)
+		s.wherePositive(v, s.zero(), d)
+		VADDPS(arg("sum"), d, d)
+		return d
+	})
+}
+
+func relu(s isa) {
+	e, zero := s.elements("relu"), s.zero32()
+	e.each("x", func() {
+		v := e.read("x")
+		VMAXPS(zero, v, v) // of NaN and 0, and of two zeros, the first operand written
+		e.write(v, "dst")
+	})
+}
+
+func reluGrad(s isa) {
+	e := s.elements("reluGrad")
+	e.holdNaN()
+	zero := s.zero32()
+	e.each("y", func() {
+		v, d := e.read("y"), e.quiet(e.read("dy"))
+		s.keep(greater, v, zero, d, v)
+		e.write(d, "dx")
+	})
 }

@@ -22,7 +22,7 @@ func adam(s isa) {
 	s.function("adam")
 	p, g, m, v := open("p", 4), open("g", 4), open("m", 4), open("v", 4)
 	streams := []stream{p, g, m, v}
-	n, left := Load(Param("g").Len(), GP64()).(GPVirtual), GP64()
+	n, left := length("g"), GP64()
 	Label("block")
 	MOVQ(n, left)
 	CMPQ(n, U32(adamBlock))
@@ -118,8 +118,7 @@ func (s isa) noted() noted {
 		KXORW(n.any, n.any, n.any)
 		return n
 	}
-	v := s.vec()
-	VXORPS(v, v, v)
+	v := s.zero32()
 	n.any = v
 	return n
 }
@@ -153,8 +152,7 @@ var adamConstants = []string{"beta1", "rest1", "beta2", "rest2", "c2", "eps", "c
 func (s isa) adamQuick(p, g, m, v stream) {
 	constants := map[string]VecVirtual{}
 	for _, field := range adamConstants {
-		constants[field] = s.vec()
-		VBROADCASTSS(address(Param("c").Field(field)), constants[field])
+		constants[field] = s.repeated(Param("c").Field(field))
 	}
 	get := func(field string, _ VecVirtual) VecVirtual { return constants[field] }
 	bad, turn := s.noted(), 0

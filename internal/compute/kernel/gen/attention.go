@@ -23,18 +23,15 @@ func openWeightRows(s isa, name string, vectors ...string) *weightRows {
 	s.function(name)
 	r := &weightRows{s: s, seen: GP64(), j: GP64(), left: GP64(), end: GP64(), scale: s.vec(), top: s.vec(), by: s.vec()}
 	for _, v := range vectors {
-		r.rows = append(r.rows, Load(Param(v).Base(), GP64()).(GPVirtual))
+		r.rows = append(r.rows, integer(Param(v).Base()))
 	}
 	Load(Param("seen"), r.seen)
 	Load(Param("end"), r.end)
 	SHLQ(U8(2), r.end)
 	VBROADCASTSS(address(Param("scale")), r.scale)
-	r.limit, r.magic = all32(s.vec(), powerLimit), all32(s.vec(), powerMagic)
+	r.limit, r.magic = s.all32(powerLimit), s.all32(powerMagic)
 	return r
 }
-
-// all32 returns v with x in every lane.
-func all32(v VecVirtual, x float32) VecVirtual { return all32bits(v, math.Float32bits(x)) }
 
 // each writes a loop over the elements that a row sees. Masks are those of the parts.
 func (r *weightRows) each(name string, turn func(k []*mask)) {
@@ -77,8 +74,7 @@ func (r *weightRows) at(row, part int) Mem {
 
 // clear writes +0 from where each has ended to the end.
 func (r *weightRows) clear(name string) {
-	zero := r.s.vec()
-	VXORPS(zero, zero, zero)
+	zero := r.s.zero32()
 	Label(name)
 	CMPQ(r.j, r.end)
 	JGE(LabelRef(name + "end"))
@@ -145,7 +141,7 @@ const (
 func (s isa) power32(x []VecVirtual, limit, magic VecVirtual) []VecVirtual {
 	f, y := make([]VecVirtual, len(x)), make([]VecVirtual, len(x))
 	for i := range x {
-		f[i], y[i] = s.vec(), all32(s.vec(), 0x1.5bba18p-10)
+		f[i], y[i] = s.vec(), s.all32(0x1.5bba18p-10)
 		VMAXPS(x[i], limit, x[i]) // of NaN and a number, the first operand written
 		VADDPS(magic, x[i], f[i])
 	}
@@ -155,7 +151,7 @@ func (s isa) power32(x []VecVirtual, limit, magic VecVirtual) []VecVirtual {
 		VSUBPS(t, x[i], x[i])
 	}
 	for _, c := range []float32{0x1.3cea88p-7, 0x1.c6b752p-5, 0x1.ebf9bcp-3, 0x1.62e42ap-1, 1} {
-		next := all32(s.vec(), c)
+		next := s.all32(c)
 		for i := range x {
 			VFMADD213PS(next, x[i], y[i])
 		}
@@ -168,26 +164,25 @@ func (s isa) power32(x []VecVirtual, limit, magic VecVirtual) []VecVirtual {
 	return y
 }
 
-// sum32 adds sixteen lanes as a tree.
-func (s isa) sum32(lanes []VecVirtual) VecVirtual {
+// fold32 joins sixteen lanes as a tree.
+func (s isa) fold32(lanes []VecVirtual, op func(...Op)) VecVirtual {
 	if len(lanes) == 2 {
-		VADDPS(lanes[1], lanes[0], lanes[0])
+		op(lanes[1], lanes[0], lanes[0])
 	}
-	return s.fold(lanes[0], 4, func(from, into VecVirtual) { VADDPS(from, into, into) })
+	return s.fold(lanes[0], 4, op)
 }
 
 func (r *weightRows) zeros() []VecVirtual {
 	v := make([]VecVirtual, r.parts())
 	for i := range v {
-		v[i] = r.s.vec()
-		VXORPS(v[i], v[i], v[i])
+		v[i] = r.s.zero32()
 	}
 	return v
 }
 
 func softmaxRows(s isa) {
 	r := openWeightRows(s, "softmaxRows", "s")
-	stats, least := Load(Param("stats").Base(), GP64()).(GPVirtual), all32(s.vec(), -math.MaxFloat32)
+	stats, least := integer(Param("stats").Base()), s.all32(-math.MaxFloat32)
 	Label("row")
 	top := make([]VecVirtual, r.parts())
 	for i := range top {
@@ -209,11 +204,7 @@ func softmaxRows(s isa) {
 			}
 		}
 	})
-	greater := func(from, into VecVirtual) { VMAXPS(from, into, into) }
-	if len(top) == 2 {
-		greater(top[1], top[0])
-	}
-	most, zero := s.fold(top[0], 4, greater), XMM()
+	most, zero := s.fold32(top, VMAXPS), XMM()
 	VXORPS(zero, zero, zero)
 	VADDSS(zero, most, most)
 	VMOVSS(most, Mem{Base: stats})
@@ -226,7 +217,7 @@ func softmaxRows(s isa) {
 		}
 	})
 	r.clear("clear")
-	total, inverse, some := s.sum32(sum), XMM(), XMM()
+	total, inverse, some := s.fold32(sum, VADDPS), XMM(), XMM()
 	VMOVSS(word(uint64(math.Float32bits(1))), inverse)
 	VDIVSS(total, inverse, inverse)
 	VXORPS(some, some, some)
@@ -238,7 +229,7 @@ func softmaxRows(s isa) {
 
 func softmaxRowsGrad(s isa) {
 	r := openWeightRows(s, "softmaxRowsGrad", "s", "d")
-	stats := Load(Param("stats").Base(), GP64()).(GPVirtual)
+	stats := integer(Param("stats").Base())
 	Label("row")
 	VBROADCASTSS(Mem{Base: stats}, r.top)
 	VBROADCASTSS(Mem{Base: stats, Disp: 4}, r.by)
@@ -253,7 +244,7 @@ func softmaxRowsGrad(s isa) {
 			VMOVUPS(w, r.at(0, i))
 		}
 	})
-	total, zero := s.sum32(sum), XMM()
+	total, zero := s.fold32(sum, VADDPS), XMM()
 	VXORPS(zero, zero, zero)
 	VADDSS(zero, total, total)
 	VBROADCASTSS(total, r.top)

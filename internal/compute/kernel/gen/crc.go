@@ -17,10 +17,10 @@ import (
 // as that has them. Gopal and others, Fast CRC Computation for Generic Polynomials Using
 // PCLMULQDQ Instruction, Intel 2009.
 func foldCRC() {
-	implement("foldCRC", "foldCRC", "avx512")
-	state := Load(Param("state"), GP64()).(GPVirtual)
-	src := Load(Param("p").Base(), GP64()).(GPVirtual)
-	n := Load(Param("p").Len(), GP64()).(GPVirtual)
+	avx512.function("foldCRC")
+	state := integer(Param("state"))
+	src := integer(Param("p").Base())
+	n := length("p")
 
 	low, high := GP64(), GP64()
 	MOVQ(U64(power(2048+32)), low)

@@ -12,11 +12,6 @@ import (
 func drop(s isa) {
 	s.function("drop")
 	dst, x := open("dst", 4), open("x", 4)
-	all := func(name string) VecVirtual {
-		v := s.vec()
-		VBROADCASTSS(address(Param(name)), v)
-		return v
-	}
 	// Blocks lie in such an order that unpacking puts them in theirs.
 	counter := s.vec()
 	order := []uint64{0, 2, 1, 3}
@@ -44,15 +39,15 @@ func drop(s isa) {
 			VPSRLD(U8(8), w, w)
 			if s.wide {
 				keep := K()
-				VPCMPGTD(all("least"), w, keep)
-				VMOVAPS_Z(all("scale"), keep, f)
+				VPCMPGTD(s.repeated(Param("least")), w, keep)
+				VMOVAPS_Z(s.repeated(Param("scale")), keep, f)
 			} else {
-				VPCMPGTD(all("least"), w, f)
-				VANDPS(all("scale"), f, f)
+				VPCMPGTD(s.repeated(Param("least")), w, f)
+				VANDPS(s.repeated(Param("scale")), f, f)
 			}
 			s.load(m(x.ptr), v, pick(k, half), 4)
 			VMULPS(f, v, v)
-			s.quiet32(v, all32bits(s.vec(), nan32), s.vec())
+			s.quieten(v)
 			s.store(v, m(dst.ptr), pick(k, half), 4)
 		}
 		VPADDQ(all64bits(s.vec(), uint64(s.lanes(8))), counter, counter)
@@ -72,9 +67,7 @@ func (s isa) row(name string, words []uint64) Mem {
 // philox returns the words of the blocks whose numbers the lanes of counter hold:
 // two registers of them in the order of the stream.
 func (s isa) philox(counter VecVirtual) [2]VecVirtual {
-	key := [2]VecVirtual{s.vec(), s.vec()}
-	VBROADCASTSS(address(Param("k0")), key[0])
-	VBROADCASTSS(address(Param("k1")), key[1])
+	key := [2]VecVirtual{s.repeated(Param("k0")), s.repeated(Param("k1"))}
 	c := [4]VecVirtual{s.vec(), s.vec(), s.vec(), s.vec()}
 	VPADDQ(counter, zero(s), c[0])
 	for _, v := range c[1:] {
@@ -131,12 +124,7 @@ func (s isa) xor(x, y VecVirtual) {
 	}
 }
 
-// mulRows multiplies the rows of a matrix by one row.
-func mulRows(s isa) { rows(s, "mulRows", VMULPS) }
-
-// addRows adds one row to the rows of a matrix.
-func addRows(s isa) { rows(s, "addRows", VADDPS) }
-
+// rows writes a function that joins each row of a matrix with one row.
 func rows(s isa, name string, join func(ops ...Op)) {
 	s.function(name)
 	dst, x, f := open("dst", 4), open("x", 4), open("f", 4)

@@ -82,7 +82,7 @@ func (s isa) chained(x stream, streams []stream, count string, f func(wide []Vec
 			f(wide, pick(k, 0))
 		}
 	}
-	n := Load(Param(count).Len(), GP64()).(GPVirtual)
+	n := length(count)
 	repeat("many", n, s.chains()*s.lanes(8), streams, turn(s.chains()))
 	repeat("one", n, s.lanes(8), streams, turn(1))
 	rest(n, s.halfMask, turn(1))

@@ -28,12 +28,7 @@ func openFilters(s isa, name string) *filters {
 }
 
 // bytes returns a field that counts elements, in bytes.
-func (p *filters) bytes(field string) GPVirtual {
-	r := GP64()
-	Load(p.f.Field(field), r)
-	SHLQ(U8(2), r)
-	return r
-}
+func (p *filters) bytes(field string) GPVirtual { return inBytes(p.f.Field(field)) }
 
 // firstTap returns the address of the first tap for the current channels.
 func (p *filters) firstTap() GPVirtual {
@@ -102,8 +97,7 @@ func filter(s isa) {
 	p.jump("xRow", p.xTap, p.xJump)
 	p.jump("wRow", p.wTap, p.wJump)
 	p.step = rowsOf(p.bytes("step"), mostPixels)
-	t := GP64()
-	Load(p.f.Field("pixels"), t)
+	t := integer(p.f.Field("pixels"))
 	MOVQ(t, pixels)
 	Label("next")
 	MOVQ(pixels, t)
@@ -144,8 +138,7 @@ func (p sums) tile(name string, n int, k *mask) {
 	s := p.s
 	sum := make([]VecVirtual, n)
 	for i := range sum {
-		sum[i] = s.vec()
-		VXORPS(sum[i], sum[i], sum[i])
+		sum[i] = s.zero32()
 	}
 	CMPQ(address(p.f.Field("load")), U8(0))
 	JE(LabelRef(name + "fresh"))

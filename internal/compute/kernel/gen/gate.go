@@ -1,8 +1,6 @@
 package main
 
 import (
-	"math"
-
 	. "github.com/mmcloughlin/avo/build"
 	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
@@ -20,9 +18,6 @@ const (
 )
 
 var gateCoeff = [5]float32{0x1.6e59d2p-10, 0x1.12347p-7, 0x1.555446p-5, 0x1.5554ap-3, 0.5}
-
-// all32 returns a new register with x in every lane.
-func (s isa) all32(x float32) VecVirtual { return all32bits(s.vec(), math.Float32bits(x)) }
 
 // gates replaces each x by its sigmoid and each y by its hyperbolic tangent, all in
 // turns, as kernel/gate.go does.
@@ -48,12 +43,12 @@ func (s isa) gates(x, y []VecVirtual) {
 		VFMADD213PS(one, two[i], q[i])
 		VADDPS(two[i], q[i], q[i])
 		s.quotient(one, q[i], v, keep[i])
-		s.quiet32(v, all32bits(s.vec(), nan32), s.vec())
+		s.quieten(v)
 	}
 	for i, v := range y {
 		s.tanhOf(q[len(x)+i], two[len(x)+i], v)
 		VORPS(signs[i], v, v)
-		s.quiet32(v, all32bits(s.vec(), nan32), s.vec())
+		s.quieten(v)
 	}
 }
 
@@ -80,7 +75,6 @@ func (s isa) tanhOf(q, two, y VecVirtual) {
 
 // notBelow returns a mask of the lanes in which x is not less than limit.
 func (s isa) notBelow(x, limit VecVirtual) Register {
-	const notLess = U8(5)
 	if s.wide {
 		k := K()
 		VCMPPS(notLess, limit, x, k)

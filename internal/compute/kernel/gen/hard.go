@@ -2,33 +2,22 @@ package main
 
 import (
 	. "github.com/mmcloughlin/avo/build"
-	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
 )
 
 // The activations of kernel/hard.go. The first operand written of a maximum or minimum is the one
 // that the instructions return if there is a NaN.
 
-// How a number compares with the one written before it; not if either is NaN.
-const (
-	less    = U8(0x11)
-	atLeast = U8(0x1d)
-	atMost  = U8(0x12)
-)
-
 func relu6(s isa) {
-	s.function("relu6")
-	dst, x := open("dst", 4), open("x", 4)
-	zero, six, nan, t := s.zero(), s.all32(6), all32bits(s.vec(), nan32), s.vec()
-	walk("x", s.lanes(4), []stream{dst, x}, s.narrow, func(k []*mask) {
-		v := s.get(x, s.vec(), pick(k, 0))
+	e, zero, six := s.elements("relu6"), s.zero(), s.all32(6)
+	e.holdNaN()
+	e.each("x", func() {
+		v := e.read("x")
 		VMAXPS(v, zero, v)
 		VMINPS(v, six, v)
 		VADDPS(zero, v, v) // no -0
-		s.quiet32(v, nan, t)
-		s.store(v, dst.mem(), pick(k, 0), 4)
+		e.write(e.quiet(v), "dst")
 	})
-	finish()
 }
 
 // keepBetween sets d to +0 where v is not between 0 and top.
@@ -48,14 +37,14 @@ func (s isa) keepBetween(d, v VecVirtual, top float32) {
 }
 
 func relu6Grad(s isa) {
-	gradient(s, "relu6Grad", func(d, v VecVirtual) VecVirtual {
+	s.binary("relu6Grad", func(d, v VecVirtual) VecVirtual {
 		s.keepBetween(d, v, 6)
 		return d
 	})
 }
 
 func hardSigmoidGrad(s isa) {
-	gradient(s, "hardSigmoidGrad", func(d, v VecVirtual) VecVirtual {
+	s.binary("hardSigmoidGrad", func(d, v VecVirtual) VecVirtual {
 		VDIVPS(s.all32(6), d, d)
 		s.keepBetween(d, v, 1)
 		return d

@@ -5,13 +5,17 @@ import (
 	"math"
 
 	. "github.com/mmcloughlin/avo/build"
+	"github.com/mmcloughlin/avo/gotypes"
 	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
 )
 
 // isa is one of the two instruction sets.
 type isa struct {
-	name string
+	name   string
+	suffix string // of the names of its functions
+	builds string // constraint of their declarations
+
 	wide bool // 512 bits rather than 256
 	rows int  // of the largest tile of a product two registers wide
 
@@ -20,8 +24,8 @@ type isa struct {
 }
 
 var (
-	avx2   = isa{name: "AVX2", rows: 6, rowsOne: 8, rowsFour: 2}
-	avx512 = isa{name: "AVX512", wide: true, rows: 12, rowsOne: 14, rowsFour: 6}
+	avx2   = isa{name: "AVX2", suffix: "Vec256", builds: "amd64 || arm64", rows: 6, rowsOne: 8, rowsFour: 2}
+	avx512 = isa{name: "AVX512", suffix: "AVX512", builds: "amd64", wide: true, rows: 12, rowsOne: 14, rowsFour: 6}
 )
 
 // lanes returns how many elements of the given size in bytes a register holds.
@@ -56,6 +60,20 @@ func like(v VecVirtual) VecVirtual {
 	}
 	return YMM()
 }
+
+// How the second number written in a comparison compares with the first. Those named "not" are also true for NaN.
+const (
+	equal     = U8(0)
+	unordered = U8(3)
+	notLess   = U8(5)
+	notLE     = U8(6)
+	ordered   = U8(7)
+	notGE     = U8(9)
+	less      = U8(0x11)
+	atMost    = U8(0x12)
+	atLeast   = U8(0x1d)
+	greater   = U8(0x1e)
+)
 
 // mask selects the first lanes of a register. A nil mask selects all.
 type mask struct{ reg Register }
@@ -135,22 +153,58 @@ func (s isa) store(v Op, m Mem, k *mask, size int) {
 	}
 }
 
-// quiet32 replaces every NaN of v by nan. The vectors may be full or half ones;
-// t is a vector of the same width.
-func (s isa) quiet32(v, nan, t Op) {
+// where replaces into by from in the lanes where a compares with b, for elements of the given size in bytes. With AVX2, t takes the
+// mask.
+func (s isa) where(size int, predicate U8, a, b, from, into, t Op) {
+	compare, move, blend := VCMPPS, VMOVAPS, VBLENDVPS
+	if size == 8 {
+		compare, move, blend = VCMPPD, VMOVAPD, VBLENDVPD
+	}
 	if s.wide {
 		k := K()
-		VCMPPS(U8(3), v, v, k)
-		VMOVAPS(nan, k, v)
+		compare(predicate, b, a, k)
+		move(from, k, into)
 		return
 	}
-	VCMPPS(U8(3), v, v, t)
-	VBLENDVPS(t, nan, v, v)
+	compare(predicate, b, a, t)
+	blend(t, from, into, into)
+}
+
+// where64 is where for float64.
+func (s isa) where64(predicate U8, a, b, from, into VecVirtual) {
+	s.where(8, predicate, a, b, from, into, s.vec())
+}
+
+// wherePositive replaces into by from where the float32 v > 0.
+func (s isa) wherePositive(v, from, into VecVirtual) {
+	zero := s.zero()
+	s.where(4, greater, v, zero, from, into, zero)
+}
+
+// quiet32 replaces every NaN of v by nan. The vectors may be full or half ones;
+// t is a vector of the same width.
+func (s isa) quiet32(v, nan, t Op) { s.where(4, unordered, v, v, nan, v, t) }
+
+// quiet64 is quiet32 for float64.
+func (s isa) quiet64(v, nan, t Op) { s.where(8, unordered, v, v, nan, v, t) }
+
+// quieten is quiet32 with registers of its own.
+func (s isa) quieten(v VecVirtual) { s.quiet32(v, all32bits(s.vec(), nan32), s.vec()) }
+
+// keep sets v to +0 in the lanes where the float32 a doesn't compare with b. With AVX2, t takes the mask.
+func (s isa) keep(predicate U8, a, b, v, t Op) {
+	if s.wide {
+		k := K()
+		VCMPPS(predicate, b, a, k)
+		VMOVAPS_Z(v, k, v)
+		return
+	}
+	VCMPPS(predicate, b, a, t)
+	VANDPS(t, v, v)
 }
 
 // unlessNaN jumps to a label if no x has a NaN: one comparison tests two of them. t is another vector.
 func (s isa) unlessNaN(label string, t VecVirtual, xs []VecVirtual) {
-	const unordered = U8(3)
 	var any, found Op = s.vec(), t
 	if s.wide {
 		any, found = K(), K()
@@ -179,28 +233,8 @@ func (s isa) unlessNaN(label string, t VecVirtual, xs []VecVirtual) {
 
 // flush32 replaces numbers smaller in size than tiny by +0; t is another vector.
 func (s isa) flush32(v, tiny, t Op) {
-	const notLess = U8(5)
 	VANDPS(all32bits(s.vec(), math.MaxInt32), v, t)
-	if s.wide {
-		k := K()
-		VCMPPS(notLess, tiny, t, k)
-		VMOVAPS_Z(v, k, v)
-		return
-	}
-	VCMPPS(notLess, tiny, t, t)
-	VANDPS(t, v, v)
-}
-
-// quiet64 is quiet32 for float64.
-func (s isa) quiet64(v, nan, t Op) {
-	if s.wide {
-		k := K()
-		VCMPPD(U8(3), v, v, k)
-		VMOVAPD(nan, k, v)
-		return
-	}
-	VCMPPD(U8(3), v, v, t)
-	VBLENDVPD(t, nan, v, v)
+	s.keep(notLess, t, tiny, v, t)
 }
 
 var constants = map[uint64]Mem{}
@@ -214,6 +248,23 @@ func word(bits uint64) Mem {
 		constants[bits] = m
 	}
 	return m
+}
+
+// all32 returns a new register with x in every lane.
+func (s isa) all32(x float32) VecVirtual { return all32bits(s.vec(), math.Float32bits(x)) }
+
+// zero32 returns a new register of +0.
+func (s isa) zero32() VecVirtual {
+	z := s.vec()
+	VXORPS(z, z, z)
+	return z
+}
+
+// repeated returns a new register with a float32 parameter, or a field of one, in every lane.
+func (s isa) repeated(c gotypes.Component) VecVirtual {
+	v := s.vec()
+	VBROADCASTSS(address(c), v)
+	return v
 }
 
 // all64 returns v with x in every lane.

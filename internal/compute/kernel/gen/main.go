@@ -9,7 +9,7 @@
 // parameters are those of the portable code: of expGeneric for "exp". The two instruction
 // sets share one description of every function; what differs between them (width, masks,
 // blends) is in isa.go. The command in the directory neon translates the AVX2 file for arm64,
-// so the same description serves NEON.
+// so the same description, and the same declarations, serve NEON.
 package main
 
 import (
@@ -17,6 +17,8 @@ import (
 	"log"
 
 	. "github.com/mmcloughlin/avo/build"
+	. "github.com/mmcloughlin/avo/operand"
+	. "github.com/mmcloughlin/avo/reg"
 )
 
 var (
@@ -27,19 +29,23 @@ var (
 func main() {
 	flag.Parse()
 	Package("github.com/dlnode/dlnode/internal/compute/kernel")
+	s := avx2
 	switch *set {
 	case "avx2":
-		functions(avx2)
+		functions(s)
 		transpose()
 		quantize()
 	case "avx512":
-		functions(avx512)
+		s = avx512
+		functions(s)
 		foldCRC()
 	default:
 		log.Fatalf("-set %q: must be avx2 or avx512", *set)
 	}
 	Generate()
-	declare(*set, *tableFile)
+	if *tableFile != "" {
+		s.declare(*tableFile)
+	}
 }
 
 // functions writes those that both instruction sets have.
@@ -96,8 +102,8 @@ func functions(s isa) {
 	byNumber(s, "scale", "factor", VMULPS)
 	byNumber(s, "less", "by", VSUBPS)
 	byNumber(s, "divide", "by", VDIVPS)
-	sumLanes(s)
-	squareLanes(s)
+	intoLanes(s, "sumLanes", 4, func(x Mem, sum VecVirtual) { VADDPS(x, sum, sum) })
+	intoLanes(s, "squareLanes", 8, s.addSquare)
 	maxKey(s)
 	adam(s)
 	lstmForward(s)
@@ -125,8 +131,8 @@ func functions(s isa) {
 	softmaxRows(s)
 	softmaxRowsGrad(s)
 	drop(s)
-	mulRows(s)
-	addRows(s)
+	rows(s, "mulRows", VMULPS)
+	rows(s, "addRows", VADDPS)
 	maximum(s)
 	maximumGrad(s)
 	momentum(s, "momentum", false)

@@ -5,31 +5,40 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-func maximum(s isa) {
-	two(s, "maximum", "dst", "x", "y", func(m, v VecVirtual) VecVirtual {
-		if s.wide {
-			known, take := K(), K()
-			VCMPPS(ordered, m, m, known)
-			VCMPPS(notLE, m, v, known, take)
-			VMOVAPS(v, take, m)
-			return m
-		}
-		known, take := s.vec(), s.vec()
+// takeGreater writes a step of a running maximum m that keeps NaN: where m is a number and v is not at most m, it replaces the
+// second register of each pair by the first.
+func (s isa) takeGreater(m, v VecVirtual, pairs ...[2]VecVirtual) {
+	if s.wide {
+		known, take := K(), K()
 		VCMPPS(ordered, m, m, known)
-		VCMPPS(notLE, m, v, take)
-		VANDPS(known, take, take)
-		VBLENDVPS(take, v, m, m)
+		VCMPPS(notLE, m, v, known, take)
+		for _, p := range pairs {
+			VMOVAPS(p[0], take, p[1])
+		}
+		return
+	}
+	known, take := s.vec(), s.vec()
+	VCMPPS(ordered, m, m, known)
+	VCMPPS(notLE, m, v, take)
+	VANDPS(known, take, take)
+	for _, p := range pairs {
+		VBLENDVPS(take, p[0], p[1], p[1])
+	}
+}
+
+func maximum(s isa) {
+	s.binary("maximum", func(m, v VecVirtual) VecVirtual {
+		s.takeGreater(m, v, [2]VecVirtual{v, m})
 		return m
 	})
 }
 
 func maximumGrad(s isa) {
-	s.function("maximumGrad")
-	dx, dm, x, m := open("dx", 4), open("dm", 4), open("x", 4), open("m", 4)
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	walk("m", s.lanes(4), []stream{dx, dm, x, m}, s.narrow, func(k []*mask) {
-		d, v, top := s.get(dm, s.vec(), pick(k, 0)), s.get(x, s.vec(), pick(k, 0)), s.get(m, s.vec(), pick(k, 0))
-		s.quiet32(d, nan, t)
+	e := s.elements("maximumGrad")
+	e.holdNaN()
+	e.each("m", func() {
+		d, v, top := e.read("dm"), e.read("x"), e.read("m")
+		e.quiet(d)
 		mine, others := s.vec(), s.vec()
 		if s.wide {
 			take, unknown := K(), K()
@@ -46,8 +55,7 @@ func maximumGrad(s isa) {
 			VANDPS(others, d, mine)
 			VANDNPS(d, others, others)
 		}
-		s.store(mine, dx.mem(), pick(k, 0), 4)
-		s.store(others, dm.mem(), pick(k, 0), 4)
+		e.write(mine, "dx")
+		e.write(others, "dm")
 	})
-	finish()
 }

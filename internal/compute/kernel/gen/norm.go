@@ -14,9 +14,9 @@ import (
 func sumRows(s isa) {
 	s.function("sumRows")
 	dst, x := open("dst", 4), open("x", 4)
-	rows, stride := Load(Param("rows"), GP64()).(GPVirtual), Load(Param("stride"), GP64()).(GPVirtual)
+	rows, stride := integer(Param("rows")), integer(Param("stride"))
 	SHLQ(U8(2), stride)
-	n := Load(Param("dst").Len(), GP64()).(GPVirtual)
+	n := length("dst")
 	nan, t := all32bits(s.vec(), nan32), s.vec()
 	lanes := s.lanes(4)
 	group := func(name string, vecs int, k *mask) {
@@ -67,7 +67,7 @@ func sumRows(s isa) {
 // vectors have an element for each column, as many as the slice named by count. turn gets
 // the places of the current elements.
 func grid(s isa, count string, unit int, masks func(n GPVirtual) []*mask, matrices, columns []stream, turn func(k []*mask, m, columns []stream)) {
-	rows := Load(Param("rows"), GP64()).(GPVirtual)
+	rows := integer(Param("rows"))
 	at := make([]stream, len(columns))
 	for i, c := range columns {
 		at[i] = stream{ptr: GP64(), size: c.size}
@@ -76,7 +76,7 @@ func grid(s isa, count string, unit int, masks func(n GPVirtual) []*mask, matric
 	for i, c := range columns {
 		MOVQ(c.ptr, at[i].ptr)
 	}
-	n := Load(Param(count).Len(), GP64()).(GPVirtual)
+	n := length(count)
 	all := append(slices.Clone(at), matrices...)
 	repeat("some", n, several*unit, all, func([]*mask) {
 		for i := range several {
@@ -117,8 +117,8 @@ func (s isa) columns(matrices, columns []stream, turn func(k []*mask, m, columns
 // rows. block writes what is done for such columns. It calls rows once, with what is done in each row, so that all that belongs to the
 // columns stays in registers meanwhile.
 func (s isa) down(most int, matrices, columns []stream, block func(vecs int, k []*mask, m []stream, rows func(turn func()))) {
-	height, stride := Load(Param("rows"), GP64()).(GPVirtual), Load(Param("stride"), GP64()).(GPVirtual)
-	n := Load(Param("sum").Len(), GP64()).(GPVirtual)
+	height, stride := integer(Param("rows")), integer(Param("stride"))
+	n := length("sum")
 	SHLQ(U8(2), stride)
 	far, left := GP64(), GP64()
 	m := slices.Clone(matrices)

@@ -150,8 +150,8 @@ func (p packer) putSign(u, c VecVirtual, h shape) {
 func pack(s isa, size int) {
 	p := packer{s: s, size: size}
 	s.function(fmt.Sprintf("pack%d", 8*size))
-	dst, x := Load(Param("dst").Base(), GP64()).(GPVirtual), open("x", size)
-	n := Load(Param("x").Len(), GP64()).(GPVirtual)
+	dst, x := integer(Param("dst").Base()), open("x", size)
+	n := length("x")
 	var codes Mem
 	if !s.wide {
 		codes = AllocLocal(8 * packBlock)
@@ -207,16 +207,16 @@ func (p packer) describe(x stream) (w, drop, base GPVirtual) {
 		VPADDQ(minus, a, a)
 		VPMINUD(a, least, least)
 	}
-	scalar := func(v VecVirtual, join func(from, into VecVirtual)) GPVirtual {
+	scalar := func(v VecVirtual, join func(...Op)) GPVirtual {
 		r := GP64()
 		VMOVQ(s.fold(v, 8, join), r)
 		return r
 	}
-	all := scalar(any, func(from, into VecVirtual) { VPOR(from, into, into) })
+	all := scalar(any, func(o ...Op) { VPOR(o[0], o[1], o[2]) })
 	TESTQ(all, all)
 	JZ(LabelRef("zeros"))
-	base = scalar(least, func(from, into VecVirtual) { VPMINUD(from, into, into) })
-	top := scalar(most, func(from, into VecVirtual) { VPMAXUD(from, into, into) })
+	base = scalar(least, VPMINUD)
+	top := scalar(most, VPMAXUD)
 
 	ones, none, limit := GP64(), GP64(), GP64()
 	drop, w = GP64(), GP64()
@@ -493,8 +493,8 @@ func unpack(s isa, size int, add bool) {
 		name, to = "unpackAdd", "acc"
 	}
 	s.function(fmt.Sprintf("%s%d", name, 8*size))
-	dst, src := open(to, size), Load(Param("src").Base(), GP64()).(GPVirtual)
-	n, left := Load(Param(to).Len(), GP64()).(GPVirtual), Load(Param("src").Len(), GP64()).(GPVirtual)
+	dst, src := open(to, size), integer(Param("src").Base())
+	n, left := length(to), length("src")
 	var above Mem
 	if !s.wide {
 		above = AllocLocal(64)
@@ -530,7 +530,7 @@ func unpack(s isa, size int, add bool) {
 	JMP(LabelRef("next"))
 
 	Label("end")
-	done := Load(Param(to).Len(), GP64()).(GPVirtual)
+	done := length(to)
 	SUBQ(n, done)
 	Store(done, ReturnIndex(0))
 	SUBQ(address(Param("src").Base()), src)

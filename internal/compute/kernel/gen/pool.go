@@ -7,13 +7,6 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-const (
-	notLE     = U8(6) // the first written is not less or equal, or unordered
-	equal     = U8(0)
-	ordered   = U8(7)
-	unordered = U8(3)
-)
-
 // strip is a function over the windows of adjacent pixels: see pooling in
 // package kernel.
 type strip struct {
@@ -32,18 +25,9 @@ type strip struct {
 func pools(s isa, name string, turn func(p strip)) {
 	s.function(name)
 	p := strip{s: s, w: Param("w")}
-	bytes := func(field string) GPVirtual {
-		r := GP64()
-		Load(p.w.Field(field), r)
-		SHLQ(U8(2), r)
-		return r
-	}
-	x, y, arg, pixels := GP64(), GP64(), GP64(), GP64()
-	Load(p.w.Field("x").Base(), x)
-	Load(p.w.Field("y").Base(), y)
-	Load(p.w.Field("arg").Base(), arg)
-	Load(p.w.Field("pixels"), pixels)
-	p.step, p.jump = bytes("pixel"), bytes("jump")
+	x, y, arg := integer(p.w.Field("x").Base()), integer(p.w.Field("y").Base()), integer(p.w.Field("arg").Base())
+	pixels := integer(p.w.Field("pixels"))
+	p.step, p.jump = inBytes(p.w.Field("pixel")), inBytes(p.w.Field("jump"))
 	p.x, p.y, p.arg = GP64(), GP64(), GP64()
 	n := GP64()
 
@@ -71,9 +55,7 @@ func pools(s isa, name string, turn func(p strip)) {
 		at GPVirtual
 		by string
 	}{{x, "step"}, {y, "to"}, {arg, "to"}} {
-		t := GP64()
-		Load(p.w.Field(a.by), t)
-		LEAQ(Mem{Base: a.at, Index: t, Scale: 4}, a.at)
+		LEAQ(Mem{Base: a.at, Index: integer(p.w.Field(a.by)), Scale: 4}, a.at)
 	}
 	DECQ(pixels)
 	JNZ(LabelRef("pixel"))
@@ -99,9 +81,12 @@ func (p strip) taps(tap func(at Mem), rowEnd func()) {
 }
 
 // all returns a register with a field of the strip in every lane.
-func (p strip) all(field string) VecVirtual {
+func (p strip) all(field string) VecVirtual { return p.s.repeated(p.w.Field(field)) }
+
+// read loads the current channels into a new register.
+func (p strip) read(at Mem) VecVirtual {
 	v := p.s.vec()
-	VBROADCASTSS(address(p.w.Field(field)), v)
+	p.s.load(at, v, p.mask, 4)
 	return v
 }
 
@@ -127,27 +112,13 @@ func poolMax(s isa) {
 			s.load(Mem{Base: p.y}, m, p.mask, 4)
 			s.load(Mem{Base: p.arg}, at, p.mask, 4)
 		})
-		index, one, skip := p.all("first"), all32bits(s.vec(), 0x3f800000), p.all("skip")
+		index, one, skip := p.all("first"), s.ones(), p.all("skip")
 		p.taps(func(x Mem) {
-			v := s.vec()
-			s.load(x, v, p.mask, 4)
-			if s.wide {
-				known, take := K(), K()
-				VCMPPS(ordered, m, m, known)
-				VCMPPS(notLE, m, v, known, take) // v against m, where m is a number
-				VMOVAPS(v, take, m)
-				VMOVAPS(index, take, at)
-			} else {
-				known, take := s.vec(), s.vec()
-				VCMPPS(ordered, m, m, known)
-				VCMPPS(notLE, m, v, take)
-				VANDPS(known, take, take)
-				VBLENDVPS(take, v, m, m)
-				VBLENDVPS(take, index, at, at)
-			}
+			v := p.read(x)
+			s.takeGreater(m, v, [2]VecVirtual{v, m}, [2]VecVirtual{index, at})
 			VADDPS(one, index, index)
 		}, func() { VADDPS(skip, index, index) })
-		s.quiet32(m, all32bits(s.vec(), nan32), s.vec())
+		s.quieten(m)
 		s.store(m, Mem{Base: p.y}, p.mask, 4)
 		s.store(at, Mem{Base: p.arg}, p.mask, 4)
 	})
@@ -156,10 +127,8 @@ func poolMax(s isa) {
 // poolMaxGrad hands dy to the element that arg names, +0 to the others.
 func poolMaxGrad(s isa) {
 	pools(s, "poolMaxGrad", func(p strip) {
-		d, at := s.vec(), s.vec()
-		s.load(Mem{Base: p.y}, d, p.mask, 4)
-		s.load(Mem{Base: p.arg}, at, p.mask, 4)
-		index, one, skip := p.all("first"), all32bits(s.vec(), 0x3f800000), p.all("skip")
+		d, at := p.read(Mem{Base: p.y}), p.read(Mem{Base: p.arg})
+		index, one, skip := p.all("first"), s.ones(), p.all("skip")
 		nan, t := all32bits(s.vec(), nan32), s.vec()
 		p.taps(func(x Mem) {
 			v, sum := s.vec(), s.vec()
@@ -184,16 +153,11 @@ func poolMaxGrad(s isa) {
 // poolAverage adds up a window and divides by n.
 func poolAverage(s isa) {
 	pools(s, "poolAverage", func(p strip) {
-		sum := s.vec()
-		VXORPS(sum, sum, sum)
+		sum := s.zero32()
 		p.unlessLoading("begin", func() {}, func() { s.load(Mem{Base: p.y}, sum, p.mask, 4) })
-		p.taps(func(x Mem) {
-			v := s.vec()
-			s.load(x, v, p.mask, 4)
-			VADDPS(v, sum, sum)
-		}, func() {})
+		p.taps(func(x Mem) { VADDPS(p.read(x), sum, sum) }, func() {})
 		VDIVPS(p.all("n"), sum, sum)
-		s.quiet32(sum, all32bits(s.vec(), nan32), s.vec())
+		s.quieten(sum)
 		s.store(sum, Mem{Base: p.y}, p.mask, 4)
 	})
 }
@@ -201,13 +165,11 @@ func poolAverage(s isa) {
 // poolAverageGrad hands dy/n to every element of the window.
 func poolAverageGrad(s isa) {
 	pools(s, "poolAverageGrad", func(p strip) {
-		d := s.vec()
-		s.load(Mem{Base: p.y}, d, p.mask, 4)
+		d := p.read(Mem{Base: p.y})
 		VDIVPS(p.all("n"), d, d)
 		nan, t := all32bits(s.vec(), nan32), s.vec()
 		p.taps(func(x Mem) {
-			sum := s.vec()
-			VXORPS(sum, sum, sum)
+			sum := s.zero32()
 			p.unlessLoading("tapped", func() {}, func() { s.load(x, sum, p.mask, 4) })
 			VADDPS(d, sum, sum)
 			s.quiet32(sum, nan, t)

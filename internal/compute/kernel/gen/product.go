@@ -22,9 +22,7 @@ import (
 func product(s isa) {
 	s.function("product")
 	w := Dereference(Param("w"))
-	rows, cols := GP64(), GP64()
-	Load(w.Field("rows"), rows)
-	Load(w.Field("cols"), cols)
+	rows, cols := integer(w.Field("rows")), integer(w.Field("cols"))
 	lanes := s.lanes(4)
 	bodies := []body{
 		{kind: "one", vecs: 1, masked: true},
@@ -34,8 +32,7 @@ func product(s isa) {
 	if !s.wide {
 		bodies = append(bodies, body{kind: "full", vecs: 2})
 	}
-	pack := GP64()
-	Load(w.Field("pack").Base(), pack)
+	pack := integer(w.Field("pack").Base())
 	TESTQ(pack, pack)
 	JNZ(LabelRef("packing"))
 	for _, packing := range []bool{false, true} {
@@ -106,21 +103,12 @@ func (b body) write(s isa, w gotypes.Component, cols GPVirtual) {
 		}
 		return nil
 	}
-	stride := func(field string) GPVirtual {
-		r := GP64()
-		Load(w.Field(field), r)
-		SHLQ(U8(2), r)
-		return r
-	}
-	a, c := GP64(), GP64()
-	Load(w.Field("a").Base(), a)
-	Load(w.Field("c").Base(), c)
+	a, c := integer(w.Field("a").Base()), integer(w.Field("c").Base())
 	if !b.packing {
-		tiles := GP64()
-		Load(w.Field("tile"), tiles)
+		tiles := integer(w.Field("tile"))
 		MOVQ(tiles, address(w.Field("todo")))
 	}
-	ars, brs, crs := stride("ars"), stride("brs"), stride("crs")
+	ars, brs, crs := inBytes(w.Field("ars")), inBytes(w.Field("brs")), inBytes(w.Field("crs"))
 	at := rowsOf(ars, rows)
 
 	sum := make([]VecVirtual, rows*vecs)
@@ -173,8 +161,7 @@ func (b body) write(s isa, w gotypes.Component, cols GPVirtual) {
 
 	end(s, w, c, crs, sum, name, rows, vecs, maskOf)
 	if !b.packing {
-		t := GP64()
-		Load(w.Field("ats"), t)
+		t := integer(w.Field("ats"))
 		LEAQ(Mem{Base: a, Index: t, Scale: 4}, a)
 		DECQ(address(w.Field("todo")))
 		JNZ(LabelRef(name + "tile"))
@@ -204,8 +191,7 @@ func begin(s isa, w gotypes.Component, c, crs GPVirtual, sum []VecVirtual, name 
 // one pattern for NaN, and moves c to the next tile.
 func end(s isa, w gotypes.Component, c, crs GPVirtual, sum []VecVirtual, name string, rows, vecs int, maskOf func(int) *mask) {
 	t := s.vec()
-	bias := GP64()
-	Load(w.Field("bias").Base(), bias)
+	bias := integer(w.Field("bias").Base())
 	TESTQ(bias, bias)
 	JZ(LabelRef(name + "unbiased"))
 	for v := range vecs {

@@ -13,14 +13,14 @@ import (
 func quantize() {
 	const block, infinity = 64, 0x7f800000
 	s := avx2
-	implement("quantize", "quantizeAVX2", "avx2", "avx512")
+	s.function("quantize")
 	x := open("x", 4)
 	at := func(i int) Mem { return Mem{Base: x.ptr, Disp: 4 * i} }
 	counter, first := s.vec(), s.vec()
 	s.load(s.row("quantizeBlocks", []uint64{0, 2, 1, 3}), counter, nil, 8)
 	VPBROADCASTQ(address(Param("first")), first)
 	VPADDQ(first, counter, counter)
-	n := Load(Param("x").Len(), GP64()).(GPVirtual)
+	n := length("x")
 	repeat("loop", n, block, []stream{x}, func([]*mask) {
 		abs, most := all32bits(s.vec(), math.MaxInt32), all32bits(s.vec(), tinyBits)
 		for i := 0; i < block; i += 8 {
@@ -29,7 +29,7 @@ func quantize() {
 			VPMAXUD(v, most, most)
 		}
 		bits, inverseBits := GP32(), GP32()
-		VMOVD(s.fold(most, 4, func(from, into VecVirtual) { VPMAXUD(from, into, into) }), bits)
+		VMOVD(s.fold(most, 4, VPMAXUD), bits)
 		CMPL(bits, U32(infinity))
 		JAE(LabelRef("next"))
 		ADDL(U32(0x1fffff), bits)

@@ -13,14 +13,10 @@ import (
 func regrid(s isa, name string, add bool) {
 	s.function(name)
 	dst, g := open("dst", 4), open("g", 4)
-	constant := func(field string) VecVirtual {
-		x := s.vec()
-		VBROADCASTSS(address(Param("c").Field(field)), x)
-		return x
-	}
+	constant := func(field string) VecVirtual { return s.repeated(Param("c").Field(field)) }
 	// The steps of a number are the bits by which its sum with a constant differs from the constant. The loop adds up the
 	// sums' bits as they are, so it begins with those of the constants of all turns, negated.
-	n, zero, turns := Load(Param("g").Len(), GP64()).(GPVirtual), s.vec(), s.vec()
+	n, zero, turns := length("g"), s.vec(), s.vec()
 	VXORPS(zero, zero, zero)
 	ADDQ(U8(uint8(s.lanes(4)-1)), n)
 	SHRQ(U8(uint8(bits.Len(uint(s.lanes(4)))-1)), n)
@@ -62,12 +58,8 @@ func regrid(s isa, name string, add bool) {
 		s.store(x, dst.mem(), pick(k, 0), 4)
 	})
 	for i, p := range parts {
-		r := GP32()
-		VMOVD(s.fold(p.sum, 4, func(from, into VecVirtual) { VPADDD(from, into, into) }), r)
-		Store(r, ReturnIndex(i))
+		s.result(i, p.sum, 4, VPADDD)
 	}
-	r := GP32()
-	VMOVD(s.fold(top, 4, func(from, into VecVirtual) { VPMAXUD(from, into, into) }), r)
-	Store(r, ReturnIndex(len(parts)))
+	s.result(len(parts), top, 4, VPMAXUD)
 	finish()
 }

@@ -15,7 +15,7 @@ type lanes16 struct {
 
 // each writes the loop; turn writes the code for one part.
 func (r lanes16) each(turn func(part int, k []*mask)) {
-	n := Load(Param("x").Len(), GP64()).(GPVirtual)
+	n := length("x")
 	repeat("loop", n, 16, r.streams, func([]*mask) {
 		for part := range r.parts() {
 			turn(part, nil)
@@ -43,8 +43,7 @@ func (r lanes16) at(x stream, part int) stream { return x.from(part * r.s.lanes(
 func (r lanes16) sums() []VecVirtual {
 	v := make([]VecVirtual, r.parts())
 	for i := range v {
-		v[i] = r.s.vec()
-		VXORPD(v[i], v[i], v[i])
+		v[i] = r.s.zero()
 	}
 	return v
 }
@@ -56,7 +55,7 @@ func (r lanes16) total(v []VecVirtual, result int) {
 			VADDPD(v[i+half], v[i], v[i])
 		}
 	}
-	low := r.s.fold(v[0], 8, func(from, into VecVirtual) { VADDPD(from, into, into) })
+	low := r.s.fold(v[0], 8, VADDPD)
 	Store(low, ReturnIndex(result))
 }
 

@@ -49,9 +49,7 @@ func (l loop) step(a func(r int) Mem, seen func(v int, b VecVirtual)) {
 // pack writes steps that copy b to where to points.
 func (l loop) pack(to GPVirtual) {
 	width := l.isa.lanes(4) * 4
-	acs, ahead := GP64(), GP64()
-	Load(l.w.Field("acs"), acs)
-	SHLQ(U8(2), acs)
+	acs, ahead := inBytes(l.w.Field("acs")), GP64()
 	LEAQ(Mem{Base: l.brs, Index: l.brs, Scale: 1}, ahead)
 	Label(l.name() + "k")
 	l.step(func(r int) Mem { return l.at(l.pa, r) }, func(v int, b VecVirtual) {
@@ -101,9 +99,7 @@ func (l loop) alongRows(tile GPVirtual) {
 
 // alongColumns writes steps for a tile of a whose columns are contiguous.
 func (l loop) alongColumns() {
-	acs := GP64()
-	Load(l.w.Field("acs"), acs)
-	SHLQ(U8(2), acs)
+	acs := inBytes(l.w.Field("acs"))
 	l.turns("column", l.round(), func(int) {
 		l.step(func(r int) Mem { return Mem{Base: l.pa[0], Disp: 4 * r} }, nil)
 		ADDQ(acs, l.pa[0])

@@ -10,17 +10,17 @@ import (
 // overwrites what is too much.
 func copyTiles(s isa) {
 	s.function("copyTiles")
-	dst := Load(Param("dst"), GP64()).(GPVirtual)
-	src := Load(Param("src"), GP64()).(GPVirtual)
-	tiles := Load(Param("tiles"), GP64()).(GPVirtual)
-	high := Load(Param("high"), GP64()).(GPVirtual)
-	to := Load(Param("dstStride"), GP64()).(GPVirtual)
-	from := Load(Param("srcStride"), GP64()).(GPVirtual)
+	dst := integer(Param("dst"))
+	src := integer(Param("src"))
+	tiles := integer(Param("tiles"))
+	high := integer(Param("high"))
+	to := integer(Param("dstStride"))
+	from := integer(Param("srcStride"))
 	for _, r := range []GPVirtual{high, to, from} {
 		SHLQ(U8(2), r)
 	}
 	Label("tile")
-	steps := Load(Param("steps"), GP64()).(GPVirtual)
+	steps := integer(Param("steps"))
 	x, y, v := GP64(), GP64(), s.vec()
 	MOVQ(src, x)
 	MOVQ(dst, y)

@@ -10,12 +10,12 @@ import (
 // one below the other in dst. Rows r and r+4 of src share a register, so that the
 // two halves of a register are two transposes of 4 by 4, and never mix.
 func transpose() {
-	implement("transpose", "transposeAVX2", "avx2", "avx512")
-	dst := Load(Param("dst"), GP64()).(GPVirtual)
-	src := Load(Param("src"), GP64()).(GPVirtual)
-	blocks := Load(Param("blocks"), GP64()).(GPVirtual)
-	to := Load(Param("dstStride"), GP64()).(GPVirtual)
-	from := Load(Param("srcStride"), GP64()).(GPVirtual)
+	avx2.function("transpose")
+	dst := integer(Param("dst"))
+	src := integer(Param("src"))
+	blocks := integer(Param("blocks"))
+	to := integer(Param("dstStride"))
+	from := integer(Param("srcStride"))
 	SHLQ(U8(2), to)
 	SHLQ(U8(2), from)
 	from3, lower := GP64(), GP64()

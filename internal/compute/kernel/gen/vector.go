@@ -19,7 +19,20 @@ type stream struct {
 
 // open loads the pointer of a slice argument.
 func open(name string, size int) stream {
-	return stream{ptr: Load(Param(name).Base(), GP64()).(GPVirtual), size: size}
+	return stream{ptr: integer(Param(name).Base()), size: size}
+}
+
+// integer loads an integer or a pointer into a new register.
+func integer(c gotypes.Component) GPVirtual { return Load(c, GP64()).(GPVirtual) }
+
+// length loads the length of a slice argument.
+func length(name string) GPVirtual { return integer(Param(name).Len()) }
+
+// inBytes loads an integer that counts float32, and multiplies it by their size.
+func inBytes(c gotypes.Component) GPVirtual {
+	r := integer(c)
+	SHLQ(U8(2), r)
+	return r
 }
 
 func (x stream) mem() Mem { return x.at(0) }
@@ -42,7 +55,7 @@ func (x stream) from(i int) stream {
 // walk writes a loop over as many elements as the slice named by count has: unit
 // of them in each turn, what remains in a last, masked one.
 func walk(count string, unit int, streams []stream, masks func(n GPVirtual) []*mask, turn func(k []*mask)) {
-	n := Load(Param(count).Len(), GP64()).(GPVirtual)
+	n := length(count)
 	repeat("loop", n, unit, streams, turn)
 	rest(n, masks, turn)
 }
@@ -94,9 +107,6 @@ func (s isa) mixed(n GPVirtual) []*mask {
 	return []*mask{s.maskFor(n, 4, true), s.maskFor(n, 8, false)}
 }
 
-// double returns the mask of loops whose elements are all float64.
-func (s isa) double(n GPVirtual) []*mask { return []*mask{s.maskFor(n, 8, false)} }
-
 // address returns where a parameter or a field lies.
 func address(c gotypes.Component) Mem {
 	b, err := c.Resolve()
@@ -118,21 +128,6 @@ func finish() {
 	RET()
 }
 
-func add(s isa) {
-	s.function("add")
-	dst, src := open("dst", 4), open("src", 4)
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	walk("src", s.lanes(4), []stream{dst, src}, s.narrow, func(k []*mask) {
-		x, y := s.vec(), s.vec()
-		s.load(dst.mem(), x, pick(k, 0), 4)
-		s.load(src.mem(), y, pick(k, 0), 4)
-		VADDPS(y, x, x)
-		s.quiet32(x, nan, t)
-		s.store(x, dst.mem(), pick(k, 0), 4)
-	})
-	finish()
-}
-
 // sum writes dst = x + y. Elements of x and y have the given size in bytes: 8, or 4 for float32.
 func sum(s isa, name string, xSize, ySize int) {
 	s.function(name)
@@ -141,14 +136,11 @@ func sum(s isa, name string, xSize, ySize int) {
 	walk("y", s.lanes(8), []stream{dst, x, y}, s.mixed, func(k []*mask) {
 		ahead(k, x, y)
 		load := func(from stream) VecVirtual {
-			v := s.vec()
 			if from.size == 8 {
-				s.load(from.mem(), v, pick(k, 1), 8)
-			} else {
-				short := s.half()
-				s.load(from.mem(), short, pick(k, 0), 4)
-				VCVTPS2PD(short, v)
+				return s.column(from, k)
 			}
+			v := s.vec()
+			VCVTPS2PD(s.get(from, s.half(), pick(k, 0)), v)
 			return v
 		}
 		a, b := load(x), load(y)
@@ -162,8 +154,7 @@ func sum(s isa, name string, xSize, ySize int) {
 func shorten(s isa) {
 	s.function("shorten")
 	dst, x := open("dst", 4), open("x", 8)
-	lost := s.vec()
-	VXORPD(lost, lost, lost)
+	lost := s.zero()
 	walk("x", s.lanes(8), []stream{dst, x}, s.mixed, func(k []*mask) {
 		ahead(k, x)
 		v, back, short := s.vec(), s.vec(), s.half()
@@ -174,9 +165,7 @@ func shorten(s isa) {
 		VXORPD(v, back, back)
 		VORPD(back, lost, lost)
 	})
-	r := GP64()
-	VMOVQ(s.fold(lost, 8, func(from, into VecVirtual) { VORPD(from, into, into) }), r)
-	Store(r, ReturnIndex(0))
+	s.result(0, lost, 8, VORPD)
 	finish()
 }
 
@@ -186,9 +175,7 @@ func lengthen(s isa) {
 	nan, t := all64bits(s.vec(), nan64), s.vec()
 	walk("x", s.lanes(8), []stream{dst, x}, s.mixed, func(k []*mask) {
 		ahead(k, dst, x)
-		short, v := s.half(), s.vec()
-		s.load(x.mem(), short, pick(k, 0), 4)
-		VCVTPS2PD(short, v)
+		v := s.element(x, k)
 		s.quiet64(v, nan, t)
 		s.store(v, dst.mem(), pick(k, 1), 8)
 	})
@@ -281,12 +268,8 @@ func round(s isa, name string, fresh bool) {
 		s.store(into, acc.mem(), pick(k, 1), 8)
 		VPADDQ(ints(y), sum, sum)
 	})
-	whole := GP64()
-	VMOVQ(s.fold(sum, 8, func(from, into VecVirtual) { VPADDQ(from, into, into) }), whole)
-	Store(whole, ReturnIndex(0))
-	r := GP32()
-	VMOVD(s.fold(top, 4, func(from, into VecVirtual) { VPMAXUD(from, into, into) }), r)
-	Store(r, ReturnIndex(1))
+	s.result(0, sum, 8, VPADDQ)
+	s.result(1, top, 4, VPMAXUD)
 	finish()
 }
 
@@ -321,85 +304,7 @@ func narrow(s isa, name string, divide bool) {
 		VPADDQ(n, v, v)
 		VPADDQ(v, sum, sum)
 	})
-	r := GP64()
-	VMOVQ(s.fold(sum, 8, func(from, into VecVirtual) { VPADDQ(from, into, into) }), r)
-	Store(r, ReturnIndex(0))
-	finish()
-}
-
-// maxOfBits returns the greatest of the elements' bits, and those of +0, as unsigned integers, after join with all bits but the sign.
-func maxOfBits(s isa, name string, join func(ops ...Op)) {
-	s.function(name)
-	x := open("x", 4)
-	most, m := all32bits(s.vec(), math.MaxInt32), s.vec()
-	VXORPS(m, m, m)
-	join(most, m, m)
-	walk("x", s.lanes(4), []stream{x}, s.narrow, func(k []*mask) {
-		v := s.vec()
-		s.load(x.mem(), v, pick(k, 0), 4)
-		join(most, v, v)
-		VPMAXUD(v, m, m)
-	})
-	r := GP32()
-	VMOVD(s.fold(m, 4, func(from, into VecVirtual) { VPMAXUD(from, into, into) }), r)
-	Store(r, ReturnIndex(0))
-	finish()
-}
-
-// fold joins the lanes of v into its first, for elements of 4 or 8 bytes.
-func (s isa) fold(v VecVirtual, size int, join func(from, into VecVirtual)) VecVirtual {
-	if v.Size() == 64 {
-		upper := YMM()
-		VEXTRACTI64X4(U8(1), v, upper)
-		join(upper, v.(Vec).AsY().(VecVirtual))
-	}
-	upper, low := XMM(), v.(Vec).AsX().(VecVirtual)
-	if v.Size() >= 32 {
-		VEXTRACTI128(U8(1), v.(Vec).AsY(), upper)
-		join(upper, low)
-	}
-	for _, order := range []uint8{0x4e, 0xb1}[:8/size] { // swap halves, swap neighbours
-		VPSHUFD(U8(order), low, upper)
-		join(upper, low)
-	}
-	return low
-}
-
-func relu(s isa) {
-	s.function("relu")
-	dst, x := open("dst", 4), open("x", 4)
-	zero := s.vec()
-	VXORPS(zero, zero, zero)
-	walk("x", s.lanes(4), []stream{dst, x}, s.narrow, func(k []*mask) {
-		v := s.vec()
-		s.load(x.mem(), v, pick(k, 0), 4)
-		VMAXPS(zero, v, v) // of NaN and 0, and of two zeros, the first operand written
-		s.store(v, dst.mem(), pick(k, 0), 4)
-	})
-	finish()
-}
-
-func reluGrad(s isa) {
-	s.function("reluGrad")
-	dx, dy, y := open("dx", 4), open("dy", 4), open("y", 4)
-	nan, t, zero := all32bits(s.vec(), nan32), s.vec(), s.vec()
-	VXORPS(zero, zero, zero)
-	walk("y", s.lanes(4), []stream{dx, dy, y}, s.narrow, func(k []*mask) {
-		const greater = U8(0x1e)
-		v, d := s.vec(), s.vec()
-		s.load(y.mem(), v, pick(k, 0), 4)
-		s.load(dy.mem(), d, pick(k, 0), 4)
-		s.quiet32(d, nan, t)
-		if s.wide {
-			positive := K()
-			VCMPPS(greater, zero, v, positive)
-			VMOVAPS_Z(d, positive, d)
-		} else {
-			VCMPPS(greater, zero, v, v)
-			VANDPS(v, d, d)
-		}
-		s.store(d, dx.mem(), pick(k, 0), 4)
-	})
+	s.result(0, sum, 8, VPADDQ)
 	finish()
 }
 
@@ -408,10 +313,8 @@ func reluGrad(s isa) {
 func unit(s isa) {
 	s.function("unit")
 	dst, src := open("dst", 4), open("src", 1)
-	n := Load(Param("src").Len(), GP64()).(GPVirtual)
-	divisor, inverse := s.vec(), s.vec()
-	all32bits(divisor, math.Float32bits(255))
-	all32bits(inverse, math.Float32bits(1.0/255))
+	n := length("src")
+	divisor, inverse := s.all32(255), s.all32(1.0/255)
 	Label("loop")
 	SUBQ(U32(uint32(s.lanes(4))), n)
 	JL(LabelRef("done"))
@@ -432,69 +335,50 @@ func unit(s isa) {
 
 // momentum writes both forms: with nesterov the step is g + momentum*v.
 func momentum(s isa, name string, nesterov bool) {
-	s.function(name)
-	p, g, v := open("p", 4), open("g", 4), open("v", 4)
-	lr, mu := s.vec(), s.vec()
-	VBROADCASTSS(address(Param("lr")), lr)
-	VBROADCASTSS(address(Param("momentum")), mu)
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	walk("g", s.lanes(4), []stream{p, g, v}, s.narrow, func(k []*mask) {
-		gi, vi, w, step := s.vec(), s.vec(), s.vec(), s.vec()
-		s.load(g.mem(), gi, pick(k, 0), 4)
-		s.load(v.mem(), vi, pick(k, 0), 4)
-		s.load(p.mem(), w, pick(k, 0), 4)
-		VMULPS(mu, vi, vi)
-		VADDPS(gi, vi, vi)
-		s.quiet32(vi, nan, t)
+	e, lr, mu := s.elements(name), s.repeated(Param("lr")), s.repeated(Param("momentum"))
+	e.holdNaN()
+	e.each("g", func() {
+		g, v, w, step := e.read("g"), e.read("v"), e.read("p"), s.vec()
+		VMULPS(mu, v, v)
+		VADDPS(g, v, v)
+		e.quiet(v)
 		if nesterov {
-			VMULPS(mu, vi, step)
-			VADDPS(step, gi, step)
+			VMULPS(mu, v, step)
+			VADDPS(step, g, step)
 			VMULPS(lr, step, step)
 		} else {
-			VMULPS(lr, vi, step)
+			VMULPS(lr, v, step)
 		}
 		VSUBPS(step, w, w)
-		s.quiet32(w, nan, t)
-		s.store(w, p.mem(), pick(k, 0), 4)
-		s.store(vi, v.mem(), pick(k, 0), 4)
+		e.write(e.quiet(w), "p")
+		e.write(v, "v")
 	})
-	finish()
 }
 
 // rmsprop writes both forms: with under, epsilon is added under the root.
 func rmsprop(s isa, name string, under bool) {
-	s.function(name)
-	p, g, v := open("p", 4), open("g", 4), open("v", 4)
-	all := func(name string) VecVirtual {
-		x := s.vec()
-		VBROADCASTSS(address(Param(name)), x)
-		return x
-	}
-	lr, rho, rest, eps := all("lr"), all("rho"), all("rest"), all("eps")
-	nan, t := all32bits(s.vec(), nan32), s.vec()
-	walk("g", s.lanes(4), []stream{p, g, v}, s.narrow, func(k []*mask) {
-		gi, vi, w, x := s.vec(), s.vec(), s.vec(), s.vec()
-		s.load(g.mem(), gi, pick(k, 0), 4)
-		s.load(v.mem(), vi, pick(k, 0), 4)
-		s.load(p.mem(), w, pick(k, 0), 4)
-		VMULPS(gi, gi, x)
+	e := s.elements(name)
+	lr, rho, rest, eps := s.repeated(Param("lr")), s.repeated(Param("rho")), s.repeated(Param("rest")), s.repeated(Param("eps"))
+	e.holdNaN()
+	e.each("g", func() {
+		g, v, w, x := e.read("g"), e.read("v"), e.read("p"), s.vec()
+		VMULPS(g, g, x)
 		VMULPS(rest, x, x)
-		VMULPS(rho, vi, vi)
-		VADDPS(x, vi, vi)
+		VMULPS(rho, v, v)
+		VADDPS(x, v, v)
 		if under {
-			VADDPS(eps, vi, x)
+			VADDPS(eps, v, x)
 			VSQRTPS(x, x)
 		} else {
-			VSQRTPS(vi, x)
+			VSQRTPS(v, x)
 			VADDPS(eps, x, x)
 		}
-		VDIVPS(x, gi, gi)
-		VMULPS(lr, gi, gi)
-		VSUBPS(gi, w, w)
-		s.quiet32(w, nan, t)
-		s.quiet32(vi, nan, t)
-		s.store(w, p.mem(), pick(k, 0), 4)
-		s.store(vi, v.mem(), pick(k, 0), 4)
+		VDIVPS(x, g, g)
+		VMULPS(lr, g, g)
+		VSUBPS(g, w, w)
+		e.quiet(w)
+		e.quiet(v)
+		e.write(w, "p")
+		e.write(v, "v")
 	})
-	finish()
 }

@@ -41,7 +41,7 @@ func (a side) at(k int) Mem {
 
 // openSide loads the arguments of dst or src. next is from the end of n vectors to the start of the following ones.
 func openSide(name string, n GPVirtual) side {
-	a := side{open(name, 4).ptr, GP64(), Load(Param(name+"Step"), GP64()).(GPVirtual), Load(Param(name+"Next"), GP64()).(GPVirtual)}
+	a := side{open(name, 4).ptr, GP64(), integer(Param(name + "Step")), integer(Param(name + "Next"))}
 	SUBQ(n, a.next)
 	SHLQ(U8(2), a.next)
 	SHLQ(U8(2), a.step)
@@ -53,7 +53,7 @@ func openSide(name string, n GPVirtual) side {
 // transform writes a function of the type kernel.transform. The body may use the given numbers, which stay in registers, and their negatives.
 func (s isa) transform(name string, numbers []float32, body func(l linear)) {
 	s.function(name)
-	n, count, left := Load(Param("n"), GP64()).(GPVirtual), Load(Param("count"), GP64()), GP64()
+	n, count, left := integer(Param("n")), Load(Param("count"), GP64()), GP64()
 	l := linear{s, openSide("dst", n), openSide("src", n), map[float32]VecVirtual{}}
 	for _, x := range numbers {
 		l.numbers[x] = s.all32(x)

@@ -2,7 +2,8 @@
 //
 //	go run ./neon DIR
 //
-// It reads avx2_amd64.s and avx2_amd64.go in DIR, and writes neon_arm64.s and neon_arm64.go.
+// It reads avx2_amd64.s in DIR and writes neon_arm64.s, whose functions have the same names. If avx2_amd64.go declares them for
+// amd64 only, it also writes neon_arm64.go.
 //
 // A register of AVX2 becomes two registers of NEON, which has twice as many of half the width. So tiles, lanes and the order of
 // every sum stay what they are, and each operation has an independent twin for the second pipeline.
@@ -25,12 +26,13 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"log"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 )
 
@@ -47,7 +49,7 @@ func main() {
 	}
 	for extension, translate := range map[string]func(string) (string, error){".s": assembly, ".go": declarations} {
 		from, to := filepath.Join(flag.Arg(0), "avx2_amd64"+extension), filepath.Join(*out, "neon_arm64"+extension)
-		if err := convert(to, from, translate); err != nil {
+		if err := convert(to, from, translate); err != nil && !(extension == ".go" && errors.Is(err, fs.ErrNotExist)) {
 			log.Fatalf("translating %s: %v", from, err)
 		}
 	}
@@ -65,15 +67,10 @@ func convert(to, from string, translate func(string) (string, error)) error {
 	return os.WriteFile(to, []byte(fmt.Sprintf(header, filepath.Base(from))+text), 0o644)
 }
 
-var (
-	rename = strings.NewReplacer("AVX2", "NEON", "avx2", "neon", "amd64", "arm64")
-	// notDeclared matches the header of a Go file, and the entries by which AVX-512 borrows functions.
-	notDeclared = regexp.MustCompile(`(?m)^(// Code generated|.*"avx512").*\n`)
-)
-
-// declarations translates the Go file that declares the functions.
+// declarations returns the Go file that declares the functions, without its header line.
 func declarations(source string) (string, error) {
-	return rename.Replace(notDeclared.ReplaceAllString(source, "")), nil
+	_, rest, _ := strings.Cut(source, "\n")
+	return rest, nil
 }
 
 // assembly translates the file of functions.
@@ -86,7 +83,7 @@ func assembly(source string) (string, error) {
 	b.WriteString("\n#include \"textflag.h\"\n")
 	constants := &pool{data: data}
 	for _, f := range functions {
-		if f.name == "productAVX2" {
+		if f.name == "productVec256" {
 			f.body = rearrangeProduct(f.body)
 		}
 		code, err := translate(f, constants)
@@ -115,7 +112,7 @@ func write(b *strings.Builder, f function, code []instruction) error {
 	if f.locals > 0 {
 		frame = f.locals + localsAt - 8
 	}
-	fmt.Fprintf(b, "\nTEXT ·%s(SB), %s$%d-%d\n", rename.Replace(f.name), f.flags, frame, f.arguments)
+	fmt.Fprintf(b, "\nTEXT ·%s(SB), %s$%d-%d\n", f.name, f.flags, frame, f.arguments)
 	for _, in := range code {
 		line, err := in.print()
 		if err != nil {

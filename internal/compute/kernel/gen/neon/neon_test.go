@@ -10,8 +10,8 @@ import (
 
 // translated returns the instructions of a function, with the text of an encoded one in place of its WORD.
 func translated(body string) (string, error) {
-	text, err := assembly("TEXT ·fAVX2(SB), $0-16\n" + body)
-	_, text, _ = strings.Cut(text, "TEXT ·fNEON(SB), $0-16\n")
+	text, err := assembly("TEXT ·f(SB), $0-16\n" + body)
+	_, text, _ = strings.Cut(text, "TEXT ·f(SB), $0-16\n")
 	text, _, _ = strings.Cut(text, "\tRET")
 	var lines []string
 	for line := range strings.Lines(text) {
@@ -66,7 +66,7 @@ func TestWhatCannotBeTranslatedIsAnError(t *testing.T) {
 		stores += fmt.Sprintf("VMOVUPS Y%d, (AX)\n", i)
 	}
 	for body, want := range map[string]string{
-		"VRCPPS Y0, Y0":                        "fAVX2: line 3: VRCPPS Y0, Y0: no translation",
+		"VRCPPS Y0, Y0":                        "f: line 3: VRCPPS Y0, Y0: no translation",
 		"CMPQ AX, $1\nADDQ $1, AX\nJE end":     "line 5: JE end: the instruction before a condition",
 		"CMPQ AX, $1\nagain:\nJE again":        "line 5: JE again: the instruction before a condition",
 		"VMOVUPS Y0, (AX)":                     "a register is read before it is set",
