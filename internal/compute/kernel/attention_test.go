@@ -132,39 +132,41 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 	drop := func(queries, keys int) *WeightDrop {
 		return &WeightDrop{Stream: rng.New(1, rng.Dropout, 2, 3, 4), Threshold: 1 << 22, Scale: 4.0 / 3, Queries: queries, Keys: keys}
 	}
-	each(t, func(t *testing.T) {
-		src := source(31)
-		for _, c := range []struct {
-			a  Attention
-			at Span
-		}{
-			{Attention{1, 1, 1, 1, false}, Span{Queries: 1, Keys: 1}},
-			{Attention{2, 2, 4, 4, true}, Span{Queries: 5, Keys: 5}},
-			{Attention{2, 1, 32, 16, true}, Span{Queries: 64, Keys: 64}},
-			{Attention{4, 2, 5, 7, false}, Span{Queries: 33, Keys: 70}},
-			{Attention{2, 2, 8, 8, true}, Span{Queries: 3, Keys: 45, Past: 42}},
-			{Attention{1, 1, 64, 64, true}, Span{Queries: 130, Keys: 130}},
-			{Attention{2, 2, 8, 8, false}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
-			{Attention{2, 1, 8, 8, true}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},
-		} {
-			for _, masked := range []int{0, 3, c.at.Keys} {
-				c.at.Mask = nil
-				if masked > 0 {
-					c.at.Mask = make([]float32, c.at.Keys)
-					for j := range c.at.Mask[:c.at.Keys-min(masked, c.at.Keys)] {
-						c.at.Mask[j] = float32(min(j, 1)) // the first is padding, too
-					}
+	src := source(31)
+	var all checks
+	for _, c := range []struct {
+		a  Attention
+		at Span
+	}{
+		{Attention{1, 1, 1, 1, false}, Span{Queries: 1, Keys: 1}},
+		{Attention{2, 2, 4, 4, true}, Span{Queries: 5, Keys: 5}},
+		{Attention{2, 1, 32, 16, true}, Span{Queries: 64, Keys: 64}},
+		{Attention{4, 2, 5, 7, false}, Span{Queries: 33, Keys: 70}},
+		{Attention{2, 2, 8, 8, true}, Span{Queries: 3, Keys: 45, Past: 42}},
+		{Attention{1, 1, 64, 64, true}, Span{Queries: 130, Keys: 130}},
+		{Attention{2, 2, 8, 8, false}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
+		{Attention{2, 1, 8, 8, true}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},
+	} {
+		for _, masked := range []int{0, 3, c.at.Keys} {
+			c.at.Mask = nil
+			if masked > 0 {
+				c.at.Mask = make([]float32, c.at.Keys)
+				for j := range c.at.Mask[:c.at.Keys-min(masked, c.at.Keys)] {
+					c.at.Mask[j] = float32(min(j, 1)) // the first is padding, too
 				}
-				x := someAttention(&src, c.a, c.at)
-				o, dq, dk, dv := x.run()
-				wantO, wantQ, wantK, wantV := x.slow()
-				sameBits32(t, "output", o, wantO)
-				sameBits32(t, "gradient of queries", dq, wantQ)
-				sameBits32(t, "gradient of keys", dk, wantK)
-				sameBits32(t, "gradient of values", dv, wantV)
 			}
+			x := someAttention(&src, c.a, c.at)
+			wantO, wantQ, wantK, wantV := x.slow()
+			all = append(all, func(t *testing.T) {
+				o, dq, dk, dv := x.run()
+				sameBits(t, "output", o, wantO)
+				sameBits(t, "gradient of queries", dq, wantQ)
+				sameBits(t, "gradient of keys", dk, wantK)
+				sameBits(t, "gradient of values", dv, wantV)
+			})
 		}
-	})
+	}
+	all.run(t)
 }
 
 // Parts of a model may not learn, so that nobody wants their gradients.
@@ -187,7 +189,7 @@ func TestEachGradientOfAttentionIsComputedAlone(t *testing.T) {
 		x.Backward(&s, x.at, q, k, v, do, got[0], got[1], got[2], stats, room)
 		for i, g := range got {
 			if g.X != nil {
-				sameBits32(t, "gradient", g.X, want[i])
+				sameBits(t, "gradient", g.X, want[i])
 			}
 		}
 	}
@@ -235,10 +237,10 @@ func checkRowsOfWeights(t *testing.T, s, d []float32, rows, stride, n, slope, en
 		return results{p, stats, w, dw}
 	}
 	got, want := run(softmaxKernel.run, softmaxGradKernel.run), run(softmaxRowsGeneric, softmaxRowsGradGeneric)
-	sameBits32(t, "p", got.p, want.p)
-	sameBits32(t, "stats", got.stats, want.stats)
-	sameBits32(t, "weights", got.w, want.w)
-	sameBits32(t, "gradients", got.dw, want.dw)
+	sameBits(t, "p", got.p, want.p)
+	sameBits(t, "stats", got.stats, want.stats)
+	sameBits(t, "weights", got.w, want.w)
+	sameBits(t, "gradients", got.dw, want.dw)
 }
 
 func TestPowersOfTwoAreAccurate(t *testing.T) {

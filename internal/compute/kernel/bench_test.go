@@ -24,24 +24,10 @@ var benchShapes = []struct {
 }
 
 func BenchmarkProduct(b *testing.B) {
-	before := Name()
-	defer func() { must(b, Use(before)) }()
-	for _, name := range Variants() {
-		must(b, Use(name))
-		for _, d := range benchShapes {
-			g := products[d.g]
-			b.Run(fmt.Sprintf("%s/%s-%s-%dx%dx%d", name, g.name, d.what, d.m, d.n, d.k), func(b *testing.B) {
-				src := source(7)
-				x, y, c := src.normal(d.m*d.k), src.normal(d.k*d.n), make([]float32, d.m*d.n)
-				var s Scratch
-				b.ReportAllocs()
-				for b.Loop() {
-					g.run(&s, d.m, d.n, d.k, x, y, c, false)
-				}
-				flops := 2 * float64(d.m) * float64(d.n) * float64(d.k) * float64(b.N)
-				b.ReportMetric(flops/b.Elapsed().Seconds()/1e9, "GFLOP/s")
-			})
-		}
+	for _, d := range benchShapes {
+		src, s, g := source(7), new(Scratch), products[d.g]
+		x, y, c := src.normal(d.m*d.k), src.normal(d.k*d.n), make([]float32, d.m*d.n)
+		measure(b, fmt.Sprintf("%s-%s-%dx%dx%d", g.name, d.what, d.m, d.n, d.k), 2*d.m*d.n*d.k, func() { g.run(s, d.m, d.n, d.k, x, y, c, false) })
 	}
 }
 
@@ -65,53 +51,35 @@ func BenchmarkPeak(b *testing.B) {
 	}
 }
 
+// BenchmarkVector counts one operation for each element.
 func BenchmarkVector(b *testing.B) {
 	const n = 101770 // parameters of 784-128-10
 	src := source(9)
 	x, y, m, v := src.normal(n), src.normal(n), src.normal(n), make([]float32, n)
 	acc, sum := make([]float64, n), make([]float64, n)
-	before := Name()
-	defer func() { must(b, Use(before)) }()
-	for _, name := range Variants() {
-		must(b, Use(name))
-		for _, f := range []struct {
-			name string
-			run  func()
-		}{
-			{"RoundAdd", func() { RoundAdd(acc, x, 1) }},
-			{"AddF64", func() { AddF64(acc, sum) }},
-			{"Narrow", func() { Narrow(v, acc, 1) }},
-			{"NarrowDiv", func() { NarrowDiv(v, acc, 1, 3) }},
-			{"MaxExponent", func() { MaxExponent(x) }},
-			{"Adam", func() { Adam(y, x, m, v, 1e-3, 0.9, 0.999, 1e-7, 2, 2, 0) }},
-			{"Exp", func() { Exp(v, x) }},
-			{"Tanh", func() { Tanh(v, x) }},
-			{"Sigmoid", func() { Sigmoid(v, x) }},
-			{"Log", func() { Log(v, x) }},
-			{"ReLU", func() { ReLU(v, x) }},
-			{"AddBias", func() { AddBias(v, x) }},
-			{"Sum", func() { Sum(x) }},
-			{"Blend", func() { Blend(v, x, y, 0.25, 0.75) }},
-			{"PReLU", func() { PReLU(v, x, y) }},
-			{"PReLUGrad", func() { PReLUGrad(v, y, x, y) }},
-			{"PReLUSlopeGrad", func() { PReLUSlopeGrad(m, y, x) }},
-		} {
-			b.Run(name+"/"+f.name, func(b *testing.B) {
-				for b.Loop() {
-					f.run()
-				}
-				b.ReportMetric(b.Elapsed().Seconds()*1e9/float64(b.N)/n, "ns/element")
-			})
-		}
-	}
+	measure(b, "RoundAdd", n, func() { RoundAdd(acc, x, 1) })
+	measure(b, "AddF64", n, func() { AddF64(acc, sum) })
+	measure(b, "Narrow", n, func() { Narrow(v, acc, 1) })
+	measure(b, "NarrowDiv", n, func() { NarrowDiv(v, acc, 1, 3) })
+	measure(b, "MaxExponent", n, func() { MaxExponent(x) })
+	measure(b, "Adam", n, func() { Adam(y, x, m, v, 1e-3, 0.9, 0.999, 1e-7, 2, 2, 0) })
+	measure(b, "Exp", n, func() { Exp(v, x) })
+	measure(b, "Tanh", n, func() { Tanh(v, x) })
+	measure(b, "Sigmoid", n, func() { Sigmoid(v, x) })
+	measure(b, "Log", n, func() { Log(v, x) })
+	measure(b, "ReLU", n, func() { ReLU(v, x) })
+	measure(b, "AddBias", n, func() { AddBias(v, x) })
+	measure(b, "Sum", n, func() { Sum(x) })
+	measure(b, "Blend", n, func() { Blend(v, x, y, 0.25, 0.75) })
+	measure(b, "PReLU", n, func() { PReLU(v, x, y) })
+	measure(b, "PReLUGrad", n, func() { PReLUGrad(v, y, x, y) })
+	measure(b, "PReLUSlopeGrad", n, func() { PReLUSlopeGrad(m, y, x) })
 }
 
 // BenchmarkPack packs what segments of a ring carry: partial sums of two float32, and
-// what becomes of them. Speeds are of elements before they are packed: of a segment
+// what becomes of them. It counts one operation for each element: of a segment
 // that the caches hold, and of a vector that they don't.
 func BenchmarkPack(b *testing.B) {
-	before := Name()
-	defer func() { must(b, Use(before)) }()
 	for _, n := range []int{32 << 10, 8 << 20} {
 		src := source(31)
 		x, f := src.sums(n), make([]float32, n)
@@ -120,27 +88,11 @@ func BenchmarkPack(b *testing.B) {
 		}
 		acc, buf := make([]float64, n), make([]byte, 0, PackMax64(n)+packSlack)
 		packed, packed32 := Pack64(nil, x), Pack32(nil, f)
-		for _, c := range []struct {
-			what string
-			size int
-			do   func()
-		}{
-			{"Pack64", 8, func() { Pack64(buf, x) }},
-			{"UnpackAdd64", 8, func() { UnpackAdd64(acc, packed) }},
-			{"Unpack64", 8, func() { Unpack64(acc, packed) }},
-			{"Pack32", 4, func() { Pack32(buf, f) }},
-			{"Unpack32", 4, func() { Unpack32(f, packed32) }},
-			{"AddF64", 8, func() { AddF64(acc, x) }}, // to compare
-		} {
-			for _, name := range Variants() {
-				b.Run(fmt.Sprintf("%s/%d/%s", c.what, n, name), func(b *testing.B) {
-					must(b, Use(name))
-					b.SetBytes(int64(c.size * n))
-					for b.Loop() {
-						c.do()
-					}
-				})
-			}
-		}
+		measure(b, fmt.Sprint("Pack64/", n), n, func() { Pack64(buf, x) })
+		measure(b, fmt.Sprint("UnpackAdd64/", n), n, func() { UnpackAdd64(acc, packed) })
+		measure(b, fmt.Sprint("Unpack64/", n), n, func() { Unpack64(acc, packed) })
+		measure(b, fmt.Sprint("Pack32/", n), n, func() { Pack32(buf, f) })
+		measure(b, fmt.Sprint("Unpack32/", n), n, func() { Unpack32(f, packed32) })
+		measure(b, fmt.Sprint("AddF64/", n), n, func() { AddF64(acc, x) }) // to compare
 	}
 }

@@ -10,27 +10,22 @@ import (
 // Assembly reads whole registers. Behind a matrix there may be nothing to read, and then a program
 // crashes; here there never is.
 func TestProductsReadNothingBehindTheirMatrices(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(33)
-		var s Scratch
-		shapes := [][3]int{{64, 64, 66}, {67, 65, 64}, {71, 66, 273}, {13, 256, 259}, {9, 40, 100}, {200, 10, 32}, {1, 300, 60}, {16, 16, 16}}
-		for range 40 {
-			shapes = append(shapes, [3]int{1 + int(src.next()%40), 1 + int(src.next()%70), 1 + int(src.next()%40)})
+	src, s := source(33), new(Scratch)
+	shapes := [][3]int{{64, 64, 66}, {67, 65, 64}, {71, 66, 273}, {13, 256, 259}, {9, 40, 100}, {200, 10, 32}, {1, 300, 60}, {16, 16, 16}}
+	for range 40 {
+		shapes = append(shapes, [3]int{1 + src.below(40), 1 + src.below(70), 1 + src.below(40)})
+	}
+	var all checks
+	for _, d := range shapes {
+		if m, n, k := d[0], d[1], d[2]; !testing.Short() || m*n*k <= 1<<19 { // an emulator takes ten seconds for the others
+			all = append(all, productCheck(s, m, n, k, src.normal(m*k), src.normal(k*n), src.normal(m*n), false, atBorder))
 		}
-		for _, d := range shapes {
-			m, n, k := d[0], d[1], d[2]
-			if testing.Short() && m*n*k > 1<<19 {
-				continue // an emulator takes ten seconds for these
-			}
-			for _, g := range products {
-				g.check(t, &s, m, n, k, atBorder(t, src.normal(m*k)), atBorder(t, src.normal(k*n)), atBorder(t, src.normal(m*n)), false)
-			}
-		}
-	})
+	}
+	all.run(t)
 }
 
 // atBorder returns a copy of x that ends where readable memory ends.
-func atBorder(t *testing.T, x []float32) []float32 {
+func atBorder(t *testing.T, x []float32) ([]float32, func()) {
 	t.Helper()
 	page := unix.Getpagesize()
 	size := (4*len(x) + page - 1) / page * page
@@ -48,5 +43,5 @@ func atBorder(t *testing.T, x []float32) []float32 {
 	}
 	y := unsafe.Slice((*float32)(unsafe.Pointer(&whole[size-4*len(x)])), len(x))
 	copy(y, x)
-	return y
+	return y, func() {}
 }

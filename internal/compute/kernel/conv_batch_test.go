@@ -3,6 +3,8 @@ package kernel
 import (
 	"math"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func TestSamplesTogetherHaveTheBitsOfEachAlone(t *testing.T) {
@@ -21,16 +23,15 @@ func TestSamplesTogetherHaveTheBitsOfEachAlone(t *testing.T) {
 			if together := g.Together() > 1; together != (g.C > 9) {
 				t.Fatalf("%+v: together is %v", g, together)
 			}
-			if testing.Short() && i > 0 && g.C > 9 {
-				continue // an emulator takes a minute for all
+			if (testing.Short() || !longtest.Enabled() && Name() == "generic") && i > 0 && g.C > 9 {
+				continue // the portable code takes a second for all, an emulator a minute
 			}
 			kind := src.normal
 			if i%2 == 1 {
 				kind = src.harsh
 			}
 			x, w, dy, bias := kind(n*g.H*g.W*g.C), kind(g.KH*g.KW*g.C*g.F), kind(n*g.OH*g.OW*g.F), kind(g.F)
-			flipped := make([]float32, len(w))
-			g.Flip(new(Scratch), flipped, w)
+			flipped := g.prepared(w)
 			results := func(samples int) (y, dw, dx []float32) {
 				y, dw, dx = make([]float32, len(dy)), append([]float32(nil), w...), make([]float32, len(x))
 				all, in, out := Convs{g, samples}, samples*len(x)/n, samples*len(dy)/n
@@ -43,9 +44,9 @@ func TestSamplesTogetherHaveTheBitsOfEachAlone(t *testing.T) {
 			}
 			y, dw, dx := results(n)
 			wantY, wantW, wantX := results(1)
-			sameBits32(t, "Forward", y, wantY)
-			sameBits32(t, "WeightGrad", dw, wantW)
-			sameBits32(t, "InputGrad", dx, wantX)
+			sameBits(t, "Forward", y, wantY)
+			sameBits(t, "WeightGrad", dw, wantW)
+			sameBits(t, "InputGrad", dx, wantX)
 		}
 	})
 }
@@ -56,16 +57,17 @@ func TestZerosAroundImagesCountWhereTheyMatter(t *testing.T) {
 	src := source(45)
 	var s Scratch
 	inf := float32(math.Inf(1))
+	shapes := longtest.Or(3, 5) // the loops take seconds for all, and on an emulator a minute
+	if testing.Short() {
+		shapes = 2
+	}
 	for _, g := range []Conv{
+		{H: 3, W: 3, C: 64, KH: 2, KW: 2, F: 64, SH: 1, SW: 1, Top: 1, Left: 1, OH: 6, OW: 6}, // windows of zeros alone
+		{H: 5, W: 5, C: 64, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 2, OW: 2},                  // pixels in no window
 		{H: 3, W: 3, C: 72, KH: 3, KW: 3, F: 104, SH: 1, SW: 1, Top: 1, Left: 1, OH: 3, OW: 3},
 		{H: 2, W: 4, C: 64, KH: 2, KW: 4, F: 136, SH: 1, SW: 1, Top: 1, Left: 2, OH: 2, OW: 4},
 		{H: 4, W: 3, C: 130, KH: 3, KW: 2, F: 90, SH: 1, SW: 1, OH: 2, OW: 2},
-		{H: 3, W: 3, C: 64, KH: 2, KW: 2, F: 64, SH: 1, SW: 1, Top: 1, Left: 1, OH: 6, OW: 6}, // windows of zeros alone
-		{H: 6, W: 6, C: 64, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 3, OW: 3},                  // pixels in no window
-	} {
-		if testing.Short() && g.F != 64 {
-			continue // an emulator takes a minute for all
-		}
+	}[:shapes] {
 		const n = 2
 		in, out := g.H*g.W*g.C, g.OH*g.OW*g.F
 		for what, spoil := range map[string]func(x, w, dy []float32){
@@ -77,8 +79,7 @@ func TestZerosAroundImagesCountWhereTheyMatter(t *testing.T) {
 		} {
 			x, w, dy := src.normal(n*in), src.normal(g.KH*g.KW*g.C*g.F), src.normal(n*out)
 			spoil(x, w, dy)
-			flipped := make([]float32, len(w))
-			g.Flip(new(Scratch), flipped, w)
+			flipped := g.prepared(w)
 			var wantY, wantX []float32
 			wantW := make([]float32, len(w))
 			for i := range n {
@@ -92,17 +93,17 @@ func TestZerosAroundImagesCountWhereTheyMatter(t *testing.T) {
 				all.Forward(&s, x, w, nil, false, y)
 				all.WeightGrad(&s, x, dy, dw, false)
 				all.InputGrad(&s, dy, flipped, dx)
-				sameBits32(t, what+": Forward", y, wantY)
-				sameBits32(t, what+": WeightGrad", dw, wantW)
-				sameBits32(t, what+": InputGrad", dx, wantX)
+				sameBits(t, what+": Forward", y, wantY)
+				sameBits(t, what+": WeightGrad", dw, wantW)
+				sameBits(t, what+": InputGrad", dx, wantX)
 				all.WeightGrad(sharing(5), x, dy, dw, false)
-				sameBits32(t, what+": WeightGrad on several threads", dw, wantW)
+				sameBits(t, what+": WeightGrad on several threads", dw, wantW)
 
 				one := Convs{g, 1}
 				one.Forward(&s, x[:in], w, nil, false, y[:out])
 				one.InputGrad(&s, dy[:out], flipped, dx[:in])
-				sameBits32(t, what+": Forward of one", y[:out], wantY[:out])
-				sameBits32(t, what+": InputGrad of one", dx[:in], wantX[:in])
+				sameBits(t, what+": Forward of one", y[:out], wantY[:out])
+				sameBits(t, what+": InputGrad of one", dx[:in], wantX[:in])
 			})
 		}
 	}
@@ -118,7 +119,7 @@ func TestBandsAreAllOfAConvolution(t *testing.T) {
 		g.Bands(2*g.OW*g.F, func(part Conv, x0, x1, y0, y1 int) {
 			part.Forward(&s, x[x0:x1], w, nil, false, got[y0:y1])
 		})
-		sameBits32(t, "Conv.Bands", got, want)
+		sameBits(t, "Conv.Bands", got, want)
 	}
 	for _, g := range depthwiseShapes(&src) {
 		x, w := src.normal(g.H*g.W*g.C), src.normal(g.KH*g.KW*g.C*g.M)
@@ -127,6 +128,6 @@ func TestBandsAreAllOfAConvolution(t *testing.T) {
 		g.Bands(2*g.OW*g.C*g.M, func(part Depthwise, x0, x1, y0, y1 int) {
 			part.Forward(&s, x[x0:x1], w, nil, false, got[y0:y1])
 		})
-		sameBits32(t, "Depthwise.Bands", got, want)
+		sameBits(t, "Depthwise.Bands", got, want)
 	}
 }

@@ -1,11 +1,38 @@
 package kernel
 
 import (
-	"math"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
+
+// convolution is a Conv or a Depthwise, with the loops of its doc comments.
+type convolution interface {
+	Forward(s *Scratch, x, w, bias []float32, relu bool, y []float32)
+	WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool)
+	InputGrad(s *Scratch, dy, prepared, dx []float32)
+
+	sizes() sizes
+	prepared(w []float32) []float32 // as InputGrad takes the weights
+	slowForward(x, w, bias []float32, relu bool) []float32
+	slowWeightGrad(x, dy, dw []float32)
+	slowInputGrad(dy, w []float32) []float32
+}
+
+// sizes are the lengths of a convolution's vectors.
+type sizes struct{ x, w, y, bias int }
+
+func (g Conv) sizes() sizes {
+	return sizes{g.H * g.W * g.C, g.KH * g.KW * g.C / max(g.Groups, 1) * g.F, g.OH * g.OW * g.F, g.F}
+}
+
+func (g Conv) prepared(w []float32) []float32 {
+	flipped := make([]float32, len(w))
+	g.Flip(new(Scratch), flipped, w)
+	return flipped
+}
 
 // at is an element of an image [h, w, c], +0 outside it.
 func at(x []float32, h, w, c, i, j, k int) float32 {
@@ -114,7 +141,7 @@ func convShapes(src *source) []Conv {
 		{H: 5, W: 29, C: 16, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 3, OW: 27}, // low and wide tiles
 		{H: 7, W: 4, C: 20, KH: 3, KW: 3, F: 100, SH: 1, SW: 1, OH: 5, OW: 2},
 	}
-	pick := func(n uint64) int { return int(src.next() % n) }
+	pick := src.below
 	for range 60 {
 		g := Conv{C: 1 + pick(9), KH: 1 + pick(4), KW: 1 + pick(4), F: 1 + pick(36), SH: 1 + pick(3), SW: 1 + pick(3), OH: 1 + pick(5), OW: 1 + pick(16)}
 		if pick(2) == 0 {
@@ -122,7 +149,7 @@ func convShapes(src *source) []Conv {
 			g.C, g.F = g.C*max(g.Groups, 1), g.F*max(g.Groups, 1)
 		}
 		high, wide := (g.KH-1)*max(g.DH, 1)+1, (g.KW-1)*max(g.DW, 1)+1
-		g.Top, g.Left = pick(uint64(high)), pick(uint64(wide))
+		g.Top, g.Left = pick(high), pick(wide)
 		// About the size that the windows cover: some may extend beyond it, or leave pixels out.
 		g.H = max(1, (g.OH-1)*g.SH+high-g.Top-1+pick(3))
 		g.W = max(1, (g.OW-1)*g.SW+wide-g.Left-1+pick(3))
@@ -132,87 +159,53 @@ func convShapes(src *source) []Conv {
 }
 
 func TestConvolutionsMatchTheirLoops(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(12)
-		var s Scratch
-		for i, g := range convShapes(&src) {
-			kind := src.normal
-			if i%3 == 2 {
-				kind = src.harsh
-			}
-			x, w, dy, bias := kind(g.H*g.W*g.C), kind(g.KH*g.KW*g.C/max(g.Groups, 1)*g.F), kind(g.OH*g.OW*g.F), kind(g.F)
-			if i%2 == 0 {
-				bias = nil
-			}
-			y, checkY := fenced(t, dy)
-			g.Forward(&s, x, w, bias, i%4 < 2, y)
-			sameBits32(t, "Forward", y, g.slowForward(x, w, bias, i%4 < 2))
-			checkY()
-
-			dw, checkW := fenced(t, w)
-			want := append([]float32(nil), w...)
-			if i%2 == 0 {
-				clear(want)
-			}
-			g.WeightGrad(&s, x, dy, dw, i%2 != 0)
-			g.slowWeightGrad(x, dy, want)
-			sameBits32(t, "WeightGrad", dw, want)
-			checkW()
-
-			flipped := make([]float32, len(w))
-			g.Flip(new(Scratch), flipped, w)
-			dx, checkX := fenced(t, x)
-			g.InputGrad(&s, dy, flipped, dx)
-			sameBits32(t, "InputGrad", dx, g.slowInputGrad(dy, w))
-			checkX()
+	src, s := source(12), new(Scratch)
+	var all checks
+	add := func(g convolution) {
+		i, n := len(all), g.sizes()
+		kind := []func(int) []float32{src.normal, src.normal, src.harsh}[i%3]
+		x, w, dy, bias, relu, accumulate := kind(n.x), kind(n.w), kind(n.y), kind(n.bias), i%4 < 2, i%2 != 0
+		dw := slices.Clone(w)
+		if !accumulate {
+			bias = nil
+			clear(dw)
 		}
-	})
-}
-
-func TestConvolutionsAllocateNothing(t *testing.T) {
-	each(t, func(t *testing.T) {
-		g := Conv{H: 9, W: 9, C: 3, KH: 3, KW: 3, F: 8, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 9}
-		x, w, y := make([]float32, g.H*g.W*g.C), make([]float32, g.KH*g.KW*g.C*g.F), make([]float32, g.OH*g.OW*g.F)
-		var s Scratch
-		if n := testing.AllocsPerRun(5, func() {
-			g.Forward(&s, x, w, nil, true, y)
-			g.WeightGrad(&s, x, y, w, true)
-			g.InputGrad(&s, y, w, x)
-		}); n != 0 || math.IsNaN(n) {
-			t.Errorf("a round allocates %v times", n)
-		}
-	})
+		y, dx := g.slowForward(x, w, bias, relu), g.slowInputGrad(dy, w)
+		g.slowWeightGrad(x, dy, dw)
+		all = append(all, func(t *testing.T) {
+			what := fmt.Sprintf("%T%+v: ", g, g)
+			expect(t, what+"Forward", dy, y, func(y []float32) { g.Forward(s, x, w, bias, relu, y) })
+			expect(t, what+"WeightGrad", w, dw, func(dw []float32) { g.WeightGrad(s, x, dy, dw, accumulate) })
+			expect(t, what+"InputGrad", x, dx, func(dx []float32) { g.InputGrad(s, dy, g.prepared(w), dx) })
+		})
+	}
+	for _, g := range convShapes(&src) {
+		add(g)
+	}
+	for _, g := range depthwiseShapes(&src) {
+		add(g)
+	}
+	all.run(t)
 }
 
 func BenchmarkConv(b *testing.B) {
-	before := Name()
-	defer func() { must(b, Use(before)) }()
-	for _, name := range Variants() {
-		must(b, Use(name))
-		for what, g := range map[string]Conv{
-			"conv32": {H: 28, W: 28, C: 1, KH: 3, KW: 3, F: 32, SH: 1, SW: 1, OH: 26, OW: 26},
-			"conv64": {H: 26, W: 26, C: 32, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 24, OW: 24},
-		} {
-			src := source(13)
-			x, w, y := src.normal(g.H*g.W*g.C), src.normal(g.KH*g.KW*g.C*g.F), src.normal(g.OH*g.OW*g.F)
-			dx, dw, dy := src.normal(len(x)), src.normal(len(w)), src.normal(len(y))
-			var s Scratch
-			for _, f := range []struct {
-				name string
-				run  func()
-			}{
-				{"y", func() { g.Forward(&s, x, w, nil, false, y) }},
-				{"dW", func() { g.WeightGrad(&s, x, dy, dw, false) }},
-				{"dx", func() { g.InputGrad(&s, dy, w, dx) }},
-			} {
-				b.Run(name+"/"+what+"/"+f.name, func(b *testing.B) {
-					for b.Loop() {
-						f.run()
-					}
-					flops := 2 * float64(g.OH*g.OW*g.F*g.KH*g.KW*g.C) * float64(b.N)
-					b.ReportMetric(flops/b.Elapsed().Seconds()/1e9, "GFLOP/s")
-				})
-			}
-		}
+	for name, g := range map[string]convolution{
+		"conv32": Conv{H: 28, W: 28, C: 1, KH: 3, KW: 3, F: 32, SH: 1, SW: 1, OH: 26, OW: 26},
+		"conv64": Conv{H: 26, W: 26, C: 32, KH: 3, KW: 3, F: 64, SH: 1, SW: 1, OH: 24, OW: 24},
+
+		// Those of MobileNetV2 and EfficientNet.
+		"depthwise-112x32-3x3-1": Depthwise{H: 112, W: 112, C: 32, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 112, OW: 112},
+		"depthwise-112x96-3x3-2": Depthwise{H: 112, W: 112, C: 96, KH: 3, KW: 3, M: 1, SH: 2, SW: 2, OH: 56, OW: 56},
+		"depthwise-28x192-3x3-1": Depthwise{H: 28, W: 28, C: 192, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 28, OW: 28},
+		"depthwise-7x960-3x3-1":  Depthwise{H: 7, W: 7, C: 960, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 7, OW: 7},
+		"depthwise-28x240-5x5-1": Depthwise{H: 28, W: 28, C: 240, KH: 5, KW: 5, M: 1, SH: 1, SW: 1, Top: 2, Left: 2, OH: 28, OW: 28},
+		"depthwise-14x672-5x5-2": Depthwise{H: 14, W: 14, C: 672, KH: 5, KW: 5, M: 1, SH: 2, SW: 2, Top: 1, Left: 1, OH: 7, OW: 7},
+	} {
+		src, s, n := source(13), new(Scratch), g.sizes()
+		x, w, y, dx, dw, dy := src.normal(n.x), src.normal(n.w), src.normal(n.y), src.normal(n.x), src.normal(n.w), src.normal(n.y)
+		flops := 2 * n.y * n.w / n.bias
+		measure(b, name+"/y", flops, func() { g.Forward(s, x, w, nil, false, y) })
+		measure(b, name+"/dW", flops, func() { g.WeightGrad(s, x, dy, dw, false) })
+		measure(b, name+"/dx", flops, func() { g.InputGrad(s, dy, w, dx) })
 	}
 }

@@ -1,11 +1,14 @@
 package kernel
 
 import (
-	"fmt"
-	"testing"
-
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
+
+func (g Depthwise) sizes() sizes {
+	return sizes{g.H * g.W * g.C, g.KH * g.KW * g.C * g.M, g.OH * g.OW * g.C * g.M, g.C * g.M}
+}
+
+func (g Depthwise) prepared(w []float32) []float32 { return w }
 
 // tap calls f with the pixels of x and y that a tap joins, if x has the one of them.
 func (g Depthwise) tap(ky, kx, oy, ox int, f func(x, y int)) {
@@ -80,106 +83,17 @@ func depthwiseShapes(src *source) []Depthwise {
 		{H: 2, W: 2, C: 17, KH: 2, KW: 2, M: 1, SH: 1, SW: 1, DH: 9, DW: 9, Top: 4, Left: 4, OH: 2, OW: 2},
 		{H: 6, W: 6, C: 9, KH: 1, KW: 1, M: 1, SH: 3, SW: 2, OH: 2, OW: 3},
 	}
-	pick := func(n uint64) int { return int(src.next() % n) }
+	pick := src.below
 	for range 100 {
 		g := Depthwise{C: 1 + pick(40), KH: 1 + pick(5), KW: 1 + pick(5), M: max(1, pick(5)-1), SH: 1 + pick(3), SW: 1 + pick(3), OH: 1 + pick(5), OW: 1 + pick(16)}
 		if pick(3) == 0 {
 			g.DH, g.DW = pick(4), pick(4)
 		}
 		high, wide := (g.KH-1)*max(g.DH, 1)+1, (g.KW-1)*max(g.DW, 1)+1
-		g.Top, g.Left = pick(uint64(high)), pick(uint64(wide))
+		g.Top, g.Left = pick(high), pick(wide)
 		g.H = max(1, (g.OH-1)*g.SH+high-g.Top-1+pick(3))
 		g.W = max(1, (g.OW-1)*g.SW+wide-g.Left-1+pick(3))
 		shapes = append(shapes, g)
 	}
 	return shapes
-}
-
-func TestDepthwiseConvolutionsMatchTheirLoops(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(41)
-		var s Scratch
-		for i, g := range depthwiseShapes(&src) {
-			kind := src.normal
-			if i%3 == 2 {
-				kind = src.harsh
-			}
-			n := g.C * g.M
-			x, w, dy, bias := kind(g.H*g.W*g.C), kind(g.KH*g.KW*n), kind(g.OH*g.OW*n), kind(n)
-			if i%2 == 0 {
-				bias = nil
-			}
-			y, checkY := fenced(t, dy)
-			g.Forward(&s, x, w, bias, i%4 < 2, y)
-			sameBits32(t, "Forward", y, g.slowForward(x, w, bias, i%4 < 2))
-			checkY()
-
-			dw, checkW := fenced(t, w)
-			want := append([]float32(nil), w...)
-			if i%2 == 0 {
-				clear(want)
-			}
-			g.WeightGrad(&s, x, dy, dw, i%2 != 0)
-			g.slowWeightGrad(x, dy, want)
-			sameBits32(t, "WeightGrad", dw, want)
-			checkW()
-
-			dx, checkX := fenced(t, x)
-			g.InputGrad(&s, dy, w, dx)
-			sameBits32(t, "InputGrad", dx, g.slowInputGrad(dy, w))
-			checkX()
-		}
-	})
-}
-
-func TestDepthwiseConvolutionsAllocateNothing(t *testing.T) {
-	each(t, func(t *testing.T) {
-		g := Depthwise{H: 9, W: 9, C: 3, KH: 3, KW: 3, M: 2, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 9}
-		x, w, y := make([]float32, g.H*g.W*g.C), make([]float32, g.KH*g.KW*g.C*g.M), make([]float32, g.OH*g.OW*g.C*g.M)
-		var s Scratch
-		if n := testing.AllocsPerRun(5, func() {
-			g.Forward(&s, x, w, nil, true, y)
-			g.WeightGrad(&s, x, y, w, true)
-			g.InputGrad(&s, y, w, x)
-		}); n != 0 {
-			t.Errorf("a round allocates %v times", n)
-		}
-	})
-}
-
-func BenchmarkDepthwise(b *testing.B) {
-	before := Name()
-	defer func() { must(b, Use(before)) }()
-	for _, g := range []Depthwise{ // of MobileNetV2 and EfficientNet
-		{H: 112, W: 112, C: 32, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 112, OW: 112},
-		{H: 112, W: 112, C: 96, KH: 3, KW: 3, M: 1, SH: 2, SW: 2, OH: 56, OW: 56},
-		{H: 28, W: 28, C: 192, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 28, OW: 28},
-		{H: 7, W: 7, C: 960, KH: 3, KW: 3, M: 1, SH: 1, SW: 1, Top: 1, Left: 1, OH: 7, OW: 7},
-		{H: 28, W: 28, C: 240, KH: 5, KW: 5, M: 1, SH: 1, SW: 1, Top: 2, Left: 2, OH: 28, OW: 28},
-		{H: 14, W: 14, C: 672, KH: 5, KW: 5, M: 1, SH: 2, SW: 2, Top: 1, Left: 1, OH: 7, OW: 7},
-	} {
-		src := source(13)
-		x, w, y := src.normal(g.H*g.W*g.C), src.normal(g.KH*g.KW*g.C*g.M), src.normal(g.OH*g.OW*g.C*g.M)
-		dx, dw, dy := src.normal(len(x)), src.normal(len(w)), src.normal(len(y))
-		var s Scratch
-		for _, f := range []struct {
-			name string
-			run  func()
-		}{
-			{"y", func() { g.Forward(&s, x, w, nil, false, y) }},
-			{"dW", func() { g.WeightGrad(&s, x, dy, dw, false) }},
-			{"dx", func() { g.InputGrad(&s, dy, w, dx) }},
-		} {
-			for _, name := range Variants() {
-				b.Run(fmt.Sprintf("%dx%dx%d-%dx%d-%d-%s/%s", g.H, g.W, g.C, g.KH, g.KW, g.SH, f.name, name), func(b *testing.B) {
-					must(b, Use(name))
-					for b.Loop() {
-						f.run()
-					}
-					flops := 2 * float64(len(y)*g.KH*g.KW) * float64(b.N)
-					b.ReportMetric(flops/b.Elapsed().Seconds()/1e9, "GFLOP/s")
-				})
-			}
-		}
-	}
 }

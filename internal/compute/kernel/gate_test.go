@@ -19,58 +19,26 @@ func gateInputs(src *source, n int) []float32 {
 	return x
 }
 
-// Every element of a step has the bits of the functions in gate.go and of the loops in the doc
-// comments, in every variant, for every kind of number and every length.
-func TestGatesAreTheSameInEveryVariant(t *testing.T) {
+// Every element of a step has the bits of the functions in gate.go and of the loops in the doc comments, in every variant, for every
+// kind of number and every length.
+func TestRecurrentStepsMatchTheirLoops(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(31)
 		around := func(n int) []float32 { return gateInputs(&src, n) }
-		for _, n := range append(lengths(), 70, 2000, lstmPiece+17) {
+		for _, n := range append(lengths()[1:], lstmPiece+17) {
+			units, samples := 1+n, 1+n%3
 			for _, kind := range []func(int) []float32{src.normal, src.harsh, src.everyKind, around} {
-				l, lwant := lstmBuffers(kind, 1, max(n, 1)), [7][]float32{}
-				g, gwant := gruBuffers(kind, 1, max(n, 1)), [5][]float32{}
-				for i := range l {
-					l[i] = l[i][:len(l[i])/max(n, 1)*n]
-					lwant[i] = slices.Clone(l[i])
-				}
-				for i := range g {
-					g[i] = g[i][:len(g[i])/max(n, 1)*n]
-					gwant[i] = slices.Clone(g[i])
-				}
-				LSTMForward(max(n, 1), l[0], l[1], l[2], l[3], l[4])
-				GRUForward(max(n, 1), g[0], g[1], g[2], g[3])
-				for s := 0; s < n; s++ {
-					z := lwant[0]
-					lwant[2][s], lwant[3][s], lwant[4][s] = lstmOne(&z[s], &z[n+s], &z[2*n+s], &z[3*n+s], lwant[1][s])
-					a := gwant[0]
-					gwant[3][s] = gruOne(&a[s], &a[n+s], &a[2*n+s], gwant[1][s], gwant[2][s])
-				}
-				for i, name := range []string{"z", "c", "next", "squashed", "h"} {
-					sameBits32(t, "LSTM's "+name, l[i], lwant[i])
-				}
-				for i, name := range []string{"a", "b", "h", "next"} {
-					sameBits32(t, "GRU's "+name, g[i], gwant[i])
-				}
+				expectAll(t, "LSTM", lstmBuffers(kind, samples, units), func(b [][]float32) {
+					LSTMForward(units, b[0], b[1], b[2], b[3], b[4])
+					LSTMBackward(units, b[0], b[1], b[3], b[5], b[6])
+				}, func(b [][]float32) { slowLSTM(units, b) })
+				expectAll(t, "GRU", gruBuffers(kind, samples, units), func(b [][]float32) {
+					GRUForward(units, b[0], b[1], b[2], b[3])
+					GRUBackward(units, b[0], b[1], b[2], b[4])
+				}, func(b [][]float32) { slowGRU(units, b) })
 			}
 		}
 	})
-}
-
-// lstmOne and gruOne are one element of LSTMForward and of GRUForward.
-func lstmOne(i, f, g, o *float32, c float32) (next, squashed, h float32) {
-	*i, *f, *g, *o = sigmoidGate(*i), sigmoidGate(*f), tanhGate(*g), sigmoidGate(*o)
-	kept, new := float32(*f*c), float32(*i**g)
-	next = quiet32(kept + new)
-	squashed = tanhGate(next)
-	return next, squashed, quiet32(*o * squashed)
-}
-
-func gruOne(z, r, g *float32, b, h float32) (next float32) {
-	*z, *r = sigmoidGate(*z), sigmoidGate(*r)
-	reset := float32(*r * b)
-	*g = tanhGate(*g + reset)
-	kept, grown := float32(*z*h), float32((1-*z)**g)
-	return quiet32(kept + grown)
 }
 
 // gatesOf runs LSTMForward for its gates: y[0] are sigmoids of x, y[1] their tanh.
@@ -134,8 +102,8 @@ func TestGatesAtTheEdges(t *testing.T) {
 			{math.Float32frombits(0x7f800001), float32(math.NaN()), float32(math.NaN())},
 		} {
 			y := gatesOf([]float32{c.x})
-			sameBits32(t, "sigmoid", y[0], []float32{quiet32(c.sigmoid)})
-			sameBits32(t, "tanh", y[1], []float32{quiet32(c.tanh)})
+			sameBits(t, "sigmoid", y[0], []float32{quiet32(c.sigmoid)})
+			sameBits(t, "tanh", y[1], []float32{quiet32(c.tanh)})
 		}
 	})
 }

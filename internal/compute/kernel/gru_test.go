@@ -6,7 +6,8 @@ import (
 )
 
 // gruBuffers are a, b, h, next and dh for n samples, filled by kind.
-func gruBuffers(kind func(int) []float32, n, units int) (b [5][]float32) {
+func gruBuffers(kind func(int) []float32, n, units int) [][]float32 {
+	b := make([][]float32, 5)
 	for i := range b {
 		b[i] = kind(n * units)
 	}
@@ -14,34 +15,8 @@ func gruBuffers(kind func(int) []float32, n, units int) (b [5][]float32) {
 	return b
 }
 
-func TestGRUStepsMatchTheirLoops(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(18)
-		for units := 1; units < 70; units++ {
-			kind := src.normal
-			if units%2 == 0 {
-				kind = src.harsh
-			}
-			in := gruBuffers(kind, 1+units%3, units)
-			var got, want [5][]float32
-			var checks [5]func()
-			for i := range in {
-				want[i] = append([]float32(nil), in[i]...)
-				got[i], checks[i] = fenced(t, in[i])
-			}
-			GRUForward(units, got[0], got[1], got[2], got[3])
-			GRUBackward(units, got[0], got[1], got[2], got[4])
-			slowGRU(units, want)
-			for i, name := range []string{"da", "db", "h", "next", "dh"} {
-				sameBits32(t, name, got[i], want[i])
-				checks[i]()
-			}
-		}
-	})
-}
-
 // slowGRU is the doc comments of both directions, one element at a time.
-func slowGRU(units int, x [5][]float32) {
+func slowGRU(units int, x [][]float32) {
 	for j, h := range x[2] {
 		at := j/units*3*units + j%units
 		a := func(g int) *float32 { return &x[0][at+g*units] }

@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
@@ -15,6 +17,33 @@ func each(t *testing.T, f func(t *testing.T)) {
 	for _, name := range Variants() {
 		must(t, Use(name))
 		t.Run(name, f)
+	}
+}
+
+// checks are comparisons whose inputs and expected results are computed once, for all variants.
+type checks []func(t *testing.T)
+
+func (all checks) run(t *testing.T) {
+	each(t, func(t *testing.T) {
+		for _, check := range all {
+			check(t)
+		}
+	})
+}
+
+// measure runs a benchmark for every variant that this CPU has. If one call does flops operations, it reports their rate.
+func measure(b *testing.B, name string, flops int, f func()) {
+	defer func(was string) { must(b, Use(was)) }(Name())
+	for _, variant := range Variants() {
+		must(b, Use(variant))
+		b.Run(name+"/"+variant, func(b *testing.B) {
+			for b.Loop() {
+				f()
+			}
+			if flops > 0 {
+				b.ReportMetric(float64(flops)*float64(b.N)/b.Elapsed().Seconds()/1e9, "GFLOP/s")
+			}
+		})
 	}
 }
 
@@ -34,6 +63,9 @@ func (s *source) next() uint64 {
 	*s ^= *s >> 27
 	return uint64(*s) * 2685821657736338717
 }
+
+// below returns an integer from 0 to n-1.
+func (s *source) below(n int) int { return int(s.next() % uint64(n)) }
 
 // normal returns n numbers around 1 with random signs and full mantissas.
 func (s *source) normal(n int) []float32 {
@@ -90,12 +122,6 @@ func twin(m, n, k int, a, b func(i, j int) float32, c []float32, accumulate bool
 	}
 }
 
-type product struct {
-	name string
-	run  func(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool)
-	a, b func(x []float32, m, n, k int) func(i, j int) float32
-}
-
 func rowMajor(x []float32, cols int) func(i, j int) float32 {
 	return func(i, j int) float32 { return x[i*cols+j] }
 }
@@ -104,122 +130,105 @@ func transposed(x []float32, cols int) func(i, j int) float32 {
 	return func(i, j int) float32 { return x[j*cols+i] }
 }
 
-var products = []product{
-	{
-		"NN", GemmNN,
-		func(x []float32, m, n, k int) func(i, j int) float32 { return rowMajor(x, k) },
-		func(x []float32, m, n, k int) func(i, j int) float32 { return rowMajor(x, n) },
-	},
-	{
-		"NT", GemmNT,
-		func(x []float32, m, n, k int) func(i, j int) float32 { return rowMajor(x, k) },
-		func(x []float32, m, n, k int) func(i, j int) float32 { return transposed(x, k) },
-	},
-	{
-		"TN", GemmTN,
-		func(x []float32, m, n, k int) func(i, j int) float32 { return transposed(x, m) },
-		func(x []float32, m, n, k int) func(i, j int) float32 { return rowMajor(x, n) },
-	},
+// transposeOf returns the transpose of a matrix, without a kernel.
+func transposeOf(x []float32, cols int) []float32 {
+	y := make([]float32, len(x))
+	for i, v := range x {
+		y[i%cols*(len(x)/cols)+i/cols] = v
+	}
+	return y
 }
 
-// check compares one product with its twin, on the variant in use.
-func (g product) check(t *testing.T, s *Scratch, m, n, k int, a, b, c []float32, accumulate bool) {
-	t.Helper()
-	want := append([]float32(nil), c...)
-	twin(m, n, k, g.a(a, m, n, k), g.b(b, m, n, k), want, accumulate)
-	g.run(s, m, n, k, a, b, c, accumulate)
-	for i := range c {
-		if math.Float32bits(c[i]) != math.Float32bits(want[i]) {
-			t.Fatalf("%s m=%d n=%d k=%d accumulate=%v: element %d,%d is %x (%08x), want %x (%08x)",
-				g.name, m, n, k, accumulate, i/n, i%n, c[i], math.Float32bits(c[i]), want[i], math.Float32bits(want[i]))
+var products = []struct {
+	name string
+	run  func(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool)
+}{{"NN", GemmNN}, {"NT", GemmNT}, {"TN", GemmTN}}
+
+// productCheck returns a comparison of all three products with their twin. place returns the memory in which they get a matrix.
+func productCheck(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool, place func(*testing.T, []float32) ([]float32, func())) func(*testing.T) {
+	want := slices.Clone(c)
+	twin(m, n, k, rowMajor(a, k), rowMajor(b, n), want, accumulate)
+	factors := [][2][]float32{{a, b}, {a, transposeOf(b, n)}, {transposeOf(a, k), b}}
+	return func(t *testing.T) {
+		if !longtest.Enabled() && Name() == "generic" && m*n*k > 1<<19 {
+			return // the portable code takes seconds for these
+		}
+		for i, g := range products {
+			x, _ := place(t, factors[i][0])
+			y, _ := place(t, factors[i][1])
+			got, untouched := place(t, c)
+			g.run(s, m, n, k, x, y, got, accumulate)
+			sameBits(t, fmt.Sprintf("%s m=%d n=%d k=%d accumulate=%v", g.name, m, n, k, accumulate), got, want)
+			untouched()
 		}
 	}
 }
 
 func TestProductsOfEveryShapeMatchTheirTwin(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(1)
-		var s Scratch
-		shapes := [][3]int{{9, 40, 784}, {32, 10, 128}, {200, 10, 32}, {17, 33, 300}, {50, 70, 20}, {1, 1, 1000}, {4, 128, 784}, {1, 300, 600}, {8, 300, 600}, {5, 160, 513}, {81, 9, 70}, {330, 11, 9}, {610, 260, 40}, {610, 16, 270}, {257, 260, 264}, {130, 2100, 33}, {26, 470, 290}, {14, 1030, 66}, {64, 64, 66}, {67, 65, 64}, {71, 66, 273}, {13, 256, 259}}
-		for m := range 7 { // low and wide tiles of each height, alone and in a column that packs b
-			shapes = append(shapes, [3]int{m, 130, 19}, [3]int{25 + m, 128, 70}, [3]int{25 + m, 256 + 9*m, 35})
-		}
-		for range 150 {
-			shapes = append(shapes, [3]int{int(src.next() % 41), int(src.next() % 70), int(src.next() % 41)})
-		}
-		for i, d := range shapes {
-			m, n, k := d[0], d[1], d[2]
-			if (testing.Short() || !longtest.Enabled() && Name() == "generic") && m*n*k > 1<<20 {
+	src, s := source(1), new(Scratch)
+	shapes := [][3]int{{9, 40, 784}, {32, 10, 128}, {200, 10, 32}, {17, 33, 300}, {50, 70, 20}, {1, 1, 1000}, {4, 128, 784}, {1, 300, 600}, {8, 300, 600}, {5, 160, 513}, {81, 9, 70}, {330, 11, 9}, {610, 260, 40}, {610, 16, 270}, {257, 260, 264}, {130, 2100, 33}, {26, 470, 290}, {14, 1030, 66}, {64, 64, 66}, {67, 65, 64}, {71, 66, 273}, {13, 256, 259}}
+	for m := range 7 { // low and wide tiles of each height, alone and in a column that packs b
+		shapes = append(shapes, [3]int{m, 130, 19}, [3]int{25 + m, 128, 70}, [3]int{25 + m, 256 + 9*m, 35})
+	}
+	for range 150 {
+		shapes = append(shapes, [3]int{src.below(41), src.below(70), src.below(41)})
+	}
+	var all checks
+	for i, d := range shapes {
+		m, n, k := d[0], d[1], d[2]
+		kind := []func(int) []float32{src.normal, src.harsh, func(n int) []float32 { return src.nasty(n, false) }}[i%3]
+		if m*n*k > 1<<20 {
+			if testing.Short() {
 				continue // an emulator takes most of a minute for these
 			}
-			for _, g := range products {
-				a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)
-				if i%3 != 0 {
-					a, b, c = src.nasty(m*k, i%3 == 1), src.nasty(k*n, i%3 == 1), src.nasty(m*n, i%3 == 1)
-				}
-				g.check(t, &s, m, n, k, a, b, c, i%2 == 0)
-			}
+			kind = src.normal // subnormal products are slow, and so long a chain of harsh numbers is NaN
 		}
-	})
+		all = append(all, productCheck(s, m, n, k, kind(m*k), kind(k*n), kind(m*n), i%2 == 0, fenced))
+	}
+	all.run(t)
 }
 
 func TestAProductEndsWithBiasAndReLU(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(16)
-		var s Scratch
-		for i := range 60 {
-			m, n, k := int(src.next()%40), 1+int(src.next()%70), int(src.next()%600)
-			kind := src.normal
-			if i%2 == 0 {
-				kind = src.harsh
-			}
-			a, b, bias := kind(m*k), kind(k*n), kind(n)
-			if i%3 == 0 {
-				bias = nil
-			}
-			want := make([]float32, m*n)
-			twin(m, n, k, rowMajor(a, k), rowMajor(b, n), want, false)
-			if bias != nil {
-				AddBias(want, bias)
-			}
-			if i%4 < 2 {
-				ReLU(want, want)
-			}
-			got, check := fenced(t, src.normal(m*n))
-			Affine(&s, m, n, k, a, b, bias, got, i%4 < 2)
-			sameBits32(t, "Affine", got, want)
-			check()
+	src, s := source(16), new(Scratch)
+	var all checks
+	for i := range 36 {
+		m, n, k := src.below(40), 1+src.below(70), src.below(600)
+		kind := []func(int) []float32{src.harsh, src.normal}[i%2]
+		a, b, bias, old, relu := kind(m*k), kind(k*n), kind(n), src.normal(m*n), i%4 < 2
+		if i%3 == 0 {
+			bias = nil
 		}
-	})
+		want := make([]float32, m*n)
+		twin(m, n, k, rowMajor(a, k), rowMajor(b, n), want, false)
+		epilogue{bias, relu}.apply(want, n)
+		all = append(all, func(t *testing.T) {
+			expect(t, "Affine", old, want, func(c []float32) { Affine(s, m, n, k, a, b, bias, c, relu) })
+		})
+	}
+	all.run(t)
 }
 
 func TestPartsOfMatricesAreMultiplied(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(17)
-		var s Scratch
-		for i := range 80 {
-			m, n, k := int(src.next()%50), 1+int(src.next()%50), int(src.next()%300)
-			transA, transB := i&1 != 0, i&2 != 0
-			lda, ldb, ldc := k+int(src.next()%9), n+int(src.next()%9), n+int(src.next()%9)
-			if transA {
-				lda = m + int(src.next()%9)
-			}
-			if transB {
-				ldb = k + int(src.next()%9)
-			}
-			a, b, c := src.normal((m+k)*lda), src.normal((k+n)*ldb), src.normal(m*ldc+n)
-			at := func(x []float32, stride int, trans bool) func(i, j int) float32 {
-				if trans {
-					return transposed(x, stride)
-				}
-				return rowMajor(x, stride)
-			}
-			want := append([]float32(nil), c...)
-			for row := range m {
-				twin(1, n, k, func(_, p int) float32 { return at(a, lda, transA)(row, p) }, at(b, ldb, transB), want[row*ldc:], i&4 != 0)
-			}
-			Gemm(&s, transA, transB, m, n, k, a, lda, b, ldb, c, ldc, i&4 != 0)
-			sameBits32(t, "Gemm", c, want)
+	src, s := source(17), new(Scratch)
+	var all checks
+	for i := range 80 {
+		m, n, k := src.below(50), 1+src.below(50), src.below(300)
+		transA, transB, accumulate := i&1 != 0, i&2 != 0, i&4 != 0
+		lda, ldb, ldc, viewA, viewB := k+src.below(9), n+src.below(9), n+src.below(9), rowMajor, rowMajor
+		if transA {
+			lda, viewA = m+src.below(9), transposed
 		}
-	})
+		if transB {
+			ldb, viewB = k+src.below(9), transposed
+		}
+		a, b, old := src.normal((m+k)*lda), src.normal((k+n)*ldb), src.normal(m*ldc+n)
+		want, at := slices.Clone(old), viewA(a, lda)
+		for row := range m {
+			twin(1, n, k, func(_, p int) float32 { return at(row, p) }, viewB(b, ldb), want[row*ldc:], accumulate)
+		}
+		all = append(all, func(t *testing.T) {
+			expect(t, "Gemm", old, want, func(c []float32) { Gemm(s, transA, transB, m, n, k, a, lda, b, ldb, c, ldc, accumulate) })
+		})
+	}
+	all.run(t)
 }

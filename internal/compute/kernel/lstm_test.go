@@ -6,7 +6,8 @@ import (
 )
 
 // lstmBuffers are z, c, next, squashed, h, dh and dc for n samples, filled by kind.
-func lstmBuffers(kind func(int) []float32, n, units int) (b [7][]float32) {
+func lstmBuffers(kind func(int) []float32, n, units int) [][]float32 {
+	b := make([][]float32, 7)
 	for i := range b {
 		b[i] = kind(n * units)
 	}
@@ -14,35 +15,8 @@ func lstmBuffers(kind func(int) []float32, n, units int) (b [7][]float32) {
 	return b
 }
 
-func TestLSTMStepsMatchTheirLoops(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(14)
-		for units := 1; units < 70; units++ {
-			n := 1 + units%3
-			kind := src.normal
-			if units%2 == 0 {
-				kind = src.harsh
-			}
-			in := lstmBuffers(kind, n, units)
-			var got, want [7][]float32
-			var checks [7]func()
-			for i := range in {
-				want[i] = append([]float32(nil), in[i]...)
-				got[i], checks[i] = fenced(t, in[i])
-			}
-			LSTMForward(units, got[0], got[1], got[2], got[3], got[4])
-			LSTMBackward(units, got[0], got[1], got[3], got[5], got[6])
-			slowLSTM(units, want)
-			for i, name := range []string{"dz", "c", "next", "squashed", "h", "dh", "dc"} {
-				sameBits32(t, name, got[i], want[i])
-				checks[i]()
-			}
-		}
-	})
-}
-
 // slowLSTM is the doc comments of both directions, one element at a time.
-func slowLSTM(units int, b [7][]float32) {
+func slowLSTM(units int, b [][]float32) {
 	for j := range b[1] {
 		at := j/units*4*units + j%units
 		z := func(g int) *float32 { return &b[0][at+g*units] }

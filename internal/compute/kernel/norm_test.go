@@ -1,8 +1,7 @@
 package kernel
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"hash"
 	"testing"
 )
 
@@ -85,7 +84,7 @@ func TestANormalizationEndsWithAnActivation(t *testing.T) {
 			NormApply(want, c.x, c.of[0], c.of[1], c.of[2])
 			end.apply(want, want)
 			NormLimit(got, c.x, c.of[0], c.of[1], c.of[2], end.limits)
-			sameBits32(t, "NormLimit", got, want)
+			sameBits(t, "NormLimit", got, want)
 		}
 	})
 }
@@ -95,47 +94,22 @@ func checkColumns(t *testing.T, c columns) {
 	sums, y, dx := c.run()
 	wantSums, wantY, wantDx := c.slow()
 	for k, want := range wantSums {
-		sameBits64(t, "sums", sums[k], want)
+		sameBits(t, "sums", sums[k], want)
 	}
-	sameBits32(t, "y", y, wantY)
-	sameBits32(t, "dx", dx, wantDx)
+	sameBits(t, "y", y, wantY)
+	sameBits(t, "dx", dx, wantDx)
 	NormApply(c.x, c.x, c.of[0], c.of[1], c.of[2])
-	sameBits32(t, "y in place", c.x, wantY)
+	sameBits(t, "y in place", c.x, wantY)
 }
 
-// goldenNorms is the SHA-256 of normalizations' results for fixed inputs: see golden.
-const goldenNorms = "2a2bad6ffd20f544323d00d7884bbe300bc576a11b0126d3ff3fd10a5e5d1662"
-
-func TestNormalizationsAreTheRecordedOnes(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src, h := source(2028), sha256.New()
-		for _, kind := range []func(n int) []float32{src.normal, src.harsh} {
-			for _, d := range [][2]int{{30, 1}, {7, 20}, {200, 64}} {
-				sums, y, dx := someColumns(&src, kind, d[0], d[1]).run()
-				for _, s := range sums {
-					put64(h, s)
-				}
-				put32(h, append(y, dx...))
+func digestColumns(h hash.Hash, src *source) {
+	for _, kind := range []func(n int) []float32{src.normal, src.harsh} {
+		for _, d := range [][2]int{{30, 1}, {7, 20}, {200, 64}} {
+			sums, y, dx := someColumns(src, kind, d[0], d[1]).run()
+			for _, s := range sums {
+				put64(h, s)
 			}
+			put32(h, append(y, dx...))
 		}
-		if got := hex.EncodeToString(h.Sum(nil)); got != goldenNorms {
-			t.Errorf("the SHA-256 is %s, recorded is %s", got, goldenNorms)
-		}
-	})
-}
-
-func TestNormalizationsAllocateNothing(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(5)
-		c := someColumns(&src, src.normal, 10, 33)
-		var s Scratch
-		if n := testing.AllocsPerRun(5, func() {
-			NormSums(&s, c.of[3], c.of[4], c.x, c.of[0])
-			NormApply(c.x, c.x, c.of[0], c.of[1], c.of[2])
-			NormGradSums(&s, c.of[3], c.of[4], c.dy, c.x, c.of[0])
-			NormGrad(c.dy, c.dy, c.x, c.of[0], c.of[1], c.of[2], c.of[3])
-		}); n != 0 {
-			t.Errorf("a round allocates %v times", n)
-		}
-	})
+	}
 }

@@ -9,24 +9,35 @@ import (
 	"testing"
 )
 
-// golden is the SHA-256 of the results of the functions below for fixed inputs. It changes only
-// with a definition. That changes the bits of every training, and so needs another numerics
-// version of the program.
-const golden = "22c4bef4553c42c0903e450625f235dd4800237f1f1cd523d99799eba5289a80"
-
-// goldenSteps is the same for whole steps of layers.
-const goldenSteps = "0136e19c4797401188ef917f1b7e9fef5b39593b2bc82ed4017b080f8b1d9357"
-
-func TestStepsAreTheRecordedOnes(t *testing.T) {
+// The SHA-256 of the results for fixed inputs changes only with a definition. That changes the bits of every training, and so needs
+// another numerics version of the program.
+func TestResultsAreTheRecordedOnes(t *testing.T) {
 	each(t, func(t *testing.T) {
-		if got := digestSteps(); got != goldenSteps {
-			t.Errorf("the steps' SHA-256 is %s, recorded is %s", got, goldenSteps)
+		for _, c := range []struct {
+			name   string
+			digest func(h hash.Hash, src *source)
+			seed   source
+			want   string
+		}{
+			{"products and vectors", digestProducts, 2026, "22c4bef4553c42c0903e450625f235dd4800237f1f1cd523d99799eba5289a80"},
+			{"steps of layers", digestSteps, 2027, "0136e19c4797401188ef917f1b7e9fef5b39593b2bc82ed4017b080f8b1d9357"},
+			{"depthwise, dilated and grouped convolutions", digestWindows, 2028, "6dce6a200c06919aa3bc7b4541727e75310f51863566aa94c84292ff96ee5cbe"},
+			{"dropout", digestDropout, 2029, "d8099adaf125df176a6f5e2b9734baa09ac27e03636a3009af61e2ecefc8b119"},
+			{"normalizations of columns", digestColumns, 2028, "2a2bad6ffd20f544323d00d7884bbe300bc576a11b0126d3ff3fd10a5e5d1662"},
+			{"normalizations of rows", digestRows, 2030, "a84109430cec786a339258258b64f6bfd23a3bc0a57da2b297000bdc51da3709"},
+			{"fixed-point sums, and Adam of tiny numbers", digestSums, 2028, "9271e2b4b995cce1dfe330c21c950b88517dbe9ac764fd71d1c21f82edfb38f7"},
+			{"packed vectors", digestPacked, 2028, "c27e383f21e83ec8cbf964de7f4f68d3b8f68788c19c42ade8e395ba07e77ad0"}, // changes only with the protocol between nodes
+		} {
+			h := sha256.New()
+			c.digest(h, &c.seed)
+			if got := hex.EncodeToString(h.Sum(nil)); got != c.want {
+				t.Errorf("%s: the SHA-256 is %s, recorded is %s", c.name, got, c.want)
+			}
 		}
 	})
 }
 
-func digestSteps() string {
-	src, h := source(2027), sha256.New()
+func digestSteps(h hash.Hash, src *source) {
 	var s Scratch
 	for _, kind := range []func(n int) []float32{src.normal, src.harsh} {
 		for _, d := range [][3]int{{1, 300, 600}, {33, 70, 300}, {130, 10, 40}, {700, 40, 300}} {
@@ -35,16 +46,7 @@ func digestSteps() string {
 			Affine(&s, m, n, k, kind(m*k), kind(k*n), kind(n), c, m%2 == 0)
 			put32(h, c)
 		}
-		g := Conv{H: 9, W: 15, C: 5, KH: 3, KW: 4, F: 33, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 14}
-		x, w, y := kind(g.H*g.W*g.C), kind(g.KH*g.KW*g.C*g.F), make([]float32, g.OH*g.OW*g.F)
-		g.Forward(&s, x, w, kind(g.F), true, y)
-		put32(h, y)
-		g.WeightGrad(&s, x, y, w, true)
-		put32(h, w)
-		flipped := make([]float32, len(w))
-		g.Flip(new(Scratch), flipped, w)
-		g.InputGrad(&s, y, flipped, x)
-		put32(h, x)
+		digestConvolution(h, kind, Conv{H: 9, W: 15, C: 5, KH: 3, KW: 4, F: 33, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 14})
 		b := lstmBuffers(kind, 3, 37)
 		LSTMForward(37, b[0], b[1], b[2], b[3], b[4])
 		put32(h, b[0])
@@ -60,7 +62,7 @@ func digestSteps() string {
 			put32(h, x)
 		}
 		pool := Pool{H: 7, W: 8, C: 19, KH: 3, KW: 2, SH: 2, SW: 2, Top: 1, OH: 4, OW: 4}
-		x, y = kind(7*8*19), kind(4*4*19)
+		x, y := kind(7*8*19), kind(4*4*19)
 		arg := make([]float32, len(y))
 		pool.Max(x, y, arg)
 		pool.MaxGrad(y, arg, x)
@@ -77,66 +79,33 @@ func digestSteps() string {
 		RMSprop(p, x, v, 1e-3, 0.9, 1e-7, false)
 		put32(h, append(p, v...))
 	}
-	return hex.EncodeToString(h.Sum(nil))
 }
 
-// goldenWindows is the same for depthwise, dilated and grouped convolutions.
-const goldenWindows = "6dce6a200c06919aa3bc7b4541727e75310f51863566aa94c84292ff96ee5cbe"
-
-func TestConvolutionsAreTheRecordedOnes(t *testing.T) {
-	each(t, func(t *testing.T) {
-		if got := digestWindows(); got != goldenWindows {
-			t.Errorf("the convolutions' SHA-256 is %s, recorded is %s", got, goldenWindows)
-		}
-	})
-}
-
-func digestWindows() string {
-	src, h := source(2028), sha256.New()
-	var s Scratch
+func digestWindows(h hash.Hash, src *source) {
 	for _, kind := range []func(n int) []float32{src.normal, src.harsh} {
-		for _, g := range []Conv{
-			{H: 9, W: 15, C: 6, KH: 3, KW: 4, F: 33, SH: 1, SW: 1, DH: 2, DW: 3, Top: 2, Left: 5, OH: 9, OW: 15},
-			{H: 9, W: 15, C: 6, KH: 3, KW: 3, F: 33, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 14, Groups: 3},
+		for _, g := range []convolution{
+			Conv{H: 9, W: 15, C: 6, KH: 3, KW: 4, F: 33, SH: 1, SW: 1, DH: 2, DW: 3, Top: 2, Left: 5, OH: 9, OW: 15},
+			Conv{H: 9, W: 15, C: 6, KH: 3, KW: 3, F: 33, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 14, Groups: 3},
+			Depthwise{H: 15, W: 14, C: 37, KH: 5, KW: 3, M: 1, SH: 2, SW: 1, Top: 1, Left: 1, OH: 8, OW: 14},
+			Depthwise{H: 9, W: 10, C: 19, KH: 3, KW: 3, M: 2, SH: 1, SW: 1, DH: 2, DW: 2, Top: 2, Left: 2, OH: 9, OW: 10},
 		} {
-			x, w, y := kind(g.H*g.W*g.C), kind(g.KH*g.KW*g.C/max(g.Groups, 1)*g.F), make([]float32, g.OH*g.OW*g.F)
-			g.Forward(&s, x, w, kind(g.F), true, y)
-			put32(h, y)
-			g.WeightGrad(&s, x, y, w, true)
-			put32(h, w)
-			flipped := make([]float32, len(w))
-			g.Flip(new(Scratch), flipped, w)
-			g.InputGrad(&s, y, flipped, x)
-			put32(h, x)
-		}
-		for _, g := range []Depthwise{
-			{H: 15, W: 14, C: 37, KH: 5, KW: 3, M: 1, SH: 2, SW: 1, Top: 1, Left: 1, OH: 8, OW: 14},
-			{H: 9, W: 10, C: 19, KH: 3, KW: 3, M: 2, SH: 1, SW: 1, DH: 2, DW: 2, Top: 2, Left: 2, OH: 9, OW: 10},
-		} {
-			n := g.C * g.M
-			x, w, y := kind(g.H*g.W*g.C), kind(g.KH*g.KW*n), make([]float32, g.OH*g.OW*n)
-			g.Forward(&s, x, w, kind(n), true, y)
-			put32(h, y)
-			g.WeightGrad(&s, x, y, w, true)
-			put32(h, w)
-			g.InputGrad(&s, y, w, x)
-			put32(h, x)
+			digestConvolution(h, kind, g)
 		}
 	}
-	return hex.EncodeToString(h.Sum(nil))
 }
 
-func TestResultsAreTheRecordedOnes(t *testing.T) {
-	each(t, func(t *testing.T) {
-		if got := digest(); got != golden {
-			t.Errorf("the results' SHA-256 is %s, recorded is %s", got, golden)
-		}
-	})
+func digestConvolution(h hash.Hash, kind func(n int) []float32, g convolution) {
+	n, s := g.sizes(), new(Scratch)
+	x, w, y := kind(n.x), kind(n.w), make([]float32, n.y)
+	g.Forward(s, x, w, kind(n.bias), true, y)
+	put32(h, y)
+	g.WeightGrad(s, x, y, w, true)
+	put32(h, w)
+	g.InputGrad(s, y, g.prepared(w), x)
+	put32(h, x)
 }
 
-// digest runs every function over inputs of many shapes.
-func digest() string {
-	src, h := source(2026), sha256.New()
+func digestProducts(h hash.Hash, src *source) {
 	var s Scratch
 	for _, d := range [][3]int{{32, 128, 784}, {784, 128, 32}, {32, 10, 128}, {7, 45, 300}, {3, 1, 40}, {40, 33, 1}, {5, 5, 0}} {
 		m, n, k := d[0], d[1], d[2]
@@ -151,9 +120,8 @@ func digest() string {
 		}
 	}
 	for _, n := range []int{1, 16, 77, 1000} {
-		vectors(h, &src, n)
+		vectors(h, src, n)
 	}
-	return hex.EncodeToString(h.Sum(nil))
 }
 
 // harsh is nasty with Inf and NaN.
@@ -199,22 +167,6 @@ func put64(h hash.Hash, x []float64) {
 	h.Write(b)
 }
 
-func TestProductsWriteNothingOutsideTheirResult(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(9)
-		var s Scratch
-		for range 200 {
-			m, n, k := int(src.next()%20), int(src.next()%50), int(src.next()%20)
-			for _, g := range products {
-				c, check := fenced(t, src.normal(m*n))
-				a, b := src.normal(m*k), src.normal(k*n)
-				g.check(t, &s, m, n, k, a[:m*k:m*k], b[:k*n:k*n], c, true)
-				check()
-			}
-		}
-	})
-}
-
 func TestNothingIsAllocated(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(10)
@@ -222,8 +174,28 @@ func TestNothingIsAllocated(t *testing.T) {
 		a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)
 		dst, acc := make([]float32, n), make([]float64, m*n)
 		p, v := src.normal(m*n), src.normal(m*n)
+		cols, pool := someColumns(&src, src.normal, 10, 33), Pool{H: 9, W: 7, C: 20, KH: 3, KW: 2, SH: 2, SW: 2, Top: 1, OH: 5, OW: 3}
+		image, pooled, arg := make([]float32, 9*7*20), make([]float32, 5*3*20), make([]float32, 5*3*20)
 		var s Scratch
 		run := func() {
+			for _, g := range []convolution{
+				Conv{H: 9, W: 9, C: 3, KH: 3, KW: 3, F: 8, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 9},
+				Depthwise{H: 9, W: 9, C: 3, KH: 3, KW: 3, M: 2, SH: 2, SW: 1, Top: 1, Left: 1, OH: 5, OW: 9},
+			} {
+				n := g.sizes()
+				x, w, y := a[:n.x], b[:n.w], c[:n.y]
+				g.Forward(&s, x, w, nil, true, y)
+				g.WeightGrad(&s, x, y, w, true)
+				g.InputGrad(&s, y, w, x)
+			}
+			pool.Max(image, pooled, arg)
+			pool.MaxGrad(pooled, arg, image)
+			pool.Average(image, pooled)
+			pool.AverageGrad(pooled, image)
+			NormSums(&s, cols.of[3], cols.of[4], cols.x, cols.of[0])
+			NormApply(cols.x, cols.x, cols.of[0], cols.of[1], cols.of[2])
+			NormGradSums(&s, cols.of[3], cols.of[4], cols.dy, cols.x, cols.of[0])
+			NormGrad(cols.dy, cols.dy, cols.x, cols.of[0], cols.of[1], cols.of[2], cols.of[3])
 			for _, g := range products {
 				g.run(&s, m, n, k, a, b, c, false)
 			}

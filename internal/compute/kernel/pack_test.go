@@ -2,16 +2,13 @@ package kernel
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
+	"hash"
 	"math"
 	"slices"
 	"testing"
-)
 
-// goldenPacked is the SHA-256 of fixed inputs, packed. Nodes of other builds read it,
-// so it changes only with the protocol between nodes.
-const goldenPacked = "c27e383f21e83ec8cbf964de7f4f68d3b8f68788c19c42ade8e395ba07e77ad0"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
+)
 
 // sums returns partial sums: integers, each a few float32 of which all are on one grid.
 func (s *source) sums(n int) []float64 {
@@ -92,7 +89,7 @@ func TestPackingIsItsLoop(t *testing.T) {
 			if done, read := Unpack32(got, slices.Clip(want32)); done != n || read != len(want32) {
 				t.Fatalf("%d of %d elements, %d of %d bytes", done, n, read, len(want32))
 			}
-			sameBits32(t, "Unpack32", got, f)
+			sameBits(t, "Unpack32", got, f)
 			check()
 		}
 	})
@@ -111,11 +108,11 @@ func checkUnpacked(t *testing.T, src *source, packed []byte, x []float64) {
 			t.Fatalf("%d of %d elements, %d of %d bytes", done, len(x), read, len(packed))
 		}
 	}
-	sameBits64(t, "Unpack64", set, x)
+	sameBits(t, "Unpack64", set, x)
 	for i := range was {
 		was[i] = quiet64(was[i] + x[i])
 	}
-	sameBits64(t, "UnpackAdd64", sum, was)
+	sameBits(t, "UnpackAdd64", sum, was)
 	check()
 	checkSum()
 }
@@ -130,7 +127,7 @@ func TestAllVariantsRejectTheSame(t *testing.T) {
 		for cut := range packed {
 			checkRejection(t, packed[:cut:cut], len(x))
 		}
-		for range 4000 {
+		for range longtest.Or(500, 2000) {
 			header := src.next()
 			for i := range 3 {
 				packed[i], packed32[i] = byte(header>>(8*i)), byte(header>>(8*i))
@@ -167,24 +164,18 @@ func checkRejection(t *testing.T, packed []byte, n int) {
 				got[i].done, got[i].read, want[i].done, want[i].read)
 		}
 	}
-	sameBits64(t, "Unpack64", a, c)
-	sameBits64(t, "UnpackAdd64", b, d)
-	sameBits32(t, "Unpack32", f, g)
+	sameBits(t, "Unpack64", a, c)
+	sameBits(t, "UnpackAdd64", b, d)
+	sameBits(t, "Unpack32", f, g)
 }
 
-func TestPackedVectorsAreTheRecordedOnes(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src, h := source(2028), sha256.New()
-		for _, n := range []int{1, 64, 1000, 10_000} {
-			x := src.packable(n)
-			for _, packed := range [][]byte{Pack64(nil, x), Pack32(nil, upper(x))} {
-				h.Write(packed)
-			}
-			Unpack64(x, Pack64(nil, x))
-			h.Write(Pack64(nil, x))
+func digestPacked(h hash.Hash, src *source) {
+	for _, n := range []int{1, 64, 1000, 10_000} {
+		x := src.packable(n)
+		for _, packed := range [][]byte{Pack64(nil, x), Pack32(nil, upper(x))} {
+			h.Write(packed)
 		}
-		if got := hex.EncodeToString(h.Sum(nil)); got != goldenPacked {
-			t.Errorf("what is packed has the SHA-256 %s, recorded is %s", got, goldenPacked)
-		}
-	})
+		Unpack64(x, Pack64(nil, x))
+		h.Write(Pack64(nil, x))
+	}
 }

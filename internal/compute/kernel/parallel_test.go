@@ -52,7 +52,7 @@ func sameShared(t *testing.T, what any, results func(s *Scratch) []float32) {
 	t.Helper()
 	want := results(new(Scratch))
 	for _, threads := range []int{2, 7} {
-		sameBits32(t, fmt.Sprintf("%+v on %d threads", what, threads), results(sharing(threads)), want)
+		sameBits(t, fmt.Sprintf("%+v on %d threads", what, threads), results(sharing(threads)), want)
 	}
 }
 
@@ -97,8 +97,8 @@ func TestOneRowHasTheBitsOfTwo(t *testing.T) {
 				return rows
 			}
 			want := firstRows(new(Scratch), 2)
-			sameBits32(t, fmt.Sprint(size), firstRows(new(Scratch), 1), want)
-			sameBits32(t, fmt.Sprint(size, " on threads"), firstRows(sharing(2), 1), want)
+			sameBits(t, fmt.Sprint(size), firstRows(new(Scratch), 1), want)
+			sameBits(t, fmt.Sprint(size, " on threads"), firstRows(sharing(2), 1), want)
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestThreadsChangeNoBitOfAConvolution(t *testing.T) {
 				continue // an emulator takes a minute for all
 			}
 			const n = 2
-			x, w, dy := src.normal(n*g.H*g.W*g.C), src.normal(g.KH*g.KW*g.C/max(g.Groups, 1)*g.F), src.normal(n*g.OH*g.OW*g.F)
+			x, w, dy := src.normal(n*g.H*g.W*g.C), src.normal(g.sizes().w), src.normal(n*g.OH*g.OW*g.F)
 			bias := src.normal(g.F)
 			sameShared(t, g, func(s *Scratch) []float32 {
 				y, dw, flipped, dx := slices.Clone(dy), slices.Clone(w), slices.Clone(w), slices.Clone(x)

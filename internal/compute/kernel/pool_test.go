@@ -76,9 +76,9 @@ func (g Pool) slowAverageGrad(dy []float32) []float32 {
 }
 
 func poolShape(src *source) Pool {
-	pick := func(n uint64) int { return int(src.next() % n) }
+	pick := src.below
 	g := Pool{C: 1 + pick(40), KH: 1 + pick(3), KW: 1 + pick(3), SH: 1 + pick(3), SW: 1 + pick(3), OH: 1 + pick(5), OW: 1 + pick(5)}
-	g.Top, g.Left = pick(uint64(g.KH)), pick(uint64(g.KW))
+	g.Top, g.Left = pick(g.KH), pick(g.KW)
 	g.H = max(1, (g.OH-1)*g.SH-g.Top+1+pick(3))
 	g.W = max(1, (g.OW-1)*g.SW-g.Left+1+pick(3))
 	return g
@@ -102,46 +102,21 @@ func poolShapes(src *source) []Pool {
 }
 
 func TestPoolingMatchesItsLoops(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src := source(18)
-		for i, g := range poolShapes(&src) {
-			kind := src.harsh
-			if i%2 == 0 {
-				kind = src.normal
-			}
-			x, dy := kind(g.H*g.W*g.C), kind(g.OH*g.OW*g.C)
-			wantY, wantArg := g.slowMax(x)
-			y, checkY := fenced(t, dy)
-			arg, checkArg := fenced(t, dy)
-			g.Max(x, y, arg)
-			sameBits32(t, "Max", y, wantY)
-			sameBits32(t, "Max's arg", arg, wantArg)
-			checkY()
-			checkArg()
-			dx, checkX := fenced(t, x)
-			g.MaxGrad(dy, arg, dx)
-			sameBits32(t, "MaxGrad", dx, g.slowMaxGrad(dy, arg))
-			g.Average(x, y)
-			sameBits32(t, "Average", y, g.slowAverage(x))
-			checkY()
-			g.AverageGrad(dy, dx)
-			sameBits32(t, "AverageGrad", dx, g.slowAverageGrad(dy))
-			checkX()
-		}
-	})
-}
-
-func TestPoolingAllocatesNothing(t *testing.T) {
-	each(t, func(t *testing.T) {
-		g := Pool{H: 9, W: 7, C: 20, KH: 3, KW: 2, SH: 2, SW: 2, Top: 1, OH: 5, OW: 3}
-		x, y, arg := make([]float32, g.H*g.W*g.C), make([]float32, g.OH*g.OW*g.C), make([]float32, g.OH*g.OW*g.C)
-		if n := testing.AllocsPerRun(5, func() {
-			g.Max(x, y, arg)
-			g.MaxGrad(y, arg, x)
-			g.Average(x, y)
-			g.AverageGrad(y, x)
-		}); n != 0 {
-			t.Errorf("a round allocates %v times", n)
-		}
-	})
+	src := source(18)
+	var all checks
+	for i, g := range poolShapes(&src) {
+		kind := []func(int) []float32{src.normal, src.harsh}[i%2]
+		x, dy := kind(g.H*g.W*g.C), kind(g.OH*g.OW*g.C)
+		top, arg := g.slowMax(x)
+		topGrad, mean, meanGrad := g.slowMaxGrad(dy, arg), g.slowAverage(x), g.slowAverageGrad(dy)
+		all = append(all, func(t *testing.T) {
+			expect(t, "Max", dy, top, func(y []float32) {
+				expect(t, "Max's arg", dy, arg, func(arg []float32) { g.Max(x, y, arg) })
+			})
+			expect(t, "MaxGrad", x, topGrad, func(dx []float32) { g.MaxGrad(dy, arg, dx) })
+			expect(t, "Average", dy, mean, func(y []float32) { g.Average(x, y) })
+			expect(t, "AverageGrad", x, meanGrad, func(dx []float32) { g.AverageGrad(dy, dx) })
+		})
+	}
+	all.run(t)
 }

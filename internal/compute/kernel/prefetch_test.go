@@ -26,14 +26,14 @@ func TestPrefetchingChangesNoProduct(t *testing.T) {
 			t.Errorf("asks for %d bytes, want %d", bytes, maxPrefetch)
 		}
 		const m, n, k = 50, 70, 61
-		a, b, c := src.normal(m*k), src.normal(k*n), src.normal(m*n)
-		for i := 0; *s.prefetchLists.next != 0; i++ {
+		multiply := productCheck(&s, m, n, k, src.normal(m*k), src.normal(k*n), src.normal(m*n), false, fenced)
+		for *s.prefetchLists.next != 0 {
 			before := s.prefetchLists.next
-			if products[i%len(products)].check(t, &s, m, n, k, a, b, c, false); s.prefetchLists.next == before {
-				t.Fatalf("product %d asks for nothing", i)
+			if multiply(t); s.prefetchLists.next == before {
+				t.Fatal("the products ask for nothing")
 			}
 		}
-		if products[0].check(t, &s, m, n, k, a, b, c, false); s.prefetchLists.next != &s.prefetchLists.later[last] {
+		if multiply(t); s.prefetchLists.next != &s.prefetchLists.later[last] {
 			t.Error("a product goes beyond the end of the list")
 		}
 	})

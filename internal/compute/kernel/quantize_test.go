@@ -42,7 +42,7 @@ func TestQuantizeIsItsLoop(t *testing.T) {
 					got, check := fenced(t, x)
 					Quantize(got, at, s)
 					check()
-					sameBits32(t, "Quantize", got, slowQuantize(x, at, s))
+					sameBits(t, "Quantize", got, slowQuantize(x, at, s))
 				}
 			}
 		}

@@ -51,7 +51,7 @@ func testRegrid(t *testing.T, first, second []float32, unit, factor float64) {
 	if i, f := Regrid(got, got, unit, factor); i != ints || f != field {
 		t.Fatalf("Regrid to %g counts %x and has seen %d, want %x and %d", unit, i, f, ints, field)
 	}
-	sameBits32(t, "Regrid", got, want)
+	sameBits(t, "Regrid", got, want)
 	check()
 
 	Regrid(got, first, unit, 1)
@@ -60,7 +60,7 @@ func testRegrid(t *testing.T, first, second []float32, unit, factor float64) {
 	if i, f := RegridAdd(got, second, unit, factor); i != ints || f != field {
 		t.Fatalf("RegridAdd to %g counts %x and has seen %d, want %x and %d", unit, i, f, ints, field)
 	}
-	sameBits32(t, "RegridAdd", got, want)
+	sameBits(t, "RegridAdd", got, want)
 	check()
 }
 

@@ -1,8 +1,7 @@
 package kernel
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"hash"
 	"slices"
 	"testing"
 )
@@ -87,12 +86,12 @@ func checkRound(t *testing.T, x, dy []float32, of [4][]float64) {
 	}
 	wantSums, wantY, wantDx := slowRound(x, dy, slow)
 	sums, y, dx := rowRound(x, dy, of)
-	sameBits64(t, "sums", sums[:], wantSums[:])
-	sameBits32(t, "y", y, wantY)
-	sameBits32(t, "dx", dx, wantDx)
+	sameBits(t, "sums", sums[:], wantSums[:])
+	sameBits(t, "y", y, wantY)
+	sameBits(t, "dx", dx, wantDx)
 	quietAll(of[2], of[3], slow[2], slow[3])
-	sameBits64(t, "plain", of[2], slow[2])
-	sameBits64(t, "along", of[3], slow[3])
+	sameBits(t, "plain", of[2], slow[2])
+	sameBits(t, "along", of[3], slow[3])
 }
 
 func TestColumnsOfRowsHaveTheSumsOfTheRows(t *testing.T) {
@@ -107,28 +106,19 @@ func TestColumnsOfRowsHaveTheSumsOfTheRows(t *testing.T) {
 			}
 			RowGradColumns(sharing(3), plain, along, dy, x, ofRow[0], ofRow[1])
 			quietAll(plain, along, want[0], want[1])
-			sameBits64(t, "plain", plain, want[0])
-			sameBits64(t, "along", along, want[1])
+			sameBits(t, "plain", plain, want[0])
+			sameBits(t, "along", along, want[1])
 		}
 	})
 }
 
-// goldenRows is the SHA-256 of the functions' results for fixed rows: see golden.
-const goldenRows = "a84109430cec786a339258258b64f6bfd23a3bc0a57da2b297000bdc51da3709"
-
-func TestRowsAreTheRecordedOnes(t *testing.T) {
-	each(t, func(t *testing.T) {
-		src, h := source(2030), sha256.New()
-		for _, n := range []int{1, 16, 77, 9000} {
-			of := someRows(&src, n)
-			sums, y, dx := rowRound(src.harsh(n), src.normal(n), of)
-			put64(h, sums[:])
-			quietAll(of[2], of[3])
-			put64(h, append(of[2], of[3]...))
-			put32(h, append(y, dx...))
-		}
-		if got := hex.EncodeToString(h.Sum(nil)); got != goldenRows {
-			t.Errorf("the SHA-256 is %s, recorded is %s", got, goldenRows)
-		}
-	})
+func digestRows(h hash.Hash, src *source) {
+	for _, n := range []int{1, 16, 77, 9000} {
+		of := someRows(src, n)
+		sums, y, dx := rowRound(src.harsh(n), src.normal(n), of)
+		put64(h, sums[:])
+		quietAll(of[2], of[3])
+		put64(h, append(of[2], of[3]...))
+		put32(h, append(y, dx...))
+	}
 }

@@ -45,14 +45,14 @@ var ownTests = map[string]func(t *testing.T){
 	"winogradTapsGrad":   TestWinogradHasTheSameBitsInEveryVariantAndBatch,
 
 	"adam":            TestAdamIsItsLoop,
-	"addRows":         TestARowIsAddedToAllRows,
+	"addRows":         TestARowIsCombinedWithAllRows,
 	"copyTiles":       TestProductsOfEveryShapeMatchTheirTwin,
 	"drop":            TestDroppingGoesByTheWordsOfTheStream,
-	"filter":          TestDepthwiseConvolutionsMatchTheirLoops,
-	"filterGrad":      TestDepthwiseConvolutionsMatchTheirLoops,
+	"filter":          TestConvolutionsMatchTheirLoops,
+	"filterGrad":      TestConvolutionsMatchTheirLoops,
 	"foldCRC":         TestCRC32CIsThatOfTheStandardLibrary,
 	"maxKey":          TestSumAndMaxOfManyPieces,
-	"mulRows":         TestMulRowsIsItsLoop,
+	"mulRows":         TestARowIsCombinedWithAllRows,
 	"narrow":          TestNarrowIsItsLoop,
 	"narrowDiv":       TestNarrowIsItsLoop,
 	"normApply":       TestNormalizationsMatchTheirLoops,
@@ -197,7 +197,7 @@ func TestEveryFunctionHasTheBitsOfItsPortableCode(t *testing.T) {
 // compare holds the variant in use against the portable code.
 func (f entry) compare(t *testing.T) {
 	src := source(21)
-	for _, n := range append(lengths(), 2000) {
+	for _, n := range append(lengths()[1:], 2000) { // the exported functions cut longer vectors
 		for _, kind := range []func(n int) []float32{src.normal, src.harsh, src.everyKind} {
 			args := f.arguments(t, &src, kind, n)
 			want, got := call(t, f.generic, args, false), call(t, f.run, args, false)
@@ -216,13 +216,13 @@ func sameValue(t *testing.T, what string, got, want reflect.Value) {
 	t.Helper()
 	switch want := want.Interface().(type) {
 	case []float32:
-		sameBits32(t, what, got.Interface().([]float32), want)
+		sameBits(t, what, got.Interface().([]float32), want)
 	case []float64: // sums of which more may follow: the exported functions end with the canonical NaN
 		got := got.Interface().([]float64)
 		quietAll(got, want)
-		sameBits64(t, what, got, want)
+		sameBits(t, what, got, want)
 	case float64:
-		sameBits64(t, what, []float64{quiet64(got.Float())}, []float64{quiet64(want)})
+		sameBits(t, what, []float64{quiet64(got.Float())}, []float64{quiet64(want)})
 	default:
 		if got.Interface() != want {
 			t.Fatalf("%s returns %v, want %v", what, got, want)

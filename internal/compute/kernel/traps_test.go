@@ -75,6 +75,7 @@ func TestNoTermOfAProductIsAddedOrSkipped(t *testing.T) {
 // would add +0 to that, and one process alone would not.
 func TestRoundingMakesNoMinusZero(t *testing.T) {
 	each(t, func(t *testing.T) {
+		expect(t, "ties", make([]float64, 4), []float64{0, 2, 4, -2}, func(acc []float64) { RoundAdd(acc, []float32{0.5, 2.5, 3.5, -2.5}, 1) })
 		for _, n := range lengths() {
 			for _, x := range []float32{-0.3, float32(math.Copysign(0, -1)), -0.5, -0x1p-149, 0.3} {
 				acc := make([]float64, n)

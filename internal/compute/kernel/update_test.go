@@ -48,22 +48,13 @@ func TestUpdatesAreTheirLoops(t *testing.T) {
 			each(t, func(t *testing.T) {
 				src := source(19)
 				for _, n := range lengths() {
-					var got, want [3][]float32
-					var checks [3]func()
-					for i := range got {
-						x := src.nasty(n, n%2 == 0)
-						want[i] = append([]float32(nil), x...)
-						got[i], checks[i] = fenced(t, x)
-					}
-					f.fast(got[0], got[1], got[2])
-					for i := range n {
-						f.slow(&want[0][i], &want[1][i], &want[2][i])
-						want[0][i], want[2][i] = quiet32(want[0][i]), quiet32(want[2][i])
-					}
-					for i, what := range []string{"p", "g", "v"} {
-						sameBits32(t, what, got[i], want[i])
-						checks[i]()
-					}
+					old := [][]float32{src.nasty(n, n%2 == 0), src.nasty(n, n%2 == 0), src.nasty(n, n%2 == 0)}
+					expectAll(t, f.name, old, func(x [][]float32) { f.fast(x[0], x[1], x[2]) }, func(x [][]float32) {
+						for i := range n {
+							f.slow(&x[0][i], &x[1][i], &x[2][i])
+							x[0][i], x[2][i] = quiet32(x[0][i]), quiet32(x[2][i])
+						}
+					})
 				}
 			})
 		})

@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"testing"
 )
 
@@ -35,22 +37,43 @@ func fenced[T float32 | float64](t *testing.T, x []T) ([]T, func()) {
 	}
 }
 
-func sameBits32(t *testing.T, what string, got, want []float32) {
+// expect calls f with a fenced copy of old, which f must turn into want.
+func expect[T float32 | float64](t *testing.T, what string, old, want []T, f func(x []T)) {
 	t.Helper()
+	got, untouched := fenced(t, old)
+	f(got)
+	sameBits(t, what, got, want)
+	untouched()
+}
+
+// expectAll is expect for a function that changes several vectors. slow changes its copies into what is wanted.
+func expectAll(t *testing.T, what string, old [][]float32, f, slow func(x [][]float32)) {
+	t.Helper()
+	got, want := make([][]float32, len(old)), make([][]float32, len(old))
+	for i, x := range old {
+		var untouched func()
+		got[i], untouched = fenced(t, x)
+		defer untouched()
+		want[i] = slices.Clone(x)
+	}
+	f(got)
+	slow(want)
 	for i := range want {
-		if math.Float32bits(got[i]) != math.Float32bits(want[i]) {
-			t.Fatalf("%s: element %d of %d is %x (%08x), want %x (%08x)", what, i, len(want),
-				got[i], math.Float32bits(got[i]), want[i], math.Float32bits(want[i]))
-		}
+		sameBits(t, fmt.Sprint(what, ", vector ", i), got[i], want[i])
 	}
 }
 
-func sameBits64(t *testing.T, what string, got, want []float64) {
-	t.Helper()
+func sameBits[T float32 | float64](t *testing.T, what string, got, want []T) {
+	bits := func(x T) uint64 {
+		if short, ok := any(x).(float32); ok {
+			return uint64(math.Float32bits(short))
+		}
+		return math.Float64bits(float64(x))
+	}
 	for i := range want {
-		if math.Float64bits(got[i]) != math.Float64bits(want[i]) {
-			t.Fatalf("%s: element %d of %d is %x (%016x), want %x (%016x)", what, i, len(want),
-				got[i], math.Float64bits(got[i]), want[i], math.Float64bits(want[i]))
+		if bits(got[i]) != bits(want[i]) {
+			t.Helper()
+			t.Fatalf("%s: element %d of %d is %x (%x), want %x (%x)", what, i, len(want), got[i], bits(got[i]), want[i], bits(want[i]))
 		}
 	}
 }
@@ -59,66 +82,36 @@ func TestVectorFunctionsMatchTheirLoops(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(2)
 		for _, n := range lengths() {
-			x, y := src.nasty(n, true), src.nasty(n, true)
-			checkReLU(t, x)
-			checkReLUGrad(t, x, y)
-			checkAdd(t, x, y)
-			checkMaxExponent(t, x)
+			x, y := src.harsh(n), src.harsh(n)
+			relu, grad, sum := make([]float32, n), make([]float32, n), make([]float32, n)
+			for i := range x {
+				if x[i] > 0 {
+					relu[i] = x[i]
+				}
+				if y[i] > 0 {
+					grad[i] = x[i]
+				}
+				sum[i] = x[i] + y[i]
+				for _, v := range []*float32{&grad[i], &sum[i]} {
+					if *v != *v {
+						*v = math.Float32frombits(nanBits32)
+					}
+				}
+			}
+			expect(t, "ReLU", x, relu, func(x []float32) { ReLU(x, x) })
+			expect(t, "ReLUGrad", x, grad, func(x []float32) { ReLUGrad(x, x, y) })
+			expect(t, "AddBias", x, sum, func(x []float32) { AddBias(x, y) })
+			for _, part := range [][]float32{x, x[n/2:]} {
+				var want uint8
+				for _, e := range part {
+					want = max(want, uint8(math.Float32bits(e)>>23))
+				}
+				if got := MaxExponent(part); got != want {
+					t.Fatalf("MaxExponent of %d elements is %d, want %d", len(part), got, want)
+				}
+			}
 		}
 	})
-}
-
-func checkReLU(t *testing.T, x []float32) {
-	t.Helper()
-	want := make([]float32, len(x))
-	for i := range want {
-		if x[i] > 0 {
-			want[i] = x[i]
-		}
-	}
-	got, check := fenced(t, x)
-	ReLU(got, got)
-	sameBits32(t, "ReLU", got, want)
-	check()
-}
-
-func checkReLUGrad(t *testing.T, dy, y []float32) {
-	t.Helper()
-	want := make([]float32, len(y))
-	for i := range want {
-		if y[i] > 0 {
-			want[i] = quiet32(dy[i])
-		}
-	}
-	got, check := fenced(t, dy)
-	ReLUGrad(got, got, y)
-	sameBits32(t, "ReLUGrad", got, want)
-	check()
-}
-
-func checkAdd(t *testing.T, x, bias []float32) {
-	t.Helper()
-	want := make([]float32, len(x))
-	for i := range want {
-		want[i] = quiet32(x[i] + bias[i])
-	}
-	got, check := fenced(t, x)
-	AddBias(got, bias)
-	sameBits32(t, "AddBias", got, want)
-	check()
-}
-
-func checkMaxExponent(t *testing.T, x []float32) {
-	t.Helper()
-	for _, part := range [][]float32{x, x[len(x)/2:]} {
-		var want uint8
-		for _, e := range part {
-			want = max(want, uint8(math.Float32bits(e)>>23))
-		}
-		if got := MaxExponent(part); got != want {
-			t.Fatalf("MaxExponent of %d elements is %d, want %d", len(part), got, want)
-		}
-	}
 }
 
 func TestRoundAddAddsIntegers(t *testing.T) {
@@ -135,27 +128,14 @@ func TestRoundAddAddsIntegers(t *testing.T) {
 				for i := range want {
 					want[i] = quiet64(acc[i] + math.RoundToEven(float64(float64(g[i])*scale)))
 				}
-				got, check := fenced(t, acc)
-				RoundAdd(got, g, scale)
-				sameBits64(t, "RoundAdd", got, want)
-				check()
-				for i := range want {
-					want[i] = quiet64(got[i] + more[i])
+				expect(t, "RoundAdd", acc, want, func(got []float64) { RoundAdd(got, g, scale) })
+				sum := make([]float64, n)
+				for i := range sum {
+					sum[i] = quiet64(want[i] + more[i])
 				}
-				AddF64(got, more)
-				sameBits64(t, "AddF64", got, want)
-				check()
+				expect(t, "AddF64", want, sum, func(got []float64) { AddF64(got, more) })
 			}
 		}
-	})
-}
-
-func TestRoundAddFromZeroNeverMakesMinusZero(t *testing.T) {
-	each(t, func(t *testing.T) {
-		g := []float32{-0.3, float32(math.Copysign(0, -1)), -0.5, 0.5, 0.3, -0x1p-149, 2.5, 3.5, -2.5}
-		acc := make([]float64, len(g))
-		RoundAdd(acc, g, 1)
-		sameBits64(t, "RoundAdd", acc, []float64{0, 0, 0, 0, 0, 0, 2, 4, -2})
 	})
 }
 
@@ -206,24 +186,28 @@ func TestAFlippedBitChangesTheSum(t *testing.T) {
 	})
 }
 
+// The way around subnormal products, which tiny numbers take, changes no bit.
 func TestAdamIsItsLoop(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src := source(4)
+		compare := func(p, g, m, v []float32, lr, c1, c2 float32) {
+			expectAll(t, "Adam", [][]float32{p, g, m, v},
+				func(x [][]float32) { Adam(x[0], x[1], x[2], x[3], lr, 0.9, 0.999, 1e-7, c1, c2, 0.01) },
+				func(x [][]float32) { slowAdam(x[0], x[1], x[2], x[3], lr, 0.9, 0.999, 1e-7, c1, c2, 0.01) })
+		}
 		for _, n := range lengths() {
-			var in, want, got [4][]float32
-			var checks [4]func()
-			for j := range in {
-				in[j] = src.nasty(n, n%2 == 0)
-				want[j] = append([]float32(nil), in[j]...)
-				got[j], checks[j] = fenced(t, in[j])
+			compare(src.nasty(n, n%2 == 0), src.nasty(n, n%2 == 0), src.nasty(n, n%2 == 0), src.nasty(n, n%2 == 0), 1e-3, 5.26, 500.5)
+		}
+		for round := range 400 {
+			n := 1 + src.below(100)
+			g, v := src.tiny(n), src.tiny(n)
+			for i := range v {
+				v[i] = float32(math.Abs(float64(v[i])))
 			}
-			const lr, beta1, beta2, eps, c1, c2, decay = 1e-3, 0.9, 0.999, 1e-7, 5.26, 500.5, 0.01
-			slowAdam(want[0], want[1], want[2], want[3], lr, beta1, beta2, eps, c1, c2, decay)
-			Adam(got[0], got[1], got[2], got[3], lr, beta1, beta2, eps, c1, c2, decay)
-			for j, name := range []string{"p", "g", "m", "v"} {
-				sameBits32(t, "Adam's "+name, got[j], want[j])
-				checks[j]()
+			if round%2 == 0 {
+				clear(g)
 			}
+			compare(src.tiny(n), g, src.tiny(n), v, src.tiny(1)[0], float32(1+src.below(100)), float32(1+src.below(10000)))
 		}
 	})
 }
@@ -263,10 +247,7 @@ func TestSumRowsGoesRowByRow(t *testing.T) {
 					}
 					want[j] = quiet32(want[j])
 				}
-				got, check := fenced(t, dst)
-				SumRows(got, x, accumulate)
-				sameBits32(t, "SumRows", got, want)
-				check()
+				expect(t, "SumRows", dst, want, func(got []float32) { SumRows(got, x, accumulate) })
 			}
 		}
 	})
@@ -277,16 +258,7 @@ func TestTransposeChangesRowsAndColumns(t *testing.T) {
 		src := source(20)
 		for _, d := range [][2]int{{0, 3}, {1, 1}, {1, 70}, {70, 1}, {8, 8}, {9, 23}, {33, 40}, {64, 19}} {
 			x := src.harsh(d[0] * d[1])
-			want := make([]float32, len(x))
-			for i := range d[0] {
-				for j := range d[1] {
-					want[j*d[0]+i] = x[i*d[1]+j]
-				}
-			}
-			got, check := fenced(t, src.normal(len(x)))
-			Transpose(got, x, d[1])
-			sameBits32(t, "Transpose", got, want)
-			check()
+			expect(t, "Transpose", src.normal(len(x)), transposeOf(x, d[1]), func(y []float32) { Transpose(y, x, d[1]) })
 		}
 	})
 }
@@ -340,10 +312,7 @@ func TestBytesBecomeQuotientsRoundedOnce(t *testing.T) {
 				src[i] = byte(i)
 				want[i] = float32(float64(byte(i)) / 255) // a quotient of so small numbers may be rounded twice
 			}
-			got, check := fenced(t, make([]float32, n))
-			Unit(got, src)
-			sameBits32(t, "Unit", got, want)
-			check()
+			expect(t, "Unit", make([]float32, n), want, func(got []float32) { Unit(got, src) })
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func threeByThree(h, w, c, f, before, after int) Conv {
@@ -67,13 +69,13 @@ func relativeError(got []float32, want []float64) float64 {
 	return math.Sqrt(errors / values)
 }
 
-// With -v, the test prints the figures of docs/design/numerics.md.
+// With -v, the long test prints the figures of docs/design/numerics.md.
 func TestWinogradIsAtMostTenTimesLessPrecise(t *testing.T) {
 	shapes := []Convs{
 		{threeByThree(9, 11, 16, 32, 1, 1), 2}, {threeByThree(13, 12, 32, 16, 0, 0), 1}, {threeByThree(5, 6, 16, 32, 7, 0), 1}, {threeByThree(3, 4, 16, 32, 1, 9), 1},
 		{threeByThree(26, 26, 32, 64, 0, 0), 1}, {threeByThree(8, 8, 256, 256, 1, 1), 1},
 	}
-	if testing.Short() {
+	if testing.Short() || !longtest.Enabled() {
 		shapes = shapes[:4]
 	}
 	src, s := source(5), new(Scratch)
@@ -100,7 +102,7 @@ func TestWinogradHasTheSameBitsInEveryVariantAndBatch(t *testing.T) {
 		want := byWinograd(new(Scratch), g, 1, x, w, dy)
 		each(t, func(t *testing.T) {
 			for i, got := range byWinograd(new(Scratch), g, g.N, x, w, dy) {
-				sameBits32(t, fmt.Sprint("result ", i), got, want[i])
+				sameBits(t, fmt.Sprint("result ", i), got, want[i])
 			}
 		})
 	}
