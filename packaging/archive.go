@@ -6,9 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
-	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"time"
 )
@@ -17,50 +15,65 @@ import (
 func writeArchive(dir string, s *source, p program, files []file) error {
 	sortFiles(files)
 	folder := fmt.Sprintf("dlnode_%s_%s_%s", s.version, p.os, p.arch)
-	write, suffix := writeTarGz, ".tar.gz"
+	files = inFolder(folder+"/", files)
+	pack, suffix := tarGz, ".tar.gz"
 	if p.os == "windows" {
-		write, suffix = writeZip, ".zip"
+		pack, suffix = zipOf, ".zip"
 	}
-	var b bytes.Buffer
-	if err := write(&b, folder, files, s.time); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, folder+suffix), b.Bytes(), 0o644)
-}
-
-func writeTarGz(w io.Writer, folder string, files []file, at time.Time) error {
-	z, err := gzip.NewWriterLevel(w, gzip.DefaultCompression)
+	data, err := pack(files, s.time)
 	if err != nil {
 		return err
 	}
-	t := tar.NewWriter(z)
-	for _, f := range files {
-		h := &tar.Header{Name: folder + "/" + f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: at, Uname: "root", Gname: "root"}
-		if err := t.WriteHeader(h); err != nil {
-			return err
-		}
-		if _, err := t.Write(f.data); err != nil {
-			return err
-		}
-	}
-	if err := t.Close(); err != nil {
-		return err
-	}
-	return z.Close()
+	return os.WriteFile(filepath.Join(dir, folder+suffix), data, 0o644)
 }
 
-func writeZip(w io.Writer, folder string, files []file, at time.Time) error {
-	z := zip.NewWriter(w)
+// tarOf returns a tar archive in which all files belong to root and have the same time.
+func tarOf(files []file, at time.Time) ([]byte, error) {
+	var b bytes.Buffer
+	t := tar.NewWriter(&b)
 	for _, f := range files {
-		h := &zip.FileHeader{Name: path.Join(folder, f.name), Method: zip.Deflate, Modified: at}
+		h := &tar.Header{Name: f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: at, Uname: "root", Gname: "root"}
+		if err := t.WriteHeader(h); err != nil {
+			return nil, err
+		}
+		if _, err := t.Write(f.data); err != nil {
+			return nil, err
+		}
+	}
+	err := t.Close()
+	return b.Bytes(), err
+}
+
+// tarGz is tarOf with compression.
+func tarGz(files []file, at time.Time) ([]byte, error) {
+	data, err := tarOf(files, at)
+	return gzipped(data, gzip.DefaultCompression), err
+}
+
+// gzipped compresses without a time or a name.
+func gzipped(data []byte, level int) []byte {
+	var b bytes.Buffer
+	z, _ := gzip.NewWriterLevel(&b, level) // the level is valid, and writes to memory don't fail
+	z.Write(data)
+	z.Close()
+	return b.Bytes()
+}
+
+// zipOf returns a zip archive in which all files have the same time.
+func zipOf(files []file, at time.Time) ([]byte, error) {
+	var b bytes.Buffer
+	z := zip.NewWriter(&b)
+	for _, f := range files {
+		h := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: at}
 		h.SetMode(f.mode)
 		entry, err := z.CreateHeader(h)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if _, err := entry.Write(f.data); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return z.Close()
+	err := z.Close()
+	return b.Bytes(), err
 }

@@ -2,32 +2,52 @@ package main
 
 import (
 	"cmp"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 )
 
-// file is a file of a package. Names have slashes. Its time is that of the source.
+// file is a file of a package, or a directory if its name ends with a slash. Its time is that of the source.
 type file struct {
-	name string
+	name string // with slashes
 	mode os.FileMode
 	data []byte
 }
 
-// readFiles returns the files of a directory, by name.
+// readFiles returns the files below a directory, by name.
 func readFiles(dir string) (all []file, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		data, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if err != nil {
-			return nil, err
+	tree := os.DirFS(dir)
+	err = fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
 		}
-		all = append(all, file{e.Name(), 0o644, data})
+		data, err := fs.ReadFile(tree, name)
+		all = append(all, file{name, 0o644, data})
+		return err
+	})
+	return all, err
+}
+
+// inFolder returns files with a prefix before their names.
+func inFolder(prefix string, files []file) (moved []file) {
+	for _, f := range files {
+		moved = append(moved, file{prefix + f.name, f.mode, f.data})
 	}
-	return all, nil
+	return moved
+}
+
+// withParents returns files and the directories above them, each directory before its contents.
+func withParents(files []file) []file {
+	all := slices.Clone(files)
+	for _, f := range files {
+		for i, c := range f.name {
+			if dir := f.name[:i+1]; c == '/' && !slices.ContainsFunc(all, func(f file) bool { return f.name == dir }) {
+				all = append(all, file{name: dir, mode: 0o755})
+			}
+		}
+	}
+	sortFiles(all)
+	return all
 }
 
 func sortFiles(files []file) {

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"archive/tar"
 	"bytes"
 	"encoding/pem"
 	"io"
 	"os"
-	"path/filepath"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -20,11 +18,8 @@ import (
 // writeImage writes an image for several platforms into one tar file: an OCI image layout, which Docker, Podman, containerd and
 // skopeo read. deploy/Dockerfile makes the same image for one platform.
 func writeImage(path string, s *source, programs []program) error {
-	base, err := layer(s, []entry{
+	base, err := layer(s, []file{
 		{name: "data/", mode: 0o1777},
-		{name: "etc/", mode: 0o755},
-		{name: "etc/ssl/", mode: 0o755},
-		{name: "etc/ssl/certs/", mode: 0o755},
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, data: certificates()},
 		{name: "tmp/", mode: 0o1777},
 	})
@@ -56,15 +51,19 @@ func writeImage(path string, s *source, programs []program) error {
 	if _, err := layout.Write(tmp, named); err != nil {
 		return err
 	}
-	return tarFolder(path, tmp, s)
+	files, err := readFiles(tmp)
+	if err != nil {
+		return err
+	}
+	data, err := tarOf(withParents(files), s.time)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o644)
 }
 
 func image(s *source, p program, base v1.Layer) (v1.Image, error) {
-	var entries []entry
-	for _, f := range p.files {
-		entries = append(entries, entry{name: f.name, mode: int64(f.mode), data: f.data})
-	}
-	top, err := layer(s, entries)
+	top, err := layer(s, p.files)
 	if err != nil {
 		return nil, err
 	}
@@ -88,30 +87,13 @@ func image(s *source, p program, base v1.Layer) (v1.Image, error) {
 	return mutate.ConfigFile(img, config)
 }
 
-// entry is a file of a layer, or a directory if its name ends in a slash. Its parents have to come before it.
-type entry struct {
-	name string
-	mode int64
-	data []byte
-}
-
-func layer(s *source, entries []entry) (v1.Layer, error) {
-	var b bytes.Buffer
-	t := tar.NewWriter(&b)
-	for _, e := range entries {
-		h := &tar.Header{Name: e.name, Mode: e.mode, Size: int64(len(e.data)), ModTime: s.time}
-		if err := t.WriteHeader(h); err != nil {
-			return nil, err
-		}
-		if _, err := t.Write(e.data); err != nil {
-			return nil, err
-		}
-	}
-	if err := t.Close(); err != nil {
+func layer(s *source, files []file) (v1.Layer, error) {
+	data, err := tarOf(withParents(files), s.time)
+	if err != nil {
 		return nil, err
 	}
-	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil },
-		tarball.WithMediaType(types.OCILayer))
+	return tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil },
+		tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
 // certificates returns Mozilla's list of authorities. Those that it trusts for some sites or times alone are not in it, since a
@@ -124,43 +106,4 @@ func certificates() []byte {
 		}
 	}
 	return b.Bytes()
-}
-
-// tarFolder writes the files of a folder into a tar file, in the order of their names.
-func tarFolder(path, folder string, s *source) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	t := tar.NewWriter(f)
-	err = filepath.WalkDir(folder, func(path string, d os.DirEntry, err error) error {
-		if err != nil || path == folder {
-			return err
-		}
-		name, err := filepath.Rel(folder, path)
-		if err != nil {
-			return err
-		}
-		name = filepath.ToSlash(name)
-		if d.IsDir() {
-			return t.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: 0o755, ModTime: s.time})
-		}
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		if err := t.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(data)), ModTime: s.time}); err != nil {
-			return err
-		}
-		_, err = t.Write(data)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if err := t.Close(); err != nil {
-		return err
-	}
-	return f.Close()
 }

@@ -68,7 +68,9 @@ func tryDeb(t *testing.T, src *source, path string) {
 		t.Skip("needs dpkg-deb")
 	}
 	root := t.TempDir()
-	command(t, "/", "dpkg-deb", "-x", path, root)
+	command(t, "/", "dpkg-deb", "--raw-extract", path, root)
+	command(t, root, "md5sum", "-c", "--quiet", "DEBIAN/md5sums")
+	command(t, root, "test", "-x", "DEBIAN/postinst", "-a", "-d", "etc/dlnode")
 	if got := command(t, "/", root+"/usr/bin/dlnode", "version"); !strings.HasPrefix(got, "dlnode "+src.version+",") {
 		t.Errorf("dlnode version prints %q, want version %s", got, src.version)
 	}

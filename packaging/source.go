@@ -106,18 +106,11 @@ type generated struct {
 // archived returns the files that the archive for a system has: Windows reads no manual pages, and only Linux has systemd.
 func (g generated) archived(system string) []file {
 	all := slices.Clone(g.texts)
-	add := func(dir string, files []file) {
-		for _, f := range files {
-			f.name = dir + f.name
-			all = append(all, f)
-		}
-	}
 	if system != "windows" {
-		add("man/", g.manual)
-		add("completions/", g.completions)
+		all = slices.Concat(all, inFolder("man/", g.manual), inFolder("completions/", g.completions))
 	}
 	if system == "linux" {
-		add("systemd/", g.units)
+		all = append(all, inFolder("systemd/", g.units)...)
 	}
 	return all
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -61,11 +60,11 @@ func writeWheel(dir string, s *source, p program, g generated) error {
 		wheel = fmt.Appendf(wheel, "Tag: py3-none-%s\n", tag)
 	}
 	files = append(files, file{info + "METADATA", 0o644, metadata}, file{info + "WHEEL", 0o644, wheel})
-	var b bytes.Buffer
-	if err := writeZip(&b, "", append(files, record(info+"RECORD", files)), s.time); err != nil {
+	data, err := zipOf(append(files, record(info+"RECORD", files)), s.time)
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, name+"-py3-none-"+tags+".whl"), b.Bytes(), 0o644)
+	return os.WriteFile(filepath.Join(dir, name+"-py3-none-"+tags+".whl"), data, 0o644)
 }
 
 // record returns the file of a wheel that lists its files with their hashes and sizes.
