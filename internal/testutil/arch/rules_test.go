@@ -40,23 +40,23 @@ var layers = map[string]string{
 	"gonumblas":       bottom + "allreduce/packing",
 	"examples":        "",
 
-	"train/report":    bottom,
-	"internal/engine": belowEngine,
-	"internal/node":   belowEngine + "internal/engine",
+	"train/report":     bottom + "checkpoint",
+	"internal/engine":  belowEngine,
+	"internal/node":    belowEngine + "internal/engine",
+	"internal/predict": belowEngine + "internal/engine",
 
-	"infer":           belowEngine + "internal/engine",
+	"infer":           belowEngine + "internal/engine internal/predict",
 	"train":           belowTrain,
 	"observe":         belowTrain + "train infer",
 	"internal/launch": belowTrain + "train observe",
 	"tune/search":     belowTrain + "train internal/launch",
-	"cmd":             belowTrain + "train infer observe internal/launch tune/search examples",
+	"cmd":             belowTrain + "train infer observe internal/launch internal/predict tune/search examples",
 
 	// What tests the product. No layer imports these, except the brake.
 	"internal/testutil": belowTrain + "train",
 	"sim":               belowTrain,
 	"chaos":             belowTrain + "train internal/testutil",
 	"e2e":               "",
-	"deploy":            "",
 }
 
 // brake is the one test helper in the product: only test builds can switch it on.
@@ -75,9 +75,10 @@ var libraries = map[string][]string{
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/"},
-	"golang.org/x/sys":                 {"chaos/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
+	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
 	"gonum.org/v1/gonum":               {"gonumblas/"},
 	"gonum.org/v1/plot":                {"cmd/dlnode/internal/chart/"},
+	"codeberg.org/go-fonts/liberation": {"cmd/dlnode/internal/chart/"},
 	"golang.org/x/image":               {"cmd/dlnode/internal/chart/", "dataset/picture/"},
 	"golang.org/x/text":                {"dataset/", "internal/data/"},
 	"github.com/bep/imagemeta":         {"dataset/picture/"},
