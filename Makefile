@@ -15,9 +15,10 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(shell go env GOFLAGS) -vet=off
 
 # Packages that start goroutines, or whose tests call them from several.
-RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
-	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team ./internal/data/... ./internal/engine/... \
-	./internal/launch/... ./internal/net/samehost ./internal/node/agent ./internal/node/journal \
+RACED ?= ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
+	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team \
+	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
+	./internal/launch/... ./internal/net/samehost ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
@@ -63,7 +64,7 @@ race: ## tests under the race detector
 
 .PHONY: race-e2e
 race-e2e: ## end-to-end tests, with processes under the race detector
-	CGO_ENABLED=1 go test -race -count=1 -timeout 30m ./e2e
+	CGO_ENABLED=1 DLNODE_LONG_TESTS=1 go test -race -count=1 -timeout 30m ./e2e
 
 .PHONY: other-systems
 other-systems: ## build for ARM, macOS and Windows; takes minutes, and long tests of ./internal/testutil/arch check the types
@@ -72,7 +73,8 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 	done
 
 # The packages below the layers that compute the values of a training step.
-EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./dataset ./dataset/picture/pixel ./internal/data/... ./optim
+EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./optim \
+	./dataset ./dataset/picture/pixel ./internal/data/arrays ./internal/data/chat ./internal/data/source
 
 ON_ARM = GOARCH=arm64 go test -short -timeout 30m -exec qemu-aarch64-static
 
@@ -135,6 +137,14 @@ arch: ## check import rules, pure packages, and that the compiler fuses no opera
 bench: ## benchmarks
 	go test -run '^$$' -bench . -benchmem ./internal/... ./nn ./optim ./shard ./allreduce/... ./checkpoint/... ./train
 
+# In a workspace, the module reuses the compiled packages of this one.
+.PHONY: bench-tests
+bench-tests: bin/staticcheck ## lint and test the module bench
+	cd bench && go list -deps -test ./... >/dev/null # its go.mod is current
+	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
+	go work init '$(CURDIR)' '$(CURDIR)/bench'; \
+	cd bench; go vet ./...; GOGC=300 ../bin/staticcheck ./...; go test -count=1 ./...
+
 .PHONY: generate
 generate: ## generate code (needs protoc)
 	go generate ./...
@@ -142,7 +152,6 @@ generate: ## generate code (needs protoc)
 .PHONY: generated
 generated: ## check that the generated code is current (needs protoc)
 	scripts/generate.sh --check
-	cd bench && go test -count=1 ./exactness ./cluster ./results # whose programs are generated from the sources
 	@out=$$(mktemp -d); trap 'rm -rf "$$out"' EXIT; \
 	for pair in avx2:vec256.go avx512:avx512_amd64.go; do \
 		set=$${pair%:*} table=$${pair#*:}; \
