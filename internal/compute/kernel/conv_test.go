@@ -182,6 +182,7 @@ func TestConvolutionsMatchTheirLoops(t *testing.T) {
 	for _, g := range convShapes(&src) {
 		add(g)
 	}
+	add(Conv{H: 3, W: 4, C: 128, KH: 3, KW: 3, F: 128, SH: 1, SW: 1, OH: 1, OW: 2}) // enough weights to be prefetched
 	for _, g := range depthwiseShapes(&src) {
 		add(g)
 	}
