@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,12 +35,16 @@ func longTask(t testing.TB) *step.Task {
 	return changedTask(t, testjobs.Small, func(j *job.Job) { j.Batch, j.Epochs = job.Batch{Global: 40, Microbatch: 4}, 80 })
 }
 
-// runWithFault runs up to three nodes, and injects a fault into one. The data are slow until an event has some text, so that the run
-// is not over before an expelled node has returned.
+// runWithFault runs up to three nodes, and injects a fault into one. So that the run is not over before an expelled node has returned,
+// the data are slow until a node has ended, or an event contains slowUntil unless that is empty.
 func runWithFault(t *testing.T, nodes int, faulty, flip, slowUntil string) *testCluster {
 	t.Helper()
 	f := newCluster(t, longTask(t))
-	f.task.Train = slowData{f.task.Train, func() bool { return !f.reported(slowUntil) }}
+	f.task.Train = slowData{f.task.Train, func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return len(f.out) == 0 && (slowUntil == "" || !slices.ContainsFunc(f.events, func(e string) bool { return strings.Contains(e, slowUntil) }))
+	}}
 	var all []Config
 	for _, name := range []string{"a", "b", "c"}[:nodes] {
 		c := f.config(name, "", nodes)
@@ -74,7 +79,7 @@ func TestFaultyNodeIsExpelledReturnsAndFinishes(t *testing.T) {
 
 func TestTwoNodesWithDifferentStatesEndTheRun(t *testing.T) {
 	t.Parallel()
-	f := runWithFault(t, 2, "b", "parameter@20", "no majority")
+	f := runWithFault(t, 2, "b", "parameter@20", "")
 	for name, o := range f.out {
 		if !errors.As(o.err, new(*step.FatalError)) || !strings.Contains(o.err.Error(), "no majority shows which node is faulty") {
 			t.Errorf("%s ends with %v", name, o.err)
@@ -86,7 +91,7 @@ func TestNodeThatIsFaultyAgainAndAgainEnds(t *testing.T) {
 	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	want := fitted(t, longTask(t))
-	f := runWithFault(t, 3, "b", "parameter@40x9", "the run is finished")
+	f := runWithFault(t, 3, "b", "parameter@40x9", "")
 	for name, o := range f.out {
 		expelled := (*replica.ExpelledError)(nil)
 		switch {
