@@ -159,14 +159,21 @@ func (f *Fleet) Kill(id, why string) error {
 }
 
 // Add starts another node and shows why.
-func (f *Fleet) Add(id, why string) error {
+func (f *Fleet) Add(id, why string) error { return f.add(id, func() { f.out.Print("%s", why) }) }
+
+// Join is Add for callers outside Config.Watch, which must leave the output to the loop.
+func (f *Fleet) Join(id string) error {
+	return f.add(id, func() { f.post(func(time.Time) { f.out.Print("%s joins", id) }) })
+}
+
+func (f *Fleet) add(id string, announce func()) error {
 	f.mu.Lock()
 	err := f.addrs.assign(id)
 	f.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("no free port on loopback: %w", err)
 	}
-	f.out.Print("%s", why)
+	announce()
 	return f.sup.Add(id)
 }
 

@@ -63,7 +63,7 @@ func (r *trial) help(ctx context.Context) {
 	r.helpers++
 	id := fleet.NodeID(1 + r.helpers)
 	r.mu.Unlock()
-	joined := f != nil && f.Add(id, id+" joins") == nil // else the trial is about to end, or its processes are started again
+	joined := f != nil && f.Join(id) == nil // else the trial is about to end, or its processes are started again
 	r.t.attend(ctx, r)
 	if joined {
 		_ = f.Leave(id) // the error says that it has ended
