@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // messagesOf runs one op on a tiny vector and returns the number of messages that the busiest rank sends. As in package rpc, a message
@@ -65,7 +67,7 @@ func messagesOf(t *testing.T, a Algorithm, size int) (most int) {
 }
 
 func TestMessagesOfARankGrowWithTheLogarithmOfTheWorld(t *testing.T) {
-	for _, size := range []int{17, 32, 100, 128, 129} {
+	for _, size := range longtest.Or([]int{17, 32, 65}, []int{17, 32, 100, 128, 129}) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			depth := bits.Len(uint(size - 1))
 			if got := messagesOf(t, Binomial, size); got > 2*depth {

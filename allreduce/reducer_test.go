@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -316,7 +317,8 @@ func TestEveryRankGetsTheSumAndAllHeadersInAnyOrderOfDelivery(t *testing.T) {
 		}
 		segment := 8*rapid.IntRange(1, 30).Draw(t, "segment") + rapid.IntRange(0, 7).Draw(t, "odd bytes")
 		w := newWorld(size, segment, zones, func(seq uint64) Op { return ops[seq-1] })
-		w.shuffle = func(n int) int { return rapid.IntRange(0, max(0, n-1)).Draw(t, "draw") }
+		order := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "order"), 0)) // thousands of draws of rapid would take most of the time
+		w.shuffle = func(n int) int { return order.IntN(max(1, n)) }
 		if rapid.Bool().Draw(t, "packed") {
 			for _, n := range w.nodes {
 				n.packs = func() bool { return w.shuffle(2) > 0 }
@@ -362,7 +364,7 @@ func (w *world) move(t *rapid.T, ops uint64) {
 			}
 		}
 	}
-	pick := rapid.IntRange(0, len(moves)-1).Draw(t, "move")
+	pick := w.shuffle(len(moves))
 	rank := ranks[pick]
 	if err := moves[pick](); err != nil {
 		t.Fatalf("rank %d: %v", rank, err)
@@ -373,8 +375,8 @@ func (w *world) move(t *rapid.T, ops uint64) {
 	}
 }
 
-// play runs one op to its end, with a fixed order of events.
-func (w *world) play() error {
+// play runs one op to its end, with a fixed order of events. It calls count, unless that is nil, for each frame.
+func (w *world) play(count func(from, to int, f Frame)) error {
 	for rank := range w.nodes {
 		if err := w.start(rank); err != nil {
 			return err
@@ -386,6 +388,11 @@ func (w *world) play() error {
 			for to := range n.links {
 				for len(n.links[to]) > 0 {
 					moved = true
+					if count != nil {
+						if f, err := ParseFrame(n.links[to][0]()); err == nil {
+							count(from, to, f)
+						}
+					}
 					if err := w.deliver(from, to); err != nil {
 						return err
 					}
@@ -445,7 +452,7 @@ func TestABitFlipChangesTheSumOfTheTotals(t *testing.T) {
 				}
 			}
 		}
-		if err := w.play(); err != nil {
+		if err := w.play(nil); err != nil {
 			t.Fatal(err)
 		}
 		for rank, n := range w.nodes {
@@ -475,7 +482,7 @@ func TestBytesSentMatchTheDocumentation(t *testing.T) {
 			for _, n := range w.nodes {
 				n.sum.cfg.MaxElements = length
 			}
-			if err := w.playCounting(func(from, to int, f Frame) {
+			if err := w.play(func(from, to int, f Frame) {
 				if f.Kind == Header {
 					return
 				}
@@ -499,32 +506,6 @@ func TestBytesSentMatchTheDocumentation(t *testing.T) {
 			}
 		}
 	}
-}
-
-// playCounting runs an op and calls count for each frame.
-func (w *world) playCounting(count func(from, to int, f Frame)) error {
-	for rank := range w.nodes {
-		if err := w.start(rank); err != nil {
-			return err
-		}
-	}
-	for moved := true; moved; {
-		moved = false
-		for from, n := range w.nodes {
-			for to := range n.links {
-				for len(n.links[to]) > 0 {
-					moved = true
-					if f, err := ParseFrame(n.links[to][0]()); err == nil {
-						count(from, to, f)
-					}
-					if err := w.deliver(from, to); err != nil {
-						return err
-					}
-				}
-			}
-		}
-	}
-	return nil
 }
 
 func TestTheSchedulesOfAllRanksFitTogether(t *testing.T) {

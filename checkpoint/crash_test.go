@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // opsOf counts the operations of saving version 2 where 1 is.
@@ -179,7 +180,7 @@ func TestAFullDiskIsReportedAndNothingIsLeft(t *testing.T) {
 	before := d.Used()
 	save(t, open(t, d.Process()), snapshot(2))
 	needed := d.Used() - before
-	for room := int64(0); room < needed; room += 7 {
+	for room := int64(0); room < needed; room += longtest.Or[int64](61, 7) {
 		d := diskWith(t, 1)
 		d.SetCapacity(before + room)
 		_, err := open(t, d.Process()).Save(snapshot(2))

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // These change only with the version of the format. A state without Data still has version 1.
@@ -117,7 +118,7 @@ func drawTensors(t *rapid.T, label string) []checkpoint.Tensor {
 
 func TestEveryFlippedBitOfABlobIsRejected(t *testing.T) {
 	blob := checkpoint.Marshal(snapshot(9))
-	for bit := range 8 * len(blob) {
+	for bit := 0; bit < 8*len(blob); bit += longtest.Or(7, 1) {
 		blob[bit/8] ^= 1 << (bit % 8)
 		if _, err := checkpoint.Unmarshal(blob); err == nil {
 			t.Fatalf("bit %d of byte %d of %d may be flipped", bit%8, bit/8, len(blob))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 var files = []string{"job.json", "data.json", "meta.json", "model.safetensors", "state.safetensors", "manifest.json"}
@@ -156,7 +157,7 @@ func TestEveryFlippedBitOfAManifestIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for bit := range 8 * len(b) {
+	for bit := 0; bit < 8*len(b); bit += longtest.Or(7, 1) {
 		if err := d.FlipBit(file, bit); err != nil {
 			t.Fatal(err)
 		}

@@ -125,6 +125,7 @@ func TestTheUserOfANodeNeedsNoSecretOnItsMachine(t *testing.T) {
 
 // The system accepts connections for a process that is frozen or busy. That is no proof that it is dead.
 func TestASilentNodeIsATimeoutNotUnreachable(t *testing.T) {
+	t.Parallel()
 	l := listen(t) // nobody accepts
 	defer l.Close()
 	var calls sync.WaitGroup

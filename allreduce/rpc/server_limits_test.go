@@ -517,6 +517,7 @@ func TestAFrozenMemberDoesNotBlockClose(t *testing.T) {
 }
 
 func TestSlowCallersDoNotBlockOthers(t *testing.T) {
+	t.Parallel()
 	part := make([]byte, MaxPart)
 	s := serve(t, listen(t), Handlers{Part: func(context.Context, PartRequest) ([]byte, error) { return part, nil }})
 	s.parts = newDataCalls(partCalls, 200*time.Millisecond)
