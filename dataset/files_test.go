@@ -28,6 +28,9 @@ import (
 
 // makeFiles executes the commands of transcripts that write files. The first argument is the file to write.
 func (s *script) makeFiles(c transcript.Command) {
+	if len(c.Args) == 0 {
+		s.Fatalf("unknown command %s", c.Name)
+	}
 	name, args := c.Args[0], c.Args[1:]
 	number := func(text string) int {
 		n, err := strconv.Atoi(text)

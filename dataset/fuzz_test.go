@@ -13,7 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
-// fuzzed opens a spec for the files by the rules of some numerics versions. If the files are accepted, each sample must be what Info says.
+// fuzzed opens a spec for the files by the rules of some numerics versions. If the files are accepted, each sample must be
+// what Info says.
 func fuzzed(t *testing.T, spec Spec, files map[string][]byte, versions ...int) {
 	t.Helper()
 	env := Env{Dir: writeTree(t, files), CacheDir: t.TempDir()}

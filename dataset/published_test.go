@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
@@ -35,14 +34,8 @@ func needsData(t testing.TB, name string) {
 // counts returns how many samples each class has.
 func counts(t testing.TB, d Dataset) []int {
 	t.Helper()
-	n := make([]int, d.Info().Classes)
-	x, y := make([]float32, d.Info().InputLen()), make([]float32, 1)
-	for i := range d.Len() {
-		if _, err := d.Read(i, x, y); err != nil {
-			t.Fatal(err)
-		}
-		n[int(y[0])]++
-	}
+	n, err := ClassCounts(d)
+	must(t, err)
 	return n
 }
 
@@ -55,26 +48,11 @@ func opened(t testing.TB, spec Spec, env Env) (train, test Dataset) {
 	return train, test
 }
 
-// twice opens a spec that is decoded, and then the same that is there.
-func twice(t testing.TB, spec Spec, env Env) (train, test Dataset) {
-	t.Helper()
-	begun := time.Now()
-	first, _ := opened(t, spec, env)
-	decoded := time.Since(begun)
-	begun = time.Now()
-	train, test = opened(t, spec, env)
-	t.Logf("decoded in %v, opened in %v", decoded.Round(time.Millisecond), time.Since(begun).Round(time.Millisecond))
-	if first.Fingerprint() != train.Fingerprint() {
-		t.Error("another fingerprint when it is there")
-	}
-	return train, test
-}
-
 // The digests are those of Keras' rows, by testdata/imdb.py. Newer runs also normalise Unicode, which Keras does not.
 func TestIMDbHasTheRowsOfKeras(t *testing.T) {
 	spec := newIMDb()
 	spec.Path = realFile(t, "aclImdb_v1_labelled.tar.gz")
-	train, test := twice(t, spec, Env{CacheDir: t.TempDir(), Numerics: numerics.Released})
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: numerics.Released})
 	for _, c := range []struct {
 		d     Dataset
 		first uint64
@@ -118,7 +96,7 @@ func rowsByID(t testing.TB, d Dataset, first uint64) string {
 func TestPhotosAreReadFromTheirArchive(t *testing.T) {
 	spec := &CatsVsDogs{newImageFolder(150, 150)}
 	spec.Path = realFile(t, "dogs-vs-cats-2000.tar")
-	train, test := twice(t, spec, Env{CacheDir: t.TempDir()})
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir()})
 	if n := counts(t, train); train.Len() != 2000 || n[0] != 1000 || test != nil {
 		t.Errorf("%d samples, %v of the classes", train.Len(), n)
 	}

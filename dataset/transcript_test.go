@@ -90,6 +90,8 @@ func (s *script) execute(c transcript.Command) error {
 		s.pack()
 	case "splits": // lists the first targets by split, with a fifth of the training set for validation
 		s.printf("%s", s.splits(s.train, s.test))
+	case "skipped": // summarizes what was left out of the last data
+		s.printf("%q", SkippedText(s.train))
 	case "cells": // reconstructs the rows of the last table
 		for _, one := range readAll(s, s.train) {
 			s.printf("%v", s.train.Info().Preprocess.Table.Cells(one.X))

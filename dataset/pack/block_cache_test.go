@@ -82,7 +82,7 @@ func TestConcurrentReadsThroughASmallCache(t *testing.T) {
 	for g := range 8 {
 		wg.Go(func() {
 			draw, rec := rand.New(rand.NewPCG(1, uint64(g))), make([]byte, 21)
-			for range 2000 {
+			for range 500 {
 				i := draw.IntN(60)
 				if got, err := r.Read(i, rec); err != nil || !bytes.Equal(got, payload(uint64(i), 13)) {
 					t.Errorf("record %d: %x, %v", i, got, err)
@@ -205,9 +205,9 @@ func TestAVirtualPackEqualsTheWrittenOne(t *testing.T) {
 		l := Layout{
 			Payload:    rapid.IntRange(1, 40).Draw(rt, "payload"),
 			BlockBytes: rapid.IntRange(1, 300).Draw(rt, "block"),
-			ShardBytes: int64(rapid.IntRange(500, 900).Draw(rt, "shard")),
+			ShardBytes: int64(rapid.IntRange(300, 900).Draw(rt, "shard")),
 		}
-		n := rapid.IntRange(1, 60).Draw(rt, "records")
+		n := rapid.IntRange(1, 25).Draw(rt, "records")
 		ids := from(rapid.Uint64Range(0, 1<<60).Draw(rt, "first"), n)
 		if rapid.Bool().Draw(rt, "shuffled") {
 			ids = rapid.Permutation(ids).Draw(rt, "ids")

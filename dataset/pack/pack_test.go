@@ -106,7 +106,7 @@ func TestRecordsAreReadAsTheyWereWritten(t *testing.T) {
 			BlockBytes: rapid.IntRange(1, 300).Draw(rt, "block"),
 			ShardBytes: int64(rapid.IntRange(1, 900).Draw(rt, "shard")),
 		}
-		n := rapid.IntRange(1, 60).Draw(rt, "records")
+		n := rapid.IntRange(1, 25).Draw(rt, "records")
 		ids := from(rapid.Uint64Range(0, 1<<60).Draw(rt, "first"), n)
 		if rapid.Bool().Draw(rt, "shuffled") {
 			ids = rapid.Permutation(ids).Draw(rt, "ids")

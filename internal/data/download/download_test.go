@@ -384,14 +384,15 @@ func TestErrorsOfTheGoCommandAreReported(t *testing.T) {
 		{"no answer", `exit 0`, "go mod download: invalid output: unexpected end of JSON input"},
 		{"another answer", `echo '{}'`, "go mod download: the output contains no directory"},
 		{"no such directory", `echo '{"Dir": "/nonexistent"}'`, "open /nonexistent/data/big.gz: no such file or directory"},
-		{"hangs", `exec sleep 60`, "go mod download took more than 200ms"},
+		{"hangs", `exec sleep 60`, "go mod download took more than 20ms"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fakeGo(t, c.script)
-			_, _, err := toyModule(200*time.Millisecond).open(t.Context(), toyFiles()[0], 0)
-			if c.name != "hangs" {
-				_, _, err = toyModule(time.Minute).open(t.Context(), toyFiles()[0], 0)
+			limit := time.Minute
+			if c.name == "hangs" {
+				limit = 20 * time.Millisecond
 			}
+			_, _, err := toyModule(limit).open(t.Context(), toyFiles()[0], 0)
 			if err == nil || !strings.HasSuffix(err.Error(), c.want) {
 				t.Errorf(" got %v\nwant %s", err, c.want)
 			}

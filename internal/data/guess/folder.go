@@ -6,11 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/data/source"
 )
-
-// TableIn is [source.TableIn].
-func TableIn(dir string) string { return source.TableIn(dir) }
 
 // InOneFolder reports whether all files are in the same folder, so that there are no class folders.
 func InOneFolder(files []archive.Member) bool {

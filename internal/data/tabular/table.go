@@ -17,9 +17,3 @@ func (g Table) ImageDir(dir string, row int) string { return cmp.Or(dir, g.Dir(r
 
 // rowsPerTask is the number of rows per parallel task.
 const rowsPerTask = 1 << 13
-
-// FindFiles is [source.FindFiles].
-func FindFiles(path string) (source.Files, error) { return source.FindFiles(path) }
-
-// IsTable is [source.IsTable].
-func IsTable(path string) bool { return source.IsTable(path) }
