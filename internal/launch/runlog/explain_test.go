@@ -228,6 +228,9 @@ func TestStepsBeforeARollbackAreIgnored(t *testing.T) {
 	if want := []string{"a 1 01", "b 1 01", "a 2 02", "a 3 03"}; !cmp.Equal(left, want) {
 		t.Error(cmp.Diff(want, left))
 	}
+	if steps := l.Steps(); !slices.Equal(steps, []uint64{1, 2, 3}) || !Exists(dir) || Exists(t.TempDir()) {
+		t.Errorf("steps %v can be compared, want 1 to 3; the run exists: %v", steps, Exists(dir))
+	}
 }
 
 func TestTheStepsOfALongRunAreNotKept(t *testing.T) {

@@ -464,3 +464,10 @@ func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
 		t.Errorf("a table: %q, %v", &text, err)
 	}
 }
+
+func TestTheProgressOfANodeSaysWhatItWaitsFor(t *testing.T) {
+	got := ProgressOf(&report.Progress{Epoch: 2, Step: 7, World: 3, Waiting: "data"})
+	if diff := cmp.Diff(Progress{Epoch: 2, Step: 7, World: 3, Note: "waiting for data"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
