@@ -59,7 +59,7 @@ var (
 	heading  = regexp.MustCompile(`(?m)^#+ +(.*)$`)
 	noAnchor = regexp.MustCompile(`[^\p{L}\p{N}\- _]`)
 	testName = regexp.MustCompile(`\bTest[A-Z]\w+`)
-	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	testFunc = regexp.MustCompile(`\nfunc (Test\w+)\(`) // a literal prefix is searched much faster than (?m)^
 )
 
 func TestLinksAndTestNamesInTheDocsExist(t *testing.T) {

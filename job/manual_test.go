@@ -544,6 +544,9 @@ func (m *manual) asCode(t reflect.Type, text string) string {
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 		if name != "" && name != "-" {
+			if !strings.Contains(text, f.Name) {
+				continue
+			}
 			text = regexp.MustCompile(`\b`+f.Name+`\b('s)?`).ReplaceAllStringFunc(text, func(s string) string {
 				if strings.HasSuffix(s, "'s") {
 					return s // a person

@@ -722,6 +722,9 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 		}
 		p := widen(params)
 		y, _ := run(p)
+		if kink < 1e-3 {
+			t.Skip("a relu or a maximum lies too close to its kink")
+		}
 		const h = 1.0 / (1 << 18)
 		slopes := make([]float64, len(p))
 		for i, v := range p {
@@ -731,9 +734,6 @@ func TestLayerGradientsMatchFiniteDifferences(t *testing.T) {
 			_, down := run(p)
 			p[i] = v
 			slopes[i] = (up - down) / (2 * h)
-		}
-		if kink < 1e-3 {
-			t.Skip("a relu or a maximum lies too close to its kink")
 		}
 		greatest := 1.0
 		for _, s := range slopes {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // In evaluation, and in training if it is frozen, a batch normalization is computed with the
@@ -68,7 +70,7 @@ func TestAConvolutionThatNormalizesItsInputChangesNoBit(t *testing.T) {
 	groups.Groups = 2
 	filters := NewDepthwiseConv2D(Pair{5, 5}, "relu")
 	filters.Padding, filters.Strides = "same", Pair{2, 2}
-	for _, d := range []struct {
+	for i, d := range []struct {
 		name     string
 		channels int
 		next     []LayerSpec // after the normalization
@@ -81,8 +83,8 @@ func TestAConvolutionThatNormalizesItsInputChangesNoBit(t *testing.T) {
 		{"pooled", 24, []LayerSpec{conv(40, 3, 1, "valid", "relu"), NewMaxPooling2D(Pair{2, 2})}, 44},
 		{"depthwise", 30, []LayerSpec{filters}, 49},
 	} {
-		for _, activation := range []string{"linear", "relu", "hard_swish", "tanh"} {
-			for _, frozen := range []bool{false, true} {
+		for j, activation := range []string{"linear", "relu", "hard_swish", "tanh"} {
+			for _, frozen := range longtest.Or([]bool{(i+j)%2 == 0}, []bool{false, true}) {
 				t.Run(fmt.Sprintf("%s/%s/frozen=%v", d.name, activation, frozen), func(t *testing.T) {
 					run := func(apart bool) (out, grads []float32) {
 						norm, f := NewBatchNormalization(), NewActivation(activation)
