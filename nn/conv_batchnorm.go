@@ -41,7 +41,8 @@ func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput
 	}
 }
 
-// fill computes the input from element at on, from x. It returns the values that before.back needs.
+// fill applies the batch normalization before the convolution to x, and stores the result as the convolution's input from element at on. It
+// returns the values from which before.back computes the gradient of the activation, or nil if no normalization is fused.
 func (r convInput) fill(before *batchNorm, at int, x []float32) (v []float32) {
 	if r.v == nil {
 		return nil

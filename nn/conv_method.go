@@ -12,7 +12,8 @@ func (b *builder) usesWinograd(g kernel.Conv) bool {
 	return numerics.Of(b.numerics) > numerics.Second && g.SuitsWinograd()
 }
 
-// together returns how many samples to pass to one call.
+// together returns how many samples one call of the kernel computes. Small images are batched so that their matrix product is large enough
+// to be efficient.
 func (c *conv) together() int {
 	if c.winograd {
 		return kernel.Winograd{Conv: c.shape}.Together()
@@ -20,7 +21,7 @@ func (c *conv) together() int {
 	return c.shape.Together()
 }
 
-// cost is that of a sample: forwards, or for one of its gradients.
+// cost estimates the time for one sample, of the forward pass or of one of the two gradients.
 func (c *conv) cost() kernel.Cost {
 	if c.winograd {
 		return kernel.Winograd{Conv: c.shape}.Cost()

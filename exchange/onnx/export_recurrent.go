@@ -3,8 +3,8 @@ package onnx
 import (
 	"strings"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // Constant folding. Exporters compute paddings and target shapes from constants and from the shapes of values, in dozens of nodes.

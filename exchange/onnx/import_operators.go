@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 

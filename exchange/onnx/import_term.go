@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 

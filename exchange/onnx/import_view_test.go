@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // chain is a graph under construction, with the value of its last node for one sample.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // data locates the elements of a tensor.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // torch.save writes a zip archive with data.pkl, a pickle of the object, and one file for each storage. Several tensors may share a

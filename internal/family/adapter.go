@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -136,7 +137,7 @@ func (c *peftConfig) adapter(t Tensor, model []checkpoint.Tensor) []checkpoint.T
 			continue
 		}
 		shape[len(shape)-1] = c.Rank
-		down = append(down, transpose(make([]float32, len(a.Data)), a.Data, shape, back)...)
+		down = append(down, transpose(nil, a.Data, shape, back)...)
 		for row := range slices.Chunk(b.Data, len(b.Data)/c.Rank) {
 			wide := make([]float32, len(t.Ours)*len(row))
 			copy(wide[i*len(row):], row)
@@ -146,7 +147,7 @@ func (c *peftConfig) adapter(t Tensor, model []checkpoint.Tensor) []checkpoint.T
 	if down == nil {
 		return nil
 	}
-	count := len(down) / elements(shape)
+	count := len(down) / ndarray.Size(shape)
 	rank, module := count*c.Rank, t.module()
 	if c.Targets, c.InputsAsRows = append(c.Targets, module), len(t.Axes) == 0; count > 1 {
 		c.Ranks[module], c.Alphas[module] = rank, float64(count)*c.Alpha
@@ -155,6 +156,6 @@ func (c *peftConfig) adapter(t Tensor, model []checkpoint.Tensor) []checkpoint.T
 	out := len(up) / rank
 	return []checkpoint.Tensor{
 		{Name: peftPrefix + module + ".lora_A.weight", Shape: reorder(shape, back), Data: down},
-		{Name: peftPrefix + module + ".lora_B.weight", Shape: append([]int{out, rank}, slices.Repeat([]int{1}, len(shape)-2)...), Data: transpose(make([]float32, len(up)), up, []int{rank, out}, linearAxes)},
+		{Name: peftPrefix + module + ".lora_B.weight", Shape: append([]int{out, rank}, slices.Repeat([]int{1}, len(shape)-2)...), Data: transpose(nil, up, []int{rank, out}, linearAxes)},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -59,7 +60,7 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	target := nn.Target{Len: elements(shape)}
+	target := nn.Target{Len: ndarray.Size(shape)}
 	if spec.Loss = regressionLoss; len(shape) == 2 { // a language model
 		spec.Loss, target = classLoss, nn.Target{Len: shape[0], Classes: shape[1], Sequence: true}
 	}

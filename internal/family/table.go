@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // Tensor is a row of the table that maps the tensors of a published model to dlnode's. The published tensor is transposed by Axes, cut
@@ -173,7 +174,7 @@ func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, buffers *[2][]f
 func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) {
 	parts, err := t.parts(model)
 	if err != nil || len(parts) == 0 {
-		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, elements(t.Shape))}, err
+		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, ndarray.Size(t.Shape))}, err
 	}
 	back := inverse(t.Axes)
 	if t.Head {
@@ -185,39 +186,31 @@ func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) 
 	}
 	x := parts[0].Data
 	if len(parts) > 1 {
-		x = make([]float32, 0, elements(t.Shape))
+		x = make([]float32, 0, ndarray.Size(t.Shape))
 		for i := range cap(x) / columns {
 			x = append(x, parts[i%len(parts)].Data[i/len(parts)*columns:][:columns]...)
 		}
 	}
 	if len(back) > 0 {
-		x = transpose(make([]float32, len(x)), x, reorder(t.Shape, t.Axes), back)
+		x = transpose(nil, x, reorder(t.Shape, t.Axes), back)
 	}
 	return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: x}, nil
-}
-
-func elements(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
 }
 
 // regroups reports whether one shape results from the other by merging adjacent axes.
 func regroups(a, b []int) bool {
 	merges := func(coarse, fine []int) bool {
 		for i, j := 0, 0; i < len(coarse); i++ {
-			for j < len(fine) && elements(fine[:j]) < elements(coarse[:i+1]) {
+			for j < len(fine) && ndarray.Size(fine[:j]) < ndarray.Size(coarse[:i+1]) {
 				j++
 			}
-			if elements(fine[:j]) != elements(coarse[:i+1]) {
+			if ndarray.Size(fine[:j]) != ndarray.Size(coarse[:i+1]) {
 				return false
 			}
 		}
 		return true
 	}
-	return elements(a) == elements(b) && (merges(a, b) || merges(b, a))
+	return ndarray.Size(a) == ndarray.Size(b) && (merges(a, b) || merges(b, a))
 }
 
 func isPermutation(axes []int, n int) bool {
@@ -243,26 +236,15 @@ func inverse(axes []int) []int {
 	return back
 }
 
-// transpose is numpy.transpose for a row-major array. It returns out, or x if there are no axes.
-func transpose(out, x []float32, shape, axes []int) []float32 {
-	if len(axes) == 0 {
+// transpose is numpy.transpose for a row-major array. It returns x if there are no axes. A matrix is written to buffer, if that is not nil.
+func transpose(buffer, x []float32, shape, axes []int) []float32 {
+	switch {
+	case len(axes) == 0:
 		return x
-	}
-	if slices.Equal(axes, linearAxes) {
+	case slices.Equal(axes, linearAxes):
+		out := slices.Grow(buffer[:0], len(x))[:len(x)]
 		kernel.Transpose(out, x, shape[1])
 		return out
 	}
-	strides := make([]int, len(shape))
-	for i := range shape {
-		strides[i] = elements(shape[i+1:])
-	}
-	shape, strides = reorder(shape, axes), reorder(strides, axes)
-	for i := range out {
-		at := 0
-		for axis, rest := len(shape)-1, i; axis >= 0; axis-- {
-			at, rest = at+rest%shape[axis]*strides[axis], rest/shape[axis]
-		}
-		out[i] = x[at]
-	}
-	return out
+	return ndarray.Permute(x, shape, axes...)
 }

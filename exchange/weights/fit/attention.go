@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 

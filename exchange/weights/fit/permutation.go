@@ -3,7 +3,7 @@ package fit
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/exchange/internal/ndarray"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
