@@ -422,18 +422,17 @@ func (m *manual) source(t reflect.Type) *sources {
 // declaration returns that of a type, and its comment.
 func (m *manual) declaration(t reflect.Type) (spec *ast.TypeSpec, doc string) {
 	for _, f := range m.source(t).files {
-		ast.Inspect(f, func(n ast.Node) bool {
-			if g, ok := n.(*ast.GenDecl); ok {
+		for _, d := range f.Decls {
+			if g, ok := d.(*ast.GenDecl); ok {
 				for _, s := range g.Specs {
 					if s, ok := s.(*ast.TypeSpec); ok && s.Name.Name == t.Name() {
-						spec, doc = s, cmp.Or(s.Doc.Text(), g.Doc.Text())
+						return s, cmp.Or(s.Doc.Text(), g.Doc.Text())
 					}
 				}
 			}
-			return spec == nil
-		})
+		}
 	}
-	return spec, doc
+	return nil, ""
 }
 
 // typeDoc returns the comment of a section's type, which it calls by name.
