@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/job"
@@ -25,18 +26,18 @@ func TestAugmentedImagesAreThoseOfTraining(t *testing.T) {
 	images, err := firstImages(d, 2)
 	check(t, err)
 	all, err := augmentedImages(d, j, images)
-	if err != nil || len(all) != 2*sheetColumns {
+	if err != nil || len(all) != 2*chart.GridColumns {
 		t.Fatalf("%d images, %v", len(all), err)
 	}
 	a, err := augment.New(s, []int{5, 5})
 	check(t, err)
 	want := make([]float32, 25)
 	for i, id := range []uint64{7, 3} {
-		row := all[i*sheetColumns:]
+		row := all[i*chart.GridColumns:]
 		if !slices.Equal(row[0], x[i*25:(i+1)*25]) {
 			t.Errorf("row %d does not start with its sample", i)
 		}
-		for epoch := range uint64(sheetColumns - 1) {
+		for epoch := range uint64(chart.GridColumns - 1) {
 			a.Image(want, row[0], augment.Key{Seed: 11, Epoch: epoch, ID: id})
 			if !slices.Equal(row[1+epoch], want) {
 				t.Errorf("row %d, epoch %d: differs from what the model sees", i, epoch+1)

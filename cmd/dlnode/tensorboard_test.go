@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -77,8 +78,8 @@ func TestImagesForTensorBoard(t *testing.T) {
 	if diff := cmp.Diff([]string{"samples/augmented", "confusion_matrix", "confusion_matrix"}, tags); diff != "" {
 		t.Error(diff)
 	}
-	const cell = sheetCell/side*side + sheetGap
-	if want := image.Pt(sheetColumns*cell+sheetGap, sheetSamples*cell+sheetGap); sizes["samples/augmented"] != want {
+	const gap, cell = 2, 10*side + 2
+	if want := image.Pt(chart.GridColumns*cell+gap, sheetSamples*cell+gap); sizes["samples/augmented"] != want {
 		t.Errorf("the sheet has size %v, want %v", sizes["samples/augmented"], want)
 	}
 }

@@ -3,8 +3,6 @@ package chart
 import (
 	"math"
 	"strconv"
-
-	"gonum.org/v1/plot"
 )
 
 // scale labels an axis with about this many round ticks.
@@ -13,15 +11,21 @@ type scale struct {
 	integers bool // integer ticks only
 }
 
-// Ticks implements plot.Ticker.
-func (s scale) Ticks(lo, hi float64) []plot.Tick {
+// A tick is a labeled value on an axis.
+type tick struct {
+	Value float64
+	Label string
+}
+
+// Ticks returns the ticks from lo to hi.
+func (s scale) Ticks(lo, hi float64) []tick {
 	step := roundUp((hi - lo) / float64(s.labels))
 	if s.integers {
 		step = math.Max(1, math.Ceil(step))
 	}
-	var all []plot.Tick
+	var all []tick
 	for i := math.Ceil(lo/step - 1e-9); i*step <= hi+step*1e-9; i++ {
-		all = append(all, plot.Tick{Value: i * step, Label: label(i*step, step)})
+		all = append(all, tick{Value: i * step, Label: label(i*step, step)})
 	}
 	return all
 }

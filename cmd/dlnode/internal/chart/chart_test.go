@@ -3,10 +3,12 @@ package chart
 import (
 	"bytes"
 	"fmt"
+	"image"
 	"image/png"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -299,5 +301,22 @@ func TestStepsAreDrawnWhateverTheirTimes(t *testing.T) {
 		if got := curves(t, r); !strings.Contains(got, "samples per second") || strings.Contains(got, "NaN") {
 			t.Errorf("%s: no throughput, or a coordinate that is NaN", name)
 		}
+	}
+}
+
+func TestAGridHasRowsOfEnlargedImages(t *testing.T) {
+	images := slices.Repeat([][]float32{{0, 0, 0, 1}}, GridColumns+1)
+	img, err := Grid([]int{2, 2}, images)
+	const cell = gridCell + gridGap
+	if err != nil || img.Bounds().Size() != image.Pt(GridColumns*cell+gridGap, 2*cell+gridGap) {
+		t.Fatalf("got %v, %v", img, err)
+	}
+	for at, want := range map[image.Point]uint32{{gridGap, gridGap}: 0, {cell - 1, 2*cell - 1}: 0xffff, {cell, cell}: 0x8080} {
+		if r, _, _, _ := img.At(at.X, at.Y).RGBA(); r != want {
+			t.Errorf("pixel %v is %x, want %x", at, r, want)
+		}
+	}
+	if _, err := Grid([]int{4}, images); err == nil {
+		t.Error("vectors are drawn as images")
 	}
 }

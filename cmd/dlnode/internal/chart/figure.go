@@ -18,8 +18,10 @@ import (
 	"sort"
 	"strings"
 
+	"codeberg.org/go-fonts/liberation/liberationsansbold"
+	"codeberg.org/go-fonts/liberation/liberationsansregular"
 	xfont "golang.org/x/image/font"
-	"gonum.org/v1/plot"
+	"golang.org/x/image/font/opentype"
 	"gonum.org/v1/plot/font"
 	"gonum.org/v1/plot/text"
 	"gonum.org/v1/plot/vg"
@@ -114,13 +116,24 @@ var (
 
 func hue(i int) color.NRGBA { return palette[i%len(palette)] }
 
+// typesetter has the two fonts of the figures.
+var typesetter = text.Plain{Fonts: font.NewCache(font.Collection{face(xfont.WeightNormal, liberationsansregular.TTF), face(xfont.WeightBold, liberationsansbold.TTF)})}
+
+func face(weight xfont.Weight, ttf []byte) font.Face {
+	parsed, err := opentype.Parse(ttf)
+	if err != nil {
+		panic("chart: an embedded font is invalid: " + err.Error())
+	}
+	return font.Face{Font: font.Font{Typeface: "Liberation", Variant: "Sans", Weight: weight}, Face: parsed}
+}
+
 // sans returns a text style in Liberation Sans, which has the widths of Arial.
 func sans(size vg.Length, bold bool, c color.Color) text.Style {
 	f := font.Font{Typeface: "Liberation", Variant: "Sans", Size: size}
 	if bold {
 		f.Weight = xfont.WeightBold
 	}
-	return text.Style{Color: c, Font: f, Handler: plot.DefaultTextHandler}
+	return text.Style{Color: c, Font: f, Handler: typesetter}
 }
 
 // write writes a line of text. (x, y) is its left end, centre or right end, at half its height.

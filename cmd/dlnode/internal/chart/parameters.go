@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 
@@ -46,24 +44,22 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 				where += 0.6 * (part - 0.5)
 				seen[x]++
 			}
-			p.mark(where, y, style)
+			p.mark(point{where, y}, style)
 		}
 	}
-	var points plotter.XYs
+	var points []point
 	for i, x := range e.Values {
-		points = append(points, plotter.XY{X: at.place(x), Y: e.Scores[i]})
+		points = append(points, point{X: at.place(x), Y: e.Scores[i]})
 	}
 	if q.Kind == tune.Choice && !q.Ordered { // no line between categories
 		for _, b := range points {
-			p.line(plotter.XYs{{X: b.X - 0.3, Y: b.Y}, {X: b.X + 0.3, Y: b.Y}}, hue(1), false)
+			p.line([]point{{X: b.X - 0.3, Y: b.Y}, {X: b.X + 0.3, Y: b.Y}}, hue(1), false)
 		}
 	} else {
-		p.line(slices.Clone(points), hue(1), false)
-		p.dots(points, hue(1))
+		p.curve(points, hue(1), false)
 	}
-	p.frame(math.Inf(-1), math.Inf(-1))
-	p.plot.X.Min, p.plot.X.Max = at.low, at.high
-	p.plot.X.Tick.Marker = plot.ConstantTicks(at.ticks(7))
+	p.frame(math.Inf(-1))
+	p.x = dimension{at.low, at.high, func(_, _ float64) []tick { return at.ticks(7) }}
 	return p
 }
 
@@ -118,7 +114,7 @@ func (a paramAxis) unitStep() float64 {
 }
 
 // ticks returns at most about n ticks.
-func (a paramAxis) ticks(n int) (ticks []plot.Tick) {
+func (a paramAxis) ticks(n int) (ticks []tick) {
 	if !a.few() {
 		if !a.Log {
 			return scale{labels: n, integers: a.Kind == tune.Integer}.Ticks(a.Min, a.Max)
@@ -136,7 +132,7 @@ func (a paramAxis) ticks(n int) (ticks []plot.Tick) {
 		default:
 			x = a.Min + x*max(a.Step, a.unitStep())
 		}
-		ticks = append(ticks, plot.Tick{Value: float64(i), Label: fit(sans(9, false, ink), a.label(x), vg.Length(panelWidth-50)/vg.Length(min(levels, n)))})
+		ticks = append(ticks, tick{Value: float64(i), Label: fit(sans(9, false, ink), a.label(x), vg.Length(panelWidth-50)/vg.Length(min(levels, n)))})
 	}
 	return ticks
 }
@@ -152,7 +148,7 @@ func (a paramAxis) label(x float64) string {
 func short(x float64) string { return fmt.Sprintf("%.4g", x) }
 
 // logTicks returns labels at powers of ten, or at 1, 2, 5 and so on if there are few of them.
-func logTicks(low, high float64) (ticks []plot.Tick) {
+func logTicks(low, high float64) (ticks []tick) {
 	first, last := math.Floor(math.Log10(low)), math.Ceil(math.Log10(high))
 	parts := []float64{1}
 	if math.Log10(high/low) < 2.5 {
@@ -161,7 +157,7 @@ func logTicks(low, high float64) (ticks []plot.Tick) {
 	for e := first; e <= last; e++ {
 		for _, m := range parts {
 			if x := m * math.Pow(10, e); x >= low*0.999 && x <= high*1.001 {
-				ticks = append(ticks, plot.Tick{Value: math.Log10(x), Label: short(x)})
+				ticks = append(ticks, tick{Value: math.Log10(x), Label: short(x)})
 			}
 		}
 	}

@@ -9,9 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/plotter"
-	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 
 	"github.com/dlnode/dlnode/tune"
@@ -130,32 +127,27 @@ func (g *search) mark(r tune.Result) (draw.GlyphStyle, float64) {
 
 func (g *search) progress() *panel {
 	p := newPanel(g.word()+" of each trial", "trial", true, false)
-	var best plotter.XYs
+	var best []point
 	for _, r := range g.all {
 		if r.State == tune.Paused {
 			continue
 		}
 		x := float64(r.Trial)
 		style, y := g.mark(r)
-		p.mark(x, y, style)
+		p.mark(point{x, y}, style)
 		if style != outside && (len(best) == 0 || g.Objective.Better(y, best[len(best)-1].Y)) {
 			if len(best) > 0 {
-				best = append(best, plotter.XY{X: x, Y: best[len(best)-1].Y})
+				best = append(best, point{X: x, Y: best[len(best)-1].Y})
 			}
-			best = append(best, plotter.XY{X: x, Y: y})
+			best = append(best, point{X: x, Y: y})
 		}
 	}
 	if len(best) > 0 {
-		best = append(best, plotter.XY{X: float64(g.all[len(g.all)-1].Trial), Y: best[len(best)-1].Y})
+		best = append(best, point{X: float64(g.all[len(g.all)-1].Trial), Y: best[len(best)-1].Y})
 	}
 	p.line(best, hue(1), false)
-	p.frame(math.Inf(-1), math.Inf(-1))
+	p.frame(math.Inf(-1))
 	return p
-}
-
-func (p *panel) mark(x, y float64, style draw.GlyphStyle) {
-	p.cover(x, y)
-	p.plot.Add(&plotter.Scatter{XYs: plotter.XYs{{X: x, Y: y}}, GlyphStyle: style})
 }
 
 // curves draws the learning curves of the best trials, with the number of the trial at the end of each.
@@ -164,36 +156,21 @@ func (g *search) curves() *panel {
 	best := g.scored[:min(bestCurves, len(g.scored))]
 	var ends []end
 	for i, r := range slices.Backward(best) {
-		var points plotter.XYs
+		var points []point
 		for e, score := range r.Curve {
 			y, _ := g.inside(score)
-			points = append(points, plotter.XY{X: float64(e + 1), Y: y})
+			points = append(points, point{X: float64(e + 1), Y: y})
 		}
-		p.line(slices.Clone(points), hue(i), false)
-		p.dots(points, hue(i))
+		p.curve(points, hue(i), false)
 		last := points[len(points)-1]
 		ends = append(ends, end{last, fmt.Sprintf("trial %d", r.Trial), hue(i)})
 	}
-	p.frame(math.Inf(-1), math.Inf(-1))
-	p.plot.X.Tick.Marker = plot.ConstantTicks(scale{labels: 8, integers: true}.Ticks(p.bounds.x0, p.bounds.x1))
-	p.plot.X.Max += (p.plot.X.Max - p.plot.X.Min) * 0.17 // for the names
-	p.plot.Add(names(ends))
+	epochs := p.x.visible() // none in the room for the names
+	p.frame(math.Inf(-1))
+	p.x.ticks = func(_, _ float64) []tick { return slices.Clone(epochs) }
+	p.x.max += (p.x.max - p.x.min) * 0.17
+	p.name(ends)
 	return p
-}
-
-// page returns a figure with a title, a legend and panels of the given size.
-func page(title string, entries []entry, panels []*panel, columns int, width, height vg.Length) *Figure {
-	columns = min(columns, len(panels))
-	rows := (len(panels) + columns - 1) / columns
-	wide := vg.Length(columns)*width + 2*margin
-	h := headOf(title, entries, wide-2*margin)
-	return &Figure{
-		width: wide, height: vg.Length(rows)*height + h.height + margin,
-		draw: func(c draw.Canvas) {
-			h.draw(c, vg.Point{X: c.Min.X + margin, Y: c.Max.Y - 1.5*margin})
-			drawPanels(draw.Crop(c, margin, -margin, margin, -h.height), panels, rows, columns)
-		},
-	}
 }
 
 // tone maps a fraction from 0 (worst) to 1 (best) to a color, from light grey through blue to dark blue.
