@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -64,9 +63,9 @@ func (c *console) line(l train.Line) {
 	case c.display == nil:
 		c.events.jsonLine(l)
 	case l.Progress != nil:
-		c.display.Progress(fleet.DisplayProgress(l.Progress))
+		c.display.Progress(ui.ProgressOf(l.Progress))
 	case l.Epoch != nil:
-		c.display.EndEpoch(fleet.DisplayEpoch(l.Epoch))
+		c.display.EndEpoch(*l.Epoch)
 	}
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/node/bridge"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
@@ -223,7 +223,7 @@ func (n *node) observer() train.Observer {
 					log.Warn("cannot record the path of the job file in the run directory", "err", err)
 				}
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
-				if n.ended.Store(true); !n.supervised {
+				if n.ended.Store(true); n.cfg.Stay && !n.supervised { // otherwise report draws them
 					n.drawOwnCurves(n.cfg.Dir)
 				}
 			}
