@@ -91,6 +91,9 @@ const curvesName = "curves"
 
 // drawOwnCurves draws the curves of a finished run into its directory.
 func (m *Main) drawOwnCurves(dir string) {
+	if m.noCurves {
+		return
+	}
 	m.drawOptional("the learning curves", func() error {
 		h, err := observe.Open(dir)
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -47,6 +48,7 @@ func TestPackageTrainResumesARunOfTheCommand(t *testing.T) {
 }
 
 func TestPackageSearchGivesTheResultsOfTheCommand(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	const file = "../../tune/search/testdata/search.yaml"
 	got, err := search.Run(t.Context(), file, search.Config{Dir: t.TempDir()})

@@ -14,11 +14,13 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
+// measuredFor is the duration of the measurement. Tests shorten it.
+var measuredFor = 300 * time.Millisecond
+
 const (
-	measuredFor  = 300 * time.Millisecond // duration of the measurement
-	undisturbed  = 3 * time.Millisecond   // a step this short is rarely preempted, even on a busy system
-	patienceFor  = 15 * time.Minute       // target for the training time of a first job
-	smallestSide = 64                     // pixels, to which photos are resized if more would take too long
+	undisturbed  = 3 * time.Millisecond // a step this short is rarely preempted, even on a busy system
+	patienceFor  = 15 * time.Minute     // target for the training time of a first job
+	smallestSide = 64                   // pixels, to which photos are resized if more would take too long
 	sideStep     = 32
 )
 

@@ -75,7 +75,7 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 // Larger images are resized to what the machine trains in a bearable time.
 func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
 	ctx, dir := context.Background(), t.TempDir()
-	writeImages(t, filepath.Join(dir, "photos"), 300, 1)
+	writeImages(t, filepath.Join(dir, "photos"), 160, 1)
 	g, err := dataset.GuessSpec(ctx, "photos", dataset.Hints{}, dataset.Env{Dir: dir, CacheDir: filepath.Join(dir, "cache")})
 	check(t, err)
 	if g.Photos != 2*len(encoders) {

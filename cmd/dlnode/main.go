@@ -61,15 +61,16 @@ type Main struct {
 	meter          *progressMeter // on stderr
 	env            []string       // "KEY=value", as os.Environ gives it
 
-	args  []string   // the command line, without the program's name
-	brake brake.File // of the node that this process runs; only tests have one
+	args     []string   // the command line, without the program's name
+	brake    brake.File // of the node that this process runs; only tests have one
+	noCurves bool       // set by tests, whose runs take less time than drawing their curves
 }
 
 // NewMain returns the program with the given streams and environment.
 func NewMain(stdin io.Reader, stdout, stderr io.Writer, env []string) *Main {
-	m := &Main{stdin: stdin, env: env, meter: &progressMeter{w: stderr}}
+	m := &Main{stdin: stdin, env: env, meter: &progressMeter{}}
 	m.stdout, m.stderr = m.newPrinter(stdout), m.newPrinter(stderr)
-	m.meter.terminal = m.stderr.interactive()
+	m.meter.out = m.stderr
 	return m
 }
 

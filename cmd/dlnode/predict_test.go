@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"image/color"
 	"image/png"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,6 +36,7 @@ func (s *session) run(args ...string) string {
 	s.t.Helper()
 	var out, errs bytes.Buffer
 	m := NewMain(strings.NewReader(""), &out, &errs, s.env)
+	m.noCurves = true
 	if code := m.Run(context.Background(), args); code != codeDone {
 		s.t.Fatalf("dlnode %s: exit code %d\n%s", strings.Join(args, " "), code, errs.String())
 	}
@@ -55,43 +56,29 @@ func (s *session) predictions(args ...string) (all []prediction) {
 }
 
 // outputs returns the outputs of a run's model for the samples of its dataset, by sample id.
-func (s *session) outputs(run, jobFile string) (all []prediction) {
+func (s *session) outputs(dir, jobFile string) (all []prediction) {
 	s.t.Helper()
 	m := NewMain(nil, io.Discard, io.Discard, s.env)
 	j, err := loadJob(jobFile)
 	check(s.t, err)
 	task, err := m.openTask(s.t.Context(), j, m.dataEnv())
 	check(s.t, err)
-	opened, err := m.openRun(run)
+	run, err := m.openRun(dir)
 	check(s.t, err)
-	params, err := task.LoadModel(opened.Snapshot)
+	params, err := task.LoadModel(run.Snapshot)
 	check(s.t, err)
-	type numbered struct {
-		id uint64
-		p  prediction
-	}
-	var found []numbered
+	byID := map[uint64][]float32{}
+	x, y := make([]float32, task.Train.Info().InputLen()), make([]float32, task.Train.Info().Target)
 	for _, d := range []dataset.Dataset{task.Train, task.Validation, task.Test} {
-		if d == nil {
-			continue
-		}
-		info := d.Info()
-		x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
-		for i := range d.Len() {
+		for i := 0; d != nil && i < d.Len(); i++ {
 			id, err := d.Read(i, x, y)
 			check(s.t, err)
-			out, err := task.Predict(s.t.Context(), params, x)
+			byID[id], err = task.Predict(s.t.Context(), params, x)
 			check(s.t, err)
-			p := prediction{answer: answer{Name: info.ClassNames[int(y[0])]}}
-			for _, v := range out {
-				p.Output = append(p.Output, real(v))
-			}
-			found = append(found, numbered{id, p})
 		}
 	}
-	slices.SortFunc(found, func(a, b numbered) int { return cmp.Compare(a.id, b.id) })
-	for _, f := range found {
-		all = append(all, f.p)
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		all = append(all, prediction{answer: answerOf(infer.Output{Values: byID[id]})})
 	}
 	return all
 }

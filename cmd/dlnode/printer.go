@@ -55,6 +55,10 @@ func (p *printer) interactive() bool { return p.terminal != nil }
 // Write implements io.Writer. It first ends a line of progress.
 func (p *printer) Write(b []byte) (int, error) {
 	p.meter.end()
+	return p.write(b)
+}
+
+func (p *printer) write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, err := p.w.Write(b)

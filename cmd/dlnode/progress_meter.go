@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"time"
@@ -13,8 +12,7 @@ import (
 // progressMeter shows the progress of a download, decoding or recomputation: on a terminal in one line
 // that is redrawn, otherwise in one line for each file, and one every ten seconds.
 type progressMeter struct {
-	w        io.Writer
-	terminal bool
+	out *printer
 
 	mu           sync.Mutex
 	file, source string    // of the last call of show
@@ -25,23 +23,27 @@ type progressMeter struct {
 func (m *progressMeter) show(p dataset.Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	changed := p.File != m.file || p.Source != m.source
+	terminal, changed := m.out.interactive(), p.File != m.file || p.Source != m.source
 	m.file, m.source = p.File, p.Source
 	switch {
-	case !m.terminal && changed:
+	case !terminal && changed:
 		m.drawn = time.Now()
 		if p.Source != "" {
-			fmt.Fprintf(m.w, "downloading %s (%s) from %s\n", p.File, byteCount(p.Total), p.Source)
+			m.printf("downloading %s (%s) from %s\n", p.File, byteCount(p.Total), p.Source)
 		} else {
-			fmt.Fprintf(m.w, "%s %s\n", p.Doing, p.File)
+			m.printf("%s %s\n", p.Doing, p.File)
 		}
-	case !m.terminal && time.Since(m.drawn) > 10*time.Second:
+	case !terminal && time.Since(m.drawn) > 10*time.Second:
 		m.drawn = time.Now()
-		fmt.Fprintln(m.w, progressLine(p))
-	case m.terminal && (changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond):
+		m.printf("%s\n", progressLine(p))
+	case terminal && (changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond):
 		m.drawn, m.open = time.Now(), true
-		fmt.Fprint(m.w, "\r\x1b[K", progressLine(p))
+		m.printf("\r\x1b[K%s", progressLine(p))
 	}
+}
+
+func (m *progressMeter) printf(format string, args ...any) {
+	_, _ = m.out.write(fmt.Appendf(nil, format, args...)) // the printer records an error
 }
 
 // progressLine says how much of a file is done: "decoding text_folder: 1200 of 5000".
@@ -58,7 +60,7 @@ func (m *progressMeter) end() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.open {
-		fmt.Fprintln(m.w)
+		m.printf("\n")
 		m.open = false
 	}
 }

@@ -167,7 +167,7 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 			p.Checkpoints[e.Transition] = e.Manifest.Digest()
 		}
 	}
-	if r.meter.terminal {
+	if r.stderr.interactive() {
 		p.Progress = func(step uint64) {
 			r.meter.show(dataset.Progress{Doing: "recomputing", File: fmt.Sprintf("steps %d to %d%s", b.step+1, to, note), Done: int64(step - b.step), Total: int64(to - b.step)})
 		}

@@ -11,8 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,29 +32,41 @@ import (
 var update = flag.Bool("update", false, "rewrite the expected output in testdata")
 
 func TestMain(m *testing.M) {
+	measuredFor = 10 * time.Millisecond
 	testscript.Main(m, map[string]func(){"dlnode": mainWithBrake})
 }
 
-// mainWithBrake is main with a brake that scripts can apply.
+// mainWithBrake is main with a brake that scripts can apply, or a worker.
 func mainWithBrake() {
+	if slices.Equal(os.Args[1:], []string{workerFlag}) {
+		os.Exit(work())
+	}
 	m := NewMain(os.Stdin, os.Stdout, os.Stderr, os.Environ())
 	m.brake = brake.File(m.getenv(brake.Variable))
 	m.runProcess()
 }
 
-// TestScripts runs sessions of users. They need no network: there is no go command to fetch modules, and no cache. The directories of
-// testdata are:
-//
-//	script    single commands
-//	released  a command for each cause of an exit code
-//	launch    several processes that train together, of which some are killed
-//	join      several machines, which are directories with their own configuration
-//	tune      searches with several workers
-func TestScripts(t *testing.T) {
+// TestScripts runs single commands.
+func TestScripts(t *testing.T) { runScripts(t, "script") }
+
+// TestReleasedExitCodes runs a command for each cause of a failure.
+func TestReleasedExitCodes(t *testing.T) { runScripts(t, "released") }
+
+// TestLaunchScripts runs several processes that train together, and kills some.
+func TestLaunchScripts(t *testing.T) { runScripts(t, "launch") }
+
+// TestJoinScripts runs sessions on several machines, which are directories with their own configuration.
+func TestJoinScripts(t *testing.T) { runScripts(t, "join") }
+
+// TestTuneScripts runs searches with several workers, and kills some.
+func TestTuneScripts(t *testing.T) { runScripts(t, "tune") }
+
+// runScripts runs the sessions in a directory of testdata. They need no network: there is no go command to fetch modules, and no cache.
+func runScripts(t *testing.T, dir string) {
 	t.Parallel()
-	files, err := filepath.Glob("testdata/*/*.txtar")
-	check(t, err)
-	p := testscript.Params{Files: files, UpdateScripts: *update, RequireExplicitExec: true, RequireUniqueNames: true, Setup: isolate, Condition: longtest.Condition}
+	p := testscript.Params{
+		Dir: filepath.Join("testdata", dir), UpdateScripts: *update, RequireExplicitExec: true, RequireUniqueNames: true, Setup: isolate, Condition: longtest.Condition,
+	}
 	p.Cmds = map[string]func(*testscript.TestScript, bool, []string){}
 	for use, do := range scriptCommands {
 		words := strings.Fields(use)
@@ -69,6 +83,7 @@ func TestScripts(t *testing.T) {
 
 // scriptCommands are the commands of scripts, by their usage.
 var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
+	"ok dlnode ARGUMENT...": succeeds, "fails CODE dlnode [ARGUMENT]...": fails,
 	// Files.
 	"idx FILE SHAPE MODULUS": writeIDX, "npy FILE SHAPE MODULUS": writeNPY, "png FILE SIZE SEED": writePNG, "published NAME DIR": copyModel,
 	"flip FILE OFFSET": flip, "truncate FILE LENGTH": truncate, "replace FILE OLD NEW TO": replace, "encode FILE ENCODING TO": encode,
@@ -122,6 +137,7 @@ func isolate(env *testscript.Env) error {
 	env.Setenv("GORACE", "atexit_sleep_ms=0")
 	env.Setenv("DLNODE_DATA", filepath.Join(env.WorkDir, "cache"))
 	env.Setenv(brake.Variable, filepath.Join(env.WorkDir, "brake"))
+	env.Values[workerKey{}] = sync.OnceValues(func() (*worker, error) { return startWorker(env, filepath.Join(bin, "dlnode")) })
 	return nil
 }
 
