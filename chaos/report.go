@@ -49,37 +49,31 @@ type Report struct {
 	Problems    []string      `json:"problems"` // empty if the run was correct
 }
 
-// Goal is an upper bound for a quantile of times.
-type Goal struct {
-	What string
-	Q    float64
-	Most time.Duration
-	of   func(r *Report) []time.Duration
+// goal is an upper bound for a quantile of times.
+type goal struct {
+	what  string
+	q     float64
+	most  time.Duration
+	times []time.Duration
 }
 
-// Goals returns the bounds for faults that didn't overlap with others.
-func Goals() []Goal {
-	next := func(ks ...Kind) func(*Report) []time.Duration {
-		return func(r *Report) []time.Duration {
-			return r.times(func(c Cost) (time.Duration, bool) { return c.Next, c.Alone && c.Lost && slices.Contains(ks, c.Kind) })
+// goals returns the bounds for faults that didn't overlap with others.
+func (r *Report) goals() []goal {
+	next := func(of ...Kind) (times []time.Duration) {
+		for _, c := range r.Costs {
+			if c.Alone && c.Lost && slices.Contains(of, c.Kind) {
+				times = append(times, c.Next)
+			}
 		}
+		return times
 	}
-	return []Goal{
+	return []goal{
 		{"kill to the next step, p50", 0.5, 500 * time.Millisecond, next(Kill, Clock, OutOfMem)},
 		{"kill to the next step, p99", 0.99, 1500 * time.Millisecond, next(Kill, Clock, OutOfMem)},
 		{"freeze to the next step, p99", 0.99, 5 * time.Second, next(Freeze)},
 		{"cut to the next step, p99", 0.99, 5 * time.Second, next(Partition, OneWay, LinkDown)},
-		{"pause when a node joins, p99", 0.99, time.Second, func(r *Report) []time.Duration { return r.joinPauses(true) }},
+		{"pause when a node joins, p99", 0.99, time.Second, r.joinPauses(true)},
 	}
-}
-
-func (r *Report) times(of func(Cost) (time.Duration, bool)) (all []time.Duration) {
-	for _, c := range r.Costs {
-		if d, ok := of(c); ok {
-			all = append(all, d)
-		}
-	}
-	return all
 }
 
 func (r *Report) joinPauses(alone bool) (all []time.Duration) {
@@ -103,16 +97,15 @@ func (r *Report) Write(w io.Writer) error {
 	writeUsage(w, r.Before, "at the start")
 	writeUsage(w, r.After, "at the end")
 	fmt.Fprintln(w)
-	for _, g := range Goals() {
-		times := g.of(r)
-		met := "met"
-		switch got := rig.Quantile(times, g.Q); {
-		case len(times) == 0:
+	for _, g := range r.goals() {
+		got, met := rig.Quantile(g.times, g.q), "met"
+		switch {
+		case len(g.times) == 0:
 			met = "not measured"
-		case got > g.Most:
+		case got > g.most:
 			met = "MISSED"
 		}
-		fmt.Fprintf(w, "goal  %-30s %6.0f ms, limit %6.0f ms, n = %d: %s\n", g.What, rig.Millis(rig.Quantile(times, g.Q)), rig.Millis(g.Most), len(times), met)
+		fmt.Fprintf(w, "goal  %-30s %6.0f ms, limit %6.0f ms, n = %d: %s\n", g.what, rig.Millis(got), rig.Millis(g.most), len(g.times), met)
 	}
 	fmt.Fprintf(w, "\nmodel SHA-256  %s  one process, no fault\n", r.Want.Model)
 	for _, v := range r.Outcomes {
