@@ -65,10 +65,10 @@ type Row struct {
 
 // Tables returns a row for each run.
 func (rows Result) Tables() []*table.Table {
-	t := table.New("steps", "nodes", "time to form", "update", "CPU time", "messages", "bytes", "pause, a quarter killed", "healthy nodes lost", "SHA-256")
+	t := table.New("steps", "nodes", "time to form", "update", "CPU time", "messages", "bytes", "pause, a quarter killed", "healthy nodes lost")
 	for _, r := range rows {
 		t.Add(r.Scheme, r.Nodes, table.Seconds(r.Form, 1), table.Millis(r.Update, 1), table.Millis(r.CPU, 2), table.Fixed(r.Messages, 1),
-			table.Fixed(r.Bytes/1e3, 1)+" kB", table.Seconds(r.Pause, 2), r.Lost, r.Model[:8])
+			table.Fixed(r.Bytes/1e3, 1)+" kB", table.Seconds(r.Pause, 2), r.Lost)
 	}
 	return []*table.Table{t}
 }

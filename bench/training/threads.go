@@ -87,9 +87,9 @@ func (rows Sharing) Tables() []*table.Table {
 		return nil
 	}
 	n := rows[0].Threads
-	t := table.New("net", "batch", fmt.Sprint(n, " threads"), fmt.Sprint(n, " runs of 1 thread"), "ratio", "serial share", fmt.Sprint("bound on ", manyCores, " cores"))
+	t := table.New("net", fmt.Sprint(n, " threads"), fmt.Sprint(n, " runs of 1 thread"), "ratio", "serial share", fmt.Sprint("bound on ", manyCores, " cores"))
 	for _, r := range rows {
-		t.Add(r.Net, r.Batch, rate(rig.Median(r.Shared)), rate(rig.Median(r.Apart)), table.Ratios(r.Shared, r.Apart),
+		t.Add(r.Net, rate(rig.Median(r.Shared)), rate(rig.Median(r.Apart)), table.Ratios(r.Shared, r.Apart),
 			table.Fixed(100*r.Serial, 1)+" %", table.Fixed(1/(r.Serial+(1-r.Serial)/manyCores), 1))
 	}
 	return []*table.Table{t}
