@@ -99,7 +99,11 @@ func (rows Result) ratios() *table.Table {
 				logs, n = logs+math.Log(rig.Median(ratios)), n+1
 			}
 		}
-		t.Extend(table.Bold(table.Fixed(math.Exp(logs/n), 3)))
+		if n == 0 {
+			t.Extend("–")
+		} else {
+			t.Extend(table.Bold(table.Fixed(math.Exp(logs/n), 3)))
+		}
 	}
 	return t
 }
