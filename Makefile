@@ -10,9 +10,10 @@ DLNODE_TEST_DATA ?= $(if $(wildcard ../shared/data/mnist),$(abspath ../shared/da
 export DLNODE_TEST_DATA
 
 # All targets compile with the same settings, so they share one compilation. Without cgo, the program is static. Only lint vets,
-# since vet analyzes every library again for each set of analyzers.
+# since vet analyzes every library again for each set of analyzers. gRPC's trace pages execute templates, for which the linker would
+# keep every exported method of the program: 9 MB.
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell go env GOFLAGS) -vet=off
+export GOFLAGS := $(shell go env GOFLAGS) -vet=off -tags=grpcnotrace
 
 # Packages that start goroutines, or whose tests call them from several.
 RACED ?= ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \

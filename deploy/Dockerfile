@@ -10,7 +10,7 @@ COPY . .
 ARG VERSION=
 RUN mkdir -p /image/data /image/tmp /image/etc/ssl/certs && chmod 1777 /image/data /image/tmp && \
 	cp /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ && \
-	CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$VERSION" -o /image/dlnode ./cmd/dlnode
+	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags="-s -w -X main.version=$VERSION" -o /image/dlnode ./cmd/dlnode
 
 FROM scratch
 COPY --from=build /image/ /

@@ -84,7 +84,7 @@ func (s *source) build(platform, tmp string) (program, error) {
 	}
 	p := program{os: system, arch: arch, path: filepath.Join(tmp, system+"-"+arch, name)}
 	env := []string{"GOOS=" + system, "GOARCH=" + arch, "GOAMD64=v1", "GOARM64=v8.0", "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=", "GOFIPS140=off"}
-	_, err := s.output(env, "go", "build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false", // -w would discard it
+	_, err := s.output(env, "go", "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false", // -w would discard it
 		"-ldflags=-s -w -X main.version="+s.version, "-o", p.path, "./cmd/dlnode")
 	if err != nil {
 		return p, err
