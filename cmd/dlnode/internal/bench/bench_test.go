@@ -237,6 +237,9 @@ func TestTurnsSettleOnTheMedian(t *testing.T) {
 	if len(r.Rows) != 2 || r.Rows[0].Samples != 2 || r.Rows[1].Samples != 20 || r.Rows[1].Nodes != 2 {
 		t.Errorf("%+v", r.Rows)
 	}
+	if table := r.Table(); len(table[0]) != len(table[2]) || table[2][3] != "10.00" {
+		t.Errorf("want a speedup of 10 in the last row: %v", table)
+	}
 }
 
 func TestPartsOfStepsDoNotChangeTheSpeed(t *testing.T) {
