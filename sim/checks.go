@@ -30,7 +30,7 @@ import (
 //	hash        a node that finishes reports the same state as a single node without faults
 //	durable     the checkpoint of a graceful exit survives a power loss
 //	copy        a copied state is the one that the view starts from; no node copies a state that it has
-//	join        a joining node that has caught up has the version that its donors reported
+//	join        a joining node that has caught up has the version that its donors reported; no node changes an acknowledged version
 //	peace       without faults, no group breaks before the final state
 //	left-out    a node that was not asked to leave exits with the final state
 //	late        while others have the final state, a new node copies it and computes nothing
@@ -106,9 +106,16 @@ func (k *checks) compare(p *process, version uint64, d [32]byte, does string) {
 
 // versionChanged is called after every event of a process.
 func (k *checks) versionChanged(p *process) {
-	t := p.state().Transition
+	t, acknowledged := p.state().Transition, p.acknowledged
+	p.acknowledged = 0
+	if views := p.host.Node().Views(); views.Bound() && p.view() == nil {
+		p.acknowledged = views.Generation()
+	}
 	if t == p.version {
 		return
+	}
+	if acknowledged != 0 && acknowledged == p.acknowledged {
+		k.fail("join", "%s has acknowledged a view at version %d, and changes to %d before it starts", p.name(), p.version, t)
 	}
 	if t < p.version && !k.flipped.hasRolledBack() {
 		k.fail("regress", "%s goes back from version %d to %d", p.name(), p.version, t)

@@ -74,6 +74,7 @@ type process struct {
 	version             uint64    // of its state, after its last event
 	generation          uint64    // of the last view that it opened a group of
 	viewName            view.Name // of that view
+	acknowledged        uint64    // the newest generation that it knew after its last event, if it waited for a view to start; else 0
 	donorVersion        uint64    // greatest version that a donor has reported to its copy in the background; 0 without one
 	closedGracefully    bool      // its last group ended gracefully
 	closedAt            uint64    // version at which that group ended
