@@ -452,10 +452,8 @@ type GraphProto struct {
 	Node          []*NodeProto           `protobuf:"bytes,1,rep,name=node,proto3" json:"node,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Initializer   []*TensorProto         `protobuf:"bytes,5,rep,name=initializer,proto3" json:"initializer,omitempty"` // constants, such as weights
-	DocString     string                 `protobuf:"bytes,10,opt,name=doc_string,json=docString,proto3" json:"doc_string,omitempty"`
-	Input         []*ValueInfoProto      `protobuf:"bytes,11,rep,name=input,proto3" json:"input,omitempty"` // older files list initializers here, too
+	Input         []*ValueInfoProto      `protobuf:"bytes,11,rep,name=input,proto3" json:"input,omitempty"`            // older files list initializers here, too
 	Output        []*ValueInfoProto      `protobuf:"bytes,12,rep,name=output,proto3" json:"output,omitempty"`
-	ValueInfo     []*ValueInfoProto      `protobuf:"bytes,13,rep,name=value_info,json=valueInfo,proto3" json:"value_info,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,13 +509,6 @@ func (x *GraphProto) GetInitializer() []*TensorProto {
 	return nil
 }
 
-func (x *GraphProto) GetDocString() string {
-	if x != nil {
-		return x.DocString
-	}
-	return ""
-}
-
 func (x *GraphProto) GetInput() []*ValueInfoProto {
 	if x != nil {
 		return x.Input
@@ -532,13 +523,6 @@ func (x *GraphProto) GetOutput() []*ValueInfoProto {
 	return nil
 }
 
-func (x *GraphProto) GetValueInfo() []*ValueInfoProto {
-	if x != nil {
-		return x.ValueInfo
-	}
-	return nil
-}
-
 // NodeProto applies an operator. Values are known by name; an empty input is an optional one that is absent.
 type NodeProto struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -547,7 +531,6 @@ type NodeProto struct {
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	OpType        string                 `protobuf:"bytes,4,opt,name=op_type,json=opType,proto3" json:"op_type,omitempty"`
 	Attribute     []*AttributeProto      `protobuf:"bytes,5,rep,name=attribute,proto3" json:"attribute,omitempty"`
-	DocString     string                 `protobuf:"bytes,6,opt,name=doc_string,json=docString,proto3" json:"doc_string,omitempty"`
 	Domain        string                 `protobuf:"bytes,7,opt,name=domain,proto3" json:"domain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -616,13 +599,6 @@ func (x *NodeProto) GetAttribute() []*AttributeProto {
 		return x.Attribute
 	}
 	return nil
-}
-
-func (x *NodeProto) GetDocString() string {
-	if x != nil {
-		return x.DocString
-	}
-	return ""
 }
 
 func (x *NodeProto) GetDomain() string {
@@ -748,13 +724,10 @@ type TensorProto struct {
 	DataType      int32                     `protobuf:"varint,2,opt,name=data_type,json=dataType,proto3" json:"data_type,omitempty"` // a DataType
 	FloatData     []float32                 `protobuf:"fixed32,4,rep,packed,name=float_data,json=floatData,proto3" json:"float_data,omitempty"`
 	Int32Data     []int32                   `protobuf:"varint,5,rep,packed,name=int32_data,json=int32Data,proto3" json:"int32_data,omitempty"` // also for smaller integers, bool, float16 and bfloat16
-	StringData    [][]byte                  `protobuf:"bytes,6,rep,name=string_data,json=stringData,proto3" json:"string_data,omitempty"`
 	Int64Data     []int64                   `protobuf:"varint,7,rep,packed,name=int64_data,json=int64Data,proto3" json:"int64_data,omitempty"`
 	Name          string                    `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	RawData       []byte                    `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
 	DoubleData    []float64                 `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
-	Uint64Data    []uint64                  `protobuf:"varint,11,rep,packed,name=uint64_data,json=uint64Data,proto3" json:"uint64_data,omitempty"` // also for uint32
-	DocString     string                    `protobuf:"bytes,12,opt,name=doc_string,json=docString,proto3" json:"doc_string,omitempty"`
 	ExternalData  []*StringStringEntryProto `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty"` // location, offset, length
 	DataLocation  TensorProto_DataLocation  `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3,enum=dlnode.onnx.TensorProto_DataLocation" json:"data_location,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -819,13 +792,6 @@ func (x *TensorProto) GetInt32Data() []int32 {
 	return nil
 }
 
-func (x *TensorProto) GetStringData() [][]byte {
-	if x != nil {
-		return x.StringData
-	}
-	return nil
-}
-
 func (x *TensorProto) GetInt64Data() []int64 {
 	if x != nil {
 		return x.Int64Data
@@ -854,20 +820,6 @@ func (x *TensorProto) GetDoubleData() []float64 {
 	return nil
 }
 
-func (x *TensorProto) GetUint64Data() []uint64 {
-	if x != nil {
-		return x.Uint64Data
-	}
-	return nil
-}
-
-func (x *TensorProto) GetDocString() string {
-	if x != nil {
-		return x.DocString
-	}
-	return ""
-}
-
 func (x *TensorProto) GetExternalData() []*StringStringEntryProto {
 	if x != nil {
 		return x.ExternalData
@@ -887,7 +839,6 @@ type ValueInfoProto struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Type          *TypeProto             `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	DocString     string                 `protobuf:"bytes,3,opt,name=doc_string,json=docString,proto3" json:"doc_string,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -934,13 +885,6 @@ func (x *ValueInfoProto) GetType() *TypeProto {
 		return x.Type
 	}
 	return nil
-}
-
-func (x *ValueInfoProto) GetDocString() string {
-	if x != nil {
-		return x.DocString
-	}
-	return ""
 }
 
 // TypeProto is the type of a value. Only tensors are known here.
@@ -1188,27 +1132,20 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\x03R\aversion\"@\n" +
 	"\x16StringStringEntryProto\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xcb\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xf0\x01\n" +
 	"\n" +
 	"GraphProto\x12*\n" +
 	"\x04node\x18\x01 \x03(\v2\x16.dlnode.onnx.NodeProtoR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12:\n" +
-	"\vinitializer\x18\x05 \x03(\v2\x18.dlnode.onnx.TensorProtoR\vinitializer\x12\x1d\n" +
-	"\n" +
-	"doc_string\x18\n" +
-	" \x01(\tR\tdocString\x121\n" +
+	"\vinitializer\x18\x05 \x03(\v2\x18.dlnode.onnx.TensorProtoR\vinitializer\x121\n" +
 	"\x05input\x18\v \x03(\v2\x1b.dlnode.onnx.ValueInfoProtoR\x05input\x123\n" +
-	"\x06output\x18\f \x03(\v2\x1b.dlnode.onnx.ValueInfoProtoR\x06output\x12:\n" +
-	"\n" +
-	"value_info\x18\r \x03(\v2\x1b.dlnode.onnx.ValueInfoProtoR\tvalueInfo\"\xd8\x01\n" +
+	"\x06output\x18\f \x03(\v2\x1b.dlnode.onnx.ValueInfoProtoR\x06output\"\xb9\x01\n" +
 	"\tNodeProto\x12\x14\n" +
 	"\x05input\x18\x01 \x03(\tR\x05input\x12\x16\n" +
 	"\x06output\x18\x02 \x03(\tR\x06output\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x129\n" +
-	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x1d\n" +
-	"\n" +
-	"doc_string\x18\x06 \x01(\tR\tdocString\x12\x16\n" +
+	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x16\n" +
 	"\x06domain\x18\a \x01(\tR\x06domain\"\x83\x04\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x11\n" +
@@ -1245,27 +1182,21 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x02_fB\x04\n" +
 	"\x02_iB\x04\n" +
 	"\x02_sB\x04\n" +
-	"\x02_t\"\xea\x05\n" +
+	"\x02_t\"\x89\x05\n" +
 	"\vTensorProto\x12\x12\n" +
 	"\x04dims\x18\x01 \x03(\x03R\x04dims\x12\x1b\n" +
 	"\tdata_type\x18\x02 \x01(\x05R\bdataType\x12\x1d\n" +
 	"\n" +
 	"float_data\x18\x04 \x03(\x02R\tfloatData\x12\x1d\n" +
 	"\n" +
-	"int32_data\x18\x05 \x03(\x05R\tint32Data\x12\x1f\n" +
-	"\vstring_data\x18\x06 \x03(\fR\n" +
-	"stringData\x12\x1d\n" +
+	"int32_data\x18\x05 \x03(\x05R\tint32Data\x12\x1d\n" +
 	"\n" +
 	"int64_data\x18\a \x03(\x03R\tint64Data\x12\x12\n" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x19\n" +
 	"\braw_data\x18\t \x01(\fR\arawData\x12\x1f\n" +
 	"\vdouble_data\x18\n" +
 	" \x03(\x01R\n" +
-	"doubleData\x12\x1f\n" +
-	"\vuint64_data\x18\v \x03(\x04R\n" +
-	"uint64Data\x12\x1d\n" +
-	"\n" +
-	"doc_string\x18\f \x01(\tR\tdocString\x12H\n" +
+	"doubleData\x12H\n" +
 	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12J\n" +
 	"\rdata_location\x18\x0e \x01(\x0e2%.dlnode.onnx.TensorProto.DataLocationR\fdataLocation\")\n" +
 	"\fDataLocation\x12\v\n" +
@@ -1295,12 +1226,10 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\tCOMPLEX64\x10\x0e\x12\x0e\n" +
 	"\n" +
 	"COMPLEX128\x10\x0f\x12\f\n" +
-	"\bBFLOAT16\x10\x10\"o\n" +
+	"\bBFLOAT16\x10\x10\"P\n" +
 	"\x0eValueInfoProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
-	"\x04type\x18\x02 \x01(\v2\x16.dlnode.onnx.TypeProtoR\x04type\x12\x1d\n" +
-	"\n" +
-	"doc_string\x18\x03 \x01(\tR\tdocString\"\xa7\x01\n" +
+	"\x04type\x18\x02 \x01(\v2\x16.dlnode.onnx.TypeProtoR\x04type\"\xa7\x01\n" +
 	"\tTypeProto\x12>\n" +
 	"\vtensor_type\x18\x01 \x01(\v2\x1d.dlnode.onnx.TypeProto.TensorR\n" +
 	"tensorType\x1aZ\n" +
@@ -1353,21 +1282,20 @@ var file_onnxpb_proto_depIdxs = []int32{
 	9,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
 	10, // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
 	10, // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
-	10, // 7: dlnode.onnx.GraphProto.value_info:type_name -> dlnode.onnx.ValueInfoProto
-	8,  // 8: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
-	9,  // 9: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
-	0,  // 10: dlnode.onnx.AttributeProto.type:type_name -> dlnode.onnx.AttributeProto.AttributeType
-	5,  // 11: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
-	1,  // 12: dlnode.onnx.TensorProto.data_location:type_name -> dlnode.onnx.TensorProto.DataLocation
-	11, // 13: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
-	13, // 14: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
-	14, // 15: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
-	12, // 16: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	8,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
+	9,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
+	0,  // 9: dlnode.onnx.AttributeProto.type:type_name -> dlnode.onnx.AttributeProto.AttributeType
+	5,  // 10: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
+	1,  // 11: dlnode.onnx.TensorProto.data_location:type_name -> dlnode.onnx.TensorProto.DataLocation
+	11, // 12: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
+	13, // 13: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
+	14, // 14: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
+	12, // 15: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_onnxpb_proto_init() }
