@@ -161,6 +161,29 @@ func TestANodeLeftBehindFinishesAlone(t *testing.T) {
 	}
 }
 
+// All nodes have the final state. One is killed in the closing all-reduce, before its last checkpoint, and restarts
+// after the others have exited.
+func TestANodeThatDiesInTheClosingAllReduceFinishes(t *testing.T) {
+	for i, w := range workloads(t) {
+		t.Run(w.Name, func(t *testing.T) {
+			t.Parallel()
+			mustRun(t, quietOptions(uint64(i), w, 3), func(c *Cluster) {
+				c.begin(1)
+				who := c.processes[i%3]
+				died := false
+				c.observe(func(p *process, e any) {
+					if _, op := e.(allreduce.Op); op && p == who && p.state().Next == step.Done {
+						died = true
+						p.kill([]killMode{killed, powerLoss, diskLost}[i%3])
+					}
+				})
+				c.await(time.Minute, "its death and the exit of the others", func() bool { return died && len(c.running()) == 0 })
+				c.start(who.id, 0)
+			})
+		})
+	}
+}
+
 // All nodes are killed at once, each at a different version. They resume from their disks, one of which may be lost.
 func TestTrainingContinuesAfterAllNodesDie(t *testing.T) {
 	for _, lost := range []bool{false, true} {

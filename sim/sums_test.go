@@ -101,6 +101,25 @@ func TestAFlippedBitInASumIsDetected(t *testing.T) {
 	}
 }
 
+func TestAnyFlippedBitInASumIsDetectedOrHarmless(t *testing.T) {
+	t.Parallel()
+	longtest.Only(t)
+	const flips = 64
+	seen := 0
+	for bit := range flips {
+		ws := workloads(t)
+		s := &sumFlipper{step: uint64(bit % 7), rank: bit % 3, times: 1, bit: func(float64) int { return bit }}
+		r, _ := runWithHook(unbroken(ws[bit%len(ws)], 3), s.hook)
+		if r.Failure != nil || r.Finished != 3 {
+			t.Fatalf("bit %d: %v, %d finished", bit, r.Failure, r.Finished)
+		}
+		seen += count(r.Trace, retried)
+	}
+	if seen < 3*flips/2 {
+		t.Errorf("%d bits flipped, but three ranks reported only %d retries", flips, seen)
+	}
+}
+
 func TestANodeWhoseSumsFlipEveryTimeStopsTheRun(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		w := workloads(t)[1]

@@ -143,6 +143,11 @@ func TestTheOthersContinueWithinSecondsOfAFault(t *testing.T) {
 			c.process("node-1").freeze()
 			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
 		}},
+		{"freeze after a false detection", 3500 * time.Millisecond, func(c *Cluster) [][]string {
+			c.freezeUntilLost("node-1")
+			c.process("node-1").freeze()
+			return [][]string{{"node-2", "node-3", "node-4", "node-5"}}
+		}},
 		{"freeze after many false detections", 3500 * time.Millisecond, func(c *Cluster) [][]string {
 			for _, id := range []string{"node-1", "node-2", "node-3"} {
 				c.freezeUntilLost(id)

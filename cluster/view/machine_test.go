@@ -25,11 +25,14 @@ func TestAllLivingNodesEndInOneView(t *testing.T) {
 					c.kill(n)
 				}
 				c.run(c.now+c.between(0, 600*time.Millisecond), nil)
-				for range 3 * (seed % 2) {
-					c.nodes[c.rnd.IntN(len(c.nodes))].skew += jumps[c.rnd.IntN(len(jumps))]
+				if seed%2 == 1 {
+					for range 3 {
+						c.nodes[c.rnd.IntN(len(c.nodes))].skew += jumps[c.rnd.IntN(len(jumps))]
+					}
+					c.settle(t, 2*time.Minute) // two nodes whose pings are lost again and again are kept apart for 80 s
 				}
 			}
-			c.settle(t, 2*time.Minute) // two nodes whose pings are lost again and again are kept apart for 80 s
+			c.settle(t, time.Minute)
 		})
 	}
 }
