@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-tags=flips", "-ldflags=-w", fmt.Sprint("-race=", longtest.Raced), "-o", program, "../cmd/dlnode").CombinedOutput()
+	return exec.Command("go", "build", "-tags=flips,grpcnotrace", "-ldflags=-w", fmt.Sprint("-race=", longtest.Raced), "-o", program, "../cmd/dlnode").CombinedOutput()
 })
 
 // needProgram builds the program. It skips the test unless long tests run, or -full or -run asks for it.
