@@ -37,7 +37,8 @@ func (a *DotProductAttention) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	compares := a.UseCausalMask && core.queries != core.keys // the positions of two sequences, whose stored rows may differ
+	// A causal mask compares positions, so two sequences with different masks must both store all their rows.
+	compares := a.UseCausalMask && core.queries != core.keys
 	if compares || key.mask != value.mask {
 		b.readsAll(core.keys.slot)
 	}
@@ -87,7 +88,7 @@ type attention struct {
 	kernel.Attention
 	queries, keys timeAxis
 	drop          dropout                        // of the attention weights; width 0: none
-	rotary                                       // that is fused with it
+	rotary                                       // applied to the queries and keys, if attention is fused: see attention_fused.go
 	cache         struct{ sequences, steps int } // the size of a Decoder's KV cache; zero outside a Decoder
 
 	stats []float32

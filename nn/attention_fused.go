@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// In a block, the layers of self-attention are fused if they appear in this order, and if no other layer takes their outputs:
+// In a block, the layers of self-attention are fused if they appear in this order, and if no other layer takes their outputs or shares them:
 //
 //	x ─┬─ projection ─ rotary_embedding ─┐
 //	   ├─ projection ─ rotary_embedding ─┼─ dot_product_attention        the rotary embeddings are optional, but equal
@@ -25,7 +25,7 @@ type fusedAttention struct {
 func fuseAttention(layers []namedLayer) []namedLayer {
 	uses, previous := newScope(layers).wanted, wholeSample
 	for i := 0; i < len(layers); i++ {
-		if f, n := matchAttention(layers[i:], previous, uses); f != nil {
+		if f, n := matchAttention(layers[i:], previous, uses); f != nil && !appliesAgain(layers, layers[i:i+n]) {
 			fused := layers[i+n-1]
 			fused.spec, fused.frozen = f, layers[i].frozen
 			layers = slices.Replace(layers, i, i+n, fused)

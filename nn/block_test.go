@@ -111,3 +111,36 @@ func TestAnErrorInABlockNamesItsLayer(t *testing.T) {
 		}
 	}
 }
+
+func TestALayerThatIsSharedIsNotFused(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"key": "", "attention": "attention has no weights to share"} {
+		layers, err := NewMultiHeadAttention(2, 4).expand([][]int{{words, 18}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = Build(maskedSpec(NewBlock(append(layers, &Shared{Layer: name})...), NewFlatten()), []int{words}, Target{Len: 2})
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("sharing %s: got %v, want %q", name, err, want)
+		}
+	}
+}
+
+func TestAMaskedOutputWithHeadsHasALabelForEachOfThem(t *testing.T) {
+	t.Parallel()
+	const classes = 1024 // enough for a loss in blocks
+	spec := maskedSpec(NewProjection(2, 4))
+	spec.Layers[2], spec.Loss = NewDense(classes, "softmax"), sparseCE
+	m, b := mustBuild(t, spec, []int{words}, Target{Len: 2 * words, Classes: classes, Sequence: true}), paddedBatch(3)
+	b.Y = slices.Repeat(b.X, 2)
+	params := someFloats(7, m.NumParams())
+	var grads [2][]float32
+	for i, w := range []*Workspace{m.NewLossWorkspace(b.N), m.NewWorkspace(b.N)} {
+		grads[i] = make([]float32, m.NumParams())
+		w.Forward(params, b, Key{}, true)
+		w.Backward(params, grads[i], nil)
+	}
+	if !slices.Equal(grads[0], grads[1]) {
+		t.Error("a loss workspace gives another gradient")
+	}
+}

@@ -35,7 +35,7 @@ type builder struct {
 	shape []int  // current shape of the sample
 	width int    // the number of its values
 	mask  int    // slot of the mask of the sample's first axis, in Workspace.masks; -1: none
-	node  int    // that produces it, in nodes
+	node  int    // index in nodes of the layer that produces the current sample
 	nodes []Node // the graph so far
 
 	end      string // name of the last operation

@@ -113,6 +113,8 @@ func (b *builder) addHead(h *head, stage int) error {
 		h.steps, h.padded = s.width/h.units, b.ragged
 		if len(s.shape) == 2 { // whose first axis is time
 			h.mask = s.mask
+		} else { // the loss has several labels for a timestep, and ignores the mask
+			b.readsAll(s.mask)
 		}
 	}
 	h.sizedBy = s.chain.sizedBy()

@@ -20,7 +20,7 @@ type stage struct {
 	part  bool  // an input that is not the whole sample
 	shape []int // of a sample after the stage
 	width int   // its number of values
-	mask  int   // this and the following: as in builder
+	mask  int   // mask, end and node are those of the builder at the end of the stage
 	end   string
 	node  int
 }

@@ -109,8 +109,10 @@ func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) (*value, erro
 	for i := range dim {
 		other = append(other, (i+half)%dim)
 	}
+	s := l.Scaling
+	settings := fmt.Sprintf("_%dx%d_%g_%g_%g_%g_%d", steps, dim, l.MaxWavelength, s.Factor, s.LowFrequencyFactor, s.HighFrequencyFactor, s.OriginalLength)
 	table := func(name string, data []float32) string {
-		return e.floats(fmt.Sprintf("constant/%s_%dx%d_%v_%v", name, steps, dim, l.MaxWavelength, l.Scaling), []int{steps, 1, dim}, data)
+		return e.floats("constant/"+name+settings, []int{steps, 1, dim}, data)
 	}
 	swapped := e.node("Gather", []string{x, e.ints(other...)}, integer("axis", 3))
 	y := e.on("Add", e.on("Mul", x, table("cos", cos)), e.on("Mul", swapped, table("sin", sin)))
