@@ -13,10 +13,10 @@ export DLNODE_TEST_DATA
 # since vet analyzes every library again for each set of analyzers. gRPC's trace pages execute templates, for which the linker would
 # keep every exported method of the program: 9 MB.
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell go env GOFLAGS) -vet=off -tags=grpcnotrace
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -vet=off -tags=grpcnotrace
 
 # Packages that start goroutines, or whose tests call them from several.
-RACED ?= ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
+RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team \
 	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
 	./internal/launch/... ./internal/net/samehost ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
