@@ -5,7 +5,7 @@ import "time"
 // Event is something that happened in a run, such as a node failure or a checkpoint. Events appear in a node's log, status and journal.
 type Event struct {
 	Time       time.Time `json:"time"`           // when the node reported it
-	Kind       string    `json:"kind"`           // such as "lost" or "checkpoint"; docs/guides/monitoring.md lists all kinds
+	Kind       string    `json:"kind"`           // such as "lost" or "checkpoint"; docs/reference/metrics.md lists all kinds
 	Generation uint64    `json:"generation"`     // number of the view in which it happened; 0 outside a view
 	Step       uint64    `json:"step"`           // number of completed steps
 	Node       string    `json:"node,omitempty"` // the node that it concerns; several names are separated by ", "
