@@ -31,7 +31,6 @@ func newAuditCommand(m *Main) *cobra.Command {
 			"among those after the run's oldest checkpoint, or among all with --from-start. The exit code is 1\n" +
 			"if a step differs.\n\n" +
 			runHelp,
-		Args: takes("RUN"),
 		RunE: untilCtrlC(r.run),
 	}
 	fl := c.Flags()

@@ -131,7 +131,6 @@ func newBenchAllreduceCommand(m *Main) *cobra.Command {
 			"  unix   the same through unix sockets, on one machine\n\n" +
 			"Sizes count 4 bytes per element. algbw is size/mean, busbw is algbw·2(n-1)/n, as in nccl-tests.\n" +
 			"CPU seconds are the sum over all nodes.",
-		Args: takes(),
 		RunE: untilCtrlC(cmd.run),
 	}
 	cmd.add(c)
@@ -232,7 +231,6 @@ func newBenchLinkCommand(m *Main) *cobra.Command {
 		Long: "Measure the round-trip time and the throughput of each link, in both directions: with plain TCP,\n" +
 			"and with gRPC as nodes use it. Up to 4 workers are measured in all pairs, more workers only\n" +
 			"between neighbors. Start 'dlnode bench worker' on each machine first.",
-		Args: takes(),
 		RunE: untilCtrlC(func(ctx context.Context, _ []string) error {
 			if err := invalid(cmd.check(), field.AtLeast("--nodes", nodes, 2)); err != nil {
 				return err
@@ -266,7 +264,6 @@ func newBenchWorkerCommand(m *Main) *cobra.Command {
 		Long: "Wait for 'dlnode bench allreduce --workers' and 'dlnode bench link --workers' of another machine,\n" +
 			"until interrupted. Measurements use additional free ports on the same address. With a secret, only\n" +
 			"callers with the same secret can start measurements, and the all-reduce is encrypted as in training.",
-		Args: takes(),
 		RunE: does(cmd.run),
 	}
 	fl := c.Flags()

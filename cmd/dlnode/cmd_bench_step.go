@@ -41,7 +41,6 @@ func newBenchStepCommand(m *Main) *cobra.Command {
 			"  compute, reduce, update  the phases of a step in ms; reduce includes state checks and straggler wait\n" +
 			"  data, round              parts of compute: data loading and quantization (sum over threads)\n" +
 			"  cpu, allocs, sent        CPU time in ms, heap allocations and bytes sent, per node and step",
-		Args: takes("job.yaml"),
 		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()

@@ -30,7 +30,6 @@ func newCheckpointLsCommand(m *Main) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List checkpoints and report corrupt ones",
 		Long:    "List checkpoints, after verifying every byte of them.\n" + checkpointDirHelp,
-		Args:    takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			rows, err := listCheckpoints(args[0], quick)
 			if err != nil {
@@ -115,7 +114,6 @@ func newCheckpointVerifyCommand(m *Main) *cobra.Command {
 		Short: "Verify every byte of checkpoints",
 		Long: "Compare the size and SHA-256 of every file with the manifest. The exit code is 1 if a checkpoint\n" +
 			"is corrupt. " + checkpointDirHelp,
-		Args: takes("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m.stdout, args[0]) },
 	}
 }

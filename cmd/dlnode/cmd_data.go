@@ -25,7 +25,6 @@ func newDataListCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the built-in datasets and where they are cached",
-		Args:  takes(),
 		RunE: func(*cobra.Command, []string) error {
 			cache, err := m.cacheDir()
 			if err != nil {
@@ -63,7 +62,6 @@ func newDataGetCommand(m *Main) *cobra.Command {
 			"verified by SHA-256. Cached files are not downloaded again.\n\n" +
 			"--from reads the files from a local archive or directory. For imdb and cats_vs_dogs\n" +
 			"this can be any archive with one folder per class.",
-		Args: takes("NAME"),
 		RunE: untilCtrlC(cmd.run),
 	}
 	c.Flags().BoolVar(&cmd.offline, "offline", false, "only verify what is in the cache")
@@ -104,7 +102,6 @@ func newDataPackCommand(m *Main) *cobra.Command {
 		Long: "Write a dataset to a new directory, as shards with a checksum for each block. A job reads it\n" +
 			"with 'data: {packed: {path: DIR}}', where path may also be the URL of the directory on a web\n" +
 			"server, or a bucket URL, s3://BUCKET/PREFIX.\n\n" + specHelp,
-		Args: takes("SPEC", "DIR"),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return packData(ctx, m, args[0], args[1]) }),
 	}
 }
@@ -139,7 +136,6 @@ func newDataVerifyCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Verify every byte of a packed dataset",
-		Args:  takes("DIR"),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			samples, err := dataset.Verify(ctx, args[0], m.dataEnv())
 			if err != nil {

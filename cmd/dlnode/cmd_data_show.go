@@ -33,7 +33,6 @@ func newDataShowCommand(m *Main) *cobra.Command {
 		Short: "Inspect a dataset",
 		Long: "Show the shapes of a dataset, the number of samples per class, the preprocessing,\n" +
 			"and the first texts after tokenization.\n\n" + specHelp,
-		Args: takes("SPEC"),
 		RunE: untilCtrlC(cmd.run),
 	}
 	c.Flags().StringVar(&cmd.sheet, "sheet", "", "save a grid of the first training images to a PNG `file`")

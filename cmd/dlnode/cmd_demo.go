@@ -34,7 +34,6 @@ func newDemoCommand(m *Main) *cobra.Command {
 		Long: "Download MNIST and train the network of the Keras tutorial with four local processes. During\n" +
 			"training, kill the coordinator with SIGKILL and start a new node, which joins the others. Then\n" +
 			"train the same job with a single process and check that the two models are bit-identical.",
-		Args: takes(),
 		RunE: does(cmd.run),
 	}
 	fl := c.Flags()

@@ -20,7 +20,7 @@ import (
 // embedCommand is dlnode embed.
 type embedCommand struct {
 	*Main
-	encoding encodingFlag
+	encoding string
 }
 
 func newEmbedCommand(m *Main) *cobra.Command {
@@ -33,10 +33,9 @@ func newEmbedCommand(m *Main) *cobra.Command {
 			"MODEL is a Hugging Face encoder of the BERT family: a name such as sentence-transformers/all-MiniLM-L6-v2,\n" +
 			"or a directory. The embeddings match those of sentence-transformers. FILE may be - for standard input.\n" +
 			"Blank lines are skipped and long texts are truncated, each with a warning.",
-		Args: takes("MODEL", "FILE..."),
 		RunE: untilCtrlC(cmd.run),
 	}
-	cmd.encoding.add(c)
+	addEncodingFlag(c, &cmd.encoding)
 	return c
 }
 
@@ -137,7 +136,7 @@ func (cmd *embedCommand) eachLine(path string, use func(line int, text string) e
 	if err != nil {
 		return exit(codeData, err)
 	}
-	text, err := dataset.DecodeText(b, string(cmd.encoding))
+	text, err := dataset.DecodeText(b, cmd.encoding)
 	if err != nil {
 		return exit(codeData, suggestEncoding(fmt.Errorf("%s: %w", path, err)))
 	}

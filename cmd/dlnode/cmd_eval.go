@@ -33,7 +33,6 @@ func newEvalCommand(m *Main) *cobra.Command {
 			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
 			modelHelp + " This requires --on.",
-		Args: takes("CHECKPOINT"),
 		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()

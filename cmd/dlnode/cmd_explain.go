@@ -15,7 +15,6 @@ func newExplainCommand(m *Main) *cobra.Command {
 		Long: "Summarize a run from the journals of all its nodes: when nodes started, were lost, left or joined;\n" +
 			"by how much each failure delayed the run; what each node did. The run may still be in progress.\n\n" +
 			runHelp,
-		Args: takes("RUN"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			l, err := m.openLog(args[0], runlog.Outline)
 			if err != nil {

@@ -37,7 +37,6 @@ func newExportCommand(m *Main) *cobra.Command {
 			"The weights of a published model keep their original names and layouts. Other files store the preprocessing\n" +
 			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
-		Args: takes("CHECKPOINT", "FILE|DIR/"),
 		RunE: does(cmd.run),
 	}
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")

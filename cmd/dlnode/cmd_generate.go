@@ -33,7 +33,6 @@ func newGenerateCommand(m *Main) *cobra.Command {
 			"For a pretrained model, its generation_config.json sets the defaults of the sampling flags.\n" +
 			"The same flags give the same text on every machine.\n\n" + modelHelp,
 		Example: "  dlnode generate runs/shakespeare --prompt 'ROMEO:' --temperature 0.8\n  dlnode generate runs/support --chat 'Where is my parcel?'",
-		Args:    takes("CHECKPOINT"),
 		RunE:    does(cmd.run),
 	}
 	fl := c.Flags()

@@ -25,7 +25,6 @@ func newHistoryCommand(m *Main) *cobra.Command {
 			"metrics. Each epoch appears once, even if it was repeated after a failure. The run may still be in\n" +
 			"progress. For a search (dlnode tune), print one row per trial, the best first.\n" +
 			runHelp,
-		Args: takes("RUN..."),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := f.check(); err != nil {
 				return err

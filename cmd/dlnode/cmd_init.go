@@ -26,25 +26,10 @@ type initCommand struct {
 	list     bool
 	output   string
 	from     string
-	target   targetFlag
-	encoding encodingFlag
+	target   []string // each may be a comma-separated list
+	encoding string
 	machines int
 }
-
-// targetFlag is a comma-separated list to which each use of the flag adds.
-type targetFlag string
-
-// Set implements pflag.Value.
-func (t *targetFlag) Set(names string) error {
-	if *t != "" {
-		*t += ","
-	}
-	*t += targetFlag(names)
-	return nil
-}
-
-func (t *targetFlag) String() string { return string(*t) }
-func (*targetFlag) Type() string     { return "string" }
 
 func newInitCommand(m *Main) *cobra.Command {
 	cmd := &initCommand{Main: m}
@@ -74,9 +59,9 @@ func newInitCommand(m *Main) *cobra.Command {
 	fl.BoolVar(&cmd.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
-	fl.Var(&cmd.target, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
+	fl.StringArrayVar(&cmd.target, "target", nil, "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
-	cmd.encoding.add(c)
+	addEncodingFlag(c, &cmd.encoding)
 	return c
 }
 
@@ -171,7 +156,7 @@ func (cmd *initCommand) draftJob(ctx context.Context, data string) (string, erro
 
 // hints returns what the flags say about the files. input is what a published model reads, or "".
 func (cmd *initCommand) hints(input string) dataset.Hints {
-	return dataset.Hints{Target: string(cmd.target), Encoding: string(cmd.encoding), Input: input}
+	return dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding, Input: input}
 }
 
 // readData reads files, prints how they were interpreted, and describes them.

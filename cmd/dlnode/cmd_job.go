@@ -25,7 +25,6 @@ func newJobShowCommand(m *Main) *cobra.Command {
 		Short: "Print a job file with all defaults",
 		Long: "Print a job file with all defaults. If the data is on this machine, comments at the top describe\n" +
 			"how it is interpreted. Nothing is downloaded.",
-		Args: takes("job.yaml"),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			j, err := loadJob(args[0])
 			if err != nil {

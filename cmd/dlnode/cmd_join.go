@@ -50,7 +50,6 @@ func newJoinCommand(m *Main) *cobra.Command {
 			"The cluster secret is read from --secret-file, from DLNODE_SECRET, or from the file dlnode/secret in\n" +
 			"the user's configuration directory. If there is none, the command asks for it and saves it in that file.\n\n" +
 			"The same command resumes an unfinished run, even if ADDRESS no longer responds.",
-		Args: takes("ADDRESS"),
 		RunE: func(c *cobra.Command, args []string) error {
 			j.resolve(c.Flags())
 			return j.end.exit(j.run(c.Context(), args[0]))

@@ -53,7 +53,6 @@ func newLaunchCommand(m *Main) *cobra.Command {
 			"and rejoins the others. Logs, checkpoints and journals are written to the run directory.\n\n" +
 			"On Ctrl-C all nodes complete the current step, save a checkpoint and exit. The same command\n" +
 			"with --dir resumes from there, with any number of nodes.",
-		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("http") {
 				cmd.http = loopbackPage()

@@ -18,7 +18,6 @@ func newManualCommand(m *Main) *cobra.Command {
 		Short:  "Write a manual page for each command",
 		Long:   "Write a manual page for each command into a directory: dlnode.1, dlnode-run.1, and so on.",
 		Hidden: true, // packages have the pages
-		Args:   takes("DIR"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err

@@ -26,7 +26,6 @@ func newPlotCommand(m *Main) *cobra.Command {
 			"Pauses between two starts of a run are not shown. The run may still be in progress.\n" +
 			"For a search (dlnode tune): its trials and the effect of each parameter.\n" +
 			runHelp,
-		Args: takes("RUN..."),
 		RunE: func(_ *cobra.Command, args []string) error { return plot(m, args, out) },
 	}
 	c.Flags().StringVarP(&out, "out", "o", "", "`file` to write, with the extension .svg or .png, or without one for both (default curves in RUN, or in the working directory for several runs)")

@@ -51,7 +51,6 @@ func newPredictCommand(m *Main) *cobra.Command {
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
 			"output, they and blank lines keep their place as rows without a prediction.\n" +
 			modelHelp,
-		Args: takes("CHECKPOINT", "FILE..."),
 		RunE: untilCtrlC(cmd.run),
 	}
 	fl := c.Flags()

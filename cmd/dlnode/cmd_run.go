@@ -50,7 +50,6 @@ func newRunCommand(m *Main) *cobra.Command {
 			"On SIGTERM or Ctrl-C the node completes the current step, saves a checkpoint and exits with code 0\n" +
 			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
 			"copies the final state from the others, if one is still running: see --after-end.",
-		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.resolve(c.Flags())
 			return cmd.end.exit(cmd.run(c.Context(), args[0]))

@@ -17,7 +17,6 @@ func newSecretCommand(m *Main) *cobra.Command {
 			"  dlnode run --secret-file secret ...\n\n" +
 			"Read-only access needs only a token derived from the secret. The token does not reveal the secret:\n\n" +
 			"  dlnode secret --http-token --secret-file secret",
-		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
 			if token || authority {
 				return printMonitoringAccess(m, file, authority)

@@ -33,7 +33,6 @@ func newServiceCommand(m *Main) *cobra.Command {
 			"with another job file or other flags replaces them and restarts the node; the secret is kept.\n\n" +
 			"  systemctl disable --now dlnode@NAME  # stop it; keeps the run directory\n\n" +
 			"On a machine that has no job of its own, use 'dlnode service join ADDRESS'.",
-		Args: takes("job.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return startService(c.Context(), m, args[0], c.Flags())
 		},
@@ -311,7 +310,6 @@ func newServiceJoinCommand(m *Main) *cobra.Command {
 			"then takes part in every run at ADDRESS. The command asks for the cluster secret if none is set, and\n" +
 			"copies it to " + serviceDir + ". The run directories are in " + joinRuns + ".\n\n" +
 			"  systemctl disable --now dlnode@join  # stop it; keeps the run directories",
-		Args: takes("ADDRESS"),
 		RunE: func(c *cobra.Command, args []string) error {
 			addr, err := nodeAddress(args[0])
 			if err != nil {

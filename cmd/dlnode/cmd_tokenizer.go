@@ -21,19 +21,17 @@ func newTokenizerCommand(m *Main) *cobra.Command {
 
 func newTokenizerTrainCommand(m *Main) *cobra.Command {
 	o := tokenizer.DefaultTraining("bpe")
-	var out string
+	var out, encoding string
 	var cased bool
-	var encoding encodingFlag
 	c := &cobra.Command{
 		Use:   "train PATH...",
 		Short: "Train a subword tokenizer (BPE or WordPiece)",
 		Long: "Train a subword tokenizer (BPE or WordPiece) on text files, directories, archives or glob patterns.\n" +
 			"The output is compatible with Hugging Face's tokenizers library. To use it in a job, set the\n" +
 			"tokenizer field of the dataset.",
-		Args: takes("PATH..."),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
 			o.Lowercase = !cased
-			return trainTokenizer(ctx, m, args, string(encoding), o, out)
+			return trainTokenizer(ctx, m, args, encoding, o, out)
 		}),
 	}
 	c.Flags().StringVar(&o.Type, "type", o.Type, "`kind` of tokenizer: bpe (as in GPT-2) or wordpiece (as in BERT)")
@@ -41,7 +39,7 @@ func newTokenizerTrainCommand(m *Main) *cobra.Command {
 	c.Flags().IntVar(&o.MinFrequency, "min-frequency", o.MinFrequency, "minimum frequency of a pair to be merged into a token")
 	c.Flags().StringSliceVar(&o.SpecialTokens, "special-tokens", nil, "special `tokens`, which get the first ids (default <|endoftext|>, or those of BERT)")
 	c.Flags().BoolVar(&cased, "cased", false, "wordpiece: preserve case and accents")
-	encoding.add(c)
+	addEncodingFlag(c, &encoding)
 	c.Flags().StringVarP(&out, "out", "o", "tokenizer.json", "`file` to write")
 	return c
 }

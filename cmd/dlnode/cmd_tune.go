@@ -41,7 +41,6 @@ func newTuneCommand(m *Main) *cobra.Command {
 		Long: "Train a job with many hyperparameter values, and find the best. The search file is a job file with\n" +
 			"ranges in place of values, and a tune section. The result is the same for any number of workers.\n\n" +
 			"The same command resumes a search that was interrupted, killed or given more trials.",
-		Args: takes("search.yaml"),
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.networked = c.Flags().Changed("join") || c.Flags().Changed("bind")
 			cmd.command = commandLine(c, args[0])

@@ -63,7 +63,6 @@ func newTuneShowCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show RUN",
 		Short: "Print the trials of a search, the best first",
-		Args:  takes("RUN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			s, results, err := loadSearch(args[0])
 			if err := cmp.Or(err, f.check()); err != nil {
@@ -193,7 +192,6 @@ func newTuneBestCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "best RUN",
 		Short: "Print the job file of the best trial",
-		Args:  takes("RUN"),
 		RunE: func(c *cobra.Command, args []string) error {
 			s, results, err := loadSearch(args[0])
 			if err != nil {

@@ -20,7 +20,6 @@ func newVersionCommand(m *Main) *cobra.Command {
 		Long: "Print the version of the program, the version of its numerics, and the kernels that it uses on\n" +
 			"this CPU. New runs use this numerics version; runs that have started keep theirs. Kernels differ\n" +
 			"in speed, not in their results.",
-		Args: takes(),
 		RunE: func(*cobra.Command, []string) error {
 			m.stdout.printf("dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\n",
 				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, kernels())

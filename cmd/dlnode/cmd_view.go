@@ -35,7 +35,6 @@ func newViewCommand(m *Main) *cobra.Command {
 		Long: "Serve a dashboard with the curves, nodes and results of one run, or of several overlaid, until\n" +
 			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n" +
 			runHelp,
-		Args: takes("RUN..."),
 		RunE: untilCtrlC(cmd.run),
 	}
 	c.Flags().StringVar(&cmd.http.addr, "http", "", "`host:port` of the page (default a free port on loopback)")

@@ -28,7 +28,6 @@ func newWeightsShowCommand(m *Main) *cobra.Command {
 		Long: "List the tensors of a weights file: safetensors, NumPy .npz or .npy, a PyTorch state dict,\n" +
 			"or ONNX. FILE may also be a run directory. With --job, also list which layers of the job load\n" +
 			"them, according to its weights section. Tensor values are not read.",
-		Args: takes("FILE"),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return showWeights(ctx, m, args[0], jobFile, asJSON) }),
 	}
 	c.Flags().StringVar(&jobFile, "job", "", "job `file` whose layers load the tensors")

@@ -101,27 +101,14 @@ func (s *size) String() string {
 // Type implements pflag.Value.
 func (s *size) Type() string { return "size" }
 
-// encodingFlag is the flag of commands that read texts without a job. It is called like the field of jobs.
-type encodingFlag string
-
-func (e *encodingFlag) add(c *cobra.Command) {
-	c.Flags().Var(e, "encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)")
-}
-
-// Set implements pflag.Value.
-func (e *encodingFlag) Set(name string) error {
-	if _, err := charset.Lookup(name); err != nil {
+// addEncodingFlag adds the flag of commands that read texts without a job. It is called like the field of jobs.
+func addEncodingFlag(c *cobra.Command, encoding *string) {
+	c.Flags().Func("encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)", func(name string) error {
+		*encoding = name
+		_, err := charset.Lookup(name)
 		return err
-	}
-	*e = encodingFlag(name)
-	return nil
+	})
 }
-
-// String implements pflag.Value.
-func (e *encodingFlag) String() string { return string(*e) }
-
-// Type implements pflag.Value.
-func (e *encodingFlag) Type() string { return "name" }
 
 // suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
 func suggestEncoding(err error) error {

@@ -80,9 +80,15 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 	m.args = args
 	root := newRootCommand(m)
 	started := false
-	beforeRun(root, func() error {
-		started = true
-		return m.prepare()
+	eachCommand(root, func(c *cobra.Command) {
+		run := c.RunE
+		c.RunE = func(c *cobra.Command, args []string) error {
+			started = true
+			if err := m.prepare(); err != nil {
+				return err
+			}
+			return run(c, args)
+		}
 	})
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
@@ -94,21 +100,6 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	return m.fail(err)
-}
-
-// beforeRun makes a command and its subcommands call f first.
-func beforeRun(c *cobra.Command, f func() error) {
-	if run := c.RunE; run != nil {
-		c.RunE = func(c *cobra.Command, args []string) error {
-			if err := f(); err != nil {
-				return err
-			}
-			return run(c, args)
-		}
-	}
-	for _, sub := range c.Commands() {
-		beforeRun(sub, f)
-	}
 }
 
 // prepare checks the floating-point mode of the CPU, selects the kernels, and sets the garbage collector's memory limit:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -64,7 +63,20 @@ func newRootCommand(m *Main) *cobra.Command {
 	section("Verify runs", newCheckpointCommand(m), newReplayCommand(m), newAuditCommand(m))
 	section("Operate a cluster", newSecretCommand(m), newServiceCommand(m), newBenchCommand(m))
 	root.AddCommand(newVersionCommand(m), newManualCommand(m))
+	eachCommand(root, func(c *cobra.Command) {
+		if c.Args == nil { // it takes what its usage line names
+			c.Args = takes(strings.Fields(c.Use)[1:]...)
+		}
+	})
 	return root
+}
+
+// eachCommand calls f with all commands below c.
+func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
+	for _, sub := range c.Commands() {
+		f(sub)
+		eachCommand(sub, f)
+	}
 }
 
 // softBreak matches a line break within a paragraph of a help text.
@@ -110,13 +122,8 @@ func alias(fl *pflag.FlagSet, name, old string) {
 
 // group returns a command that only has subcommands.
 func group(use, short string, below ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, DisableFlagsInUseLine: true, RunE: func(c *cobra.Command, args []string) error {
-		var names []string
-		for _, sub := range c.Commands() {
-			names = append(names, sub.Name())
-		}
-		slices.Sort(names)
-		allowed := strings.Join(names, ", ")
+	c := &cobra.Command{Use: use, Short: short, DisableFlagsInUseLine: true, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
+		allowed := joinFunc(c.Commands(), ", ", (*cobra.Command).Name) // sorted by name
 		if len(args) > 0 {
 			return usage("%s: unknown command %q (want %s)", pathOf(c), args[0], allowed)
 		}
