@@ -220,9 +220,8 @@ func writeTar(m *Main, path string) error {
 		return usage("checkpoint tar: standard output is a terminal: redirect it to a file (> model.tar) or extract it (| tar x)")
 	}
 	if path == "" {
-		var err error
-		if path, err = newestRun(runsDir); err != nil {
-			return err
+		if path = newestRun(); path == "" {
+			return exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", runsDir))
 		}
 	}
 	run, err := m.openRun(path)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,14 +106,15 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 	if addr != "" {
 		return client.status(ctx, addr)
 	}
-	dir, err := fleet.Layout(run), error(nil)
+	dir := run
 	if run == "" {
-		dir, err = fleet.Newest(runsDir)
+		roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName))
+		if roster == "" {
+			return nil, noLaunch(run)
+		}
+		dir = filepath.Dir(roster)
 	}
-	var r *fleet.Roster
-	if err == nil {
-		r, err = fleet.ReadRoster(dir)
-	}
+	r, err := fleet.ReadRoster(fleet.Layout(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, noLaunch(run)
 	}

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
@@ -11,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // joinedRun is what dlnode join needs to take part in a run.
@@ -46,30 +44,13 @@ func recordOf(runs, addr string) joinRecord {
 }
 
 // read returns nil if there is no record.
-func (r joinRecord) read() (*joinedRun, error) {
-	text, err := os.ReadFile(string(r))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	run := &joinedRun{}
-	if err := json.Unmarshal(text, run); err != nil {
-		return nil, fmt.Errorf("%s: %w", r, err)
-	}
-	return run, nil
-}
+func (r joinRecord) read() (*joinedRun, error) { return jsonfile.ReadOptional[*joinedRun](string(r)) }
 
 func (r joinRecord) write(run *joinedRun) error {
-	text, err := json.Marshal(run)
-	if err != nil {
+	if err := makeFolderOf(string(r)); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(string(r)), 0o755); err != nil {
-		return err
-	}
-	return files.Replace(string(r), text)
+	return jsonfile.Write(string(r), run)
 }
 
 func (r joinRecord) remove() error {

@@ -81,34 +81,31 @@ func findRun(path string) (*locate.Checkpoints, error) {
 
 // suggestRun adds the newest run to the error that there is none at a path.
 func suggestRun(err error) error {
-	if !errors.Is(err, fs.ErrNotExist) {
-		return err
+	if errors.Is(err, fs.ErrNotExist) {
+		if checkpoints := newestRun(); checkpoints != "" {
+			return fmt.Errorf("%w (the newest run is %s)", err, filepath.Dir(filepath.Dir(checkpoints)))
+		}
 	}
-	checkpoints, none := newestRun(runsDir)
-	if none != nil {
-		return err
-	}
-	return fmt.Errorf("%w (the newest run is %s)", err, filepath.Dir(filepath.Dir(checkpoints)))
+	return err
 }
 
-// newestRun returns the run directory below dir in which a checkpoint was written last: that of a launch, or that of a node.
-func newestRun(dir string) (newest string, err error) {
+// newestRun returns the checkpoints of the run in runsDir that wrote one last: a launch, or a node. It returns "" if there is none.
+func newestRun() string {
+	return lastModified(runsDir+"/*/checkpoints/*", runsDir+"/*/*/checkpoints/*")
+}
+
+// lastModified returns the path that was modified last among those that match the patterns, or "" if there is none.
+func lastModified(patterns ...string) (newest string) {
 	var at time.Time
-	for _, pattern := range []string{"*/checkpoints/*", "*/*/checkpoints/*"} { // of one run, changed when a checkpoint comes
-		found, err := filepath.Glob(filepath.Join(dir, pattern))
-		if err != nil {
-			return "", err
-		}
+	for _, pattern := range patterns {
+		found, _ := filepath.Glob(pattern) // it fails only for a malformed pattern
 		for _, path := range found {
 			if info, err := os.Stat(path); err == nil && info.ModTime().After(at) {
 				newest, at = path, info.ModTime()
 			}
 		}
 	}
-	if newest == "" {
-		return "", exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", dir))
-	}
-	return newest, nil
+	return newest
 }
 
 // opener returns an opener that also finds checkpoints in buckets, and prints its remarks.

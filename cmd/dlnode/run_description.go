@@ -1,16 +1,14 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/web"
@@ -36,7 +34,7 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 		},
 		Line: func(l train.Line) {
 			if about := known.Load(); about != nil && l.Ready != nil {
-				if err := saveAbout(dir, *about); err != nil {
+				if err := jsonfile.Write(filepath.Join(dir, aboutName), about); err != nil {
 					log.Warn("'dlnode view' will not show the settings and layers of this run", "error", err)
 				}
 			}
@@ -44,30 +42,15 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 	}
 }
 
-func saveAbout(dir string, about observe.Run) error {
-	b, err := json.Marshal(about)
-	if err != nil {
-		return err
-	}
-	return files.Replace(filepath.Join(dir, aboutName), append(b, '\n'))
-}
-
 // readAbout reads what a node of a run has written. The directory is that of a launch or of a node. Runs of earlier releases have nothing.
-func readAbout(dir string) (about observe.Run, err error) {
-	run := os.DirFS(dir)
-	paths, err := fs.Glob(run, "*/"+aboutName)
+func readAbout(dir string) (observe.Run, error) {
+	paths, err := fs.Glob(os.DirFS(dir), "*/"+aboutName)
 	for _, path := range append(paths, aboutName) {
-		b, wrong := fs.ReadFile(run, path)
-		if errors.Is(wrong, fs.ErrNotExist) {
-			continue
+		about, wrong := jsonfile.ReadOptional[*observe.Run](filepath.Join(dir, path))
+		if about != nil {
+			return *about, nil
 		}
-		if wrong == nil {
-			wrong = json.Unmarshal(b, &about)
-		}
-		if wrong == nil {
-			return about, nil
-		}
-		err = errors.Join(err, fmt.Errorf("%s: %w", filepath.Join(dir, path), wrong))
+		err = errors.Join(err, wrong)
 	}
 	return observe.Run{}, err
 }

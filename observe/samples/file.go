@@ -1,41 +1,16 @@
 package samples
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // FileName is the name of the file in a node's directory that stores its Results.
 const FileName = "samples.json"
-
-func write(path string, r Results) error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return files.Replace(path, append(text, '\n'))
-}
-
-// read returns no results if there is no file.
-func read(path string) (r Results, err error) {
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return r, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
-	if err != nil {
-		return Results{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return r, nil
-}
 
 // Files reads the results in the run directory of a node, or of a launch with a subdirectory for each node.
 type Files struct {
@@ -78,7 +53,7 @@ func (f *Files) read(path string) (Results, error) {
 	if known && os.SameFile(info, old) && info.ModTime().Equal(old.ModTime()) {
 		return old.results, nil
 	}
-	r, err := read(path)
+	r, err := jsonfile.ReadOptional[Results](path)
 	if err == nil {
 		f.known[path] = file{info, r}
 	}

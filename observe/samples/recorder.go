@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -38,7 +39,7 @@ const (
 func New(dir string, log *slog.Logger) *Recorder {
 	r := &Recorder{path: filepath.Join(dir, FileName), log: log, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
 	var err error
-	if r.results, err = read(r.path); err != nil {
+	if r.results, err = jsonfile.ReadOptional[Results](r.path); err != nil {
 		r.warn(err)
 	}
 	return r
@@ -166,7 +167,7 @@ func (r *Recorder) save() {
 		return
 	}
 	r.written = time.Now()
-	if err := write(r.path, results); err != nil {
+	if err := jsonfile.Write(r.path, results); err != nil {
 		r.warn(err)
 	}
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
@@ -48,7 +50,7 @@ type Samples interface {
 // NewNode returns the Source of a node.
 func NewNode(cfg NodeConfig) *Node {
 	n := &Node{cfg: cfg, journal: newHistoryReader(cfg.Open, cfg.Log), peers: newPeers(cfg.Status), joined: notify.NewSignal(), read: notify.NewSignal()}
-	p, err := loadPast(cfg.Dir)
+	p, err := jsonfile.ReadOptional[*past](filepath.Join(cfg.Dir, pastFile))
 	if err != nil {
 		cfg.Log.Warn("the live page is missing the start of the run", "error", err)
 	}

@@ -5,15 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
@@ -122,34 +119,10 @@ func (n *Node) take(ctx context.Context, answer []byte) error {
 		p.Run.Samples, p.Run.Confused, p.Run.Classes = nil, nil, nil
 	}
 	n.past.Store(p)
-	if err := p.save(n.cfg.Dir); err != nil {
+	if err := jsonfile.Write(filepath.Join(n.cfg.Dir, pastFile), p); err != nil {
 		n.cfg.Log.Warn("cannot save the copied history; the live page will lose the start of the run if all nodes are stopped", "error", err)
 	}
 	return nil
-}
-
-func (p *past) save(dir string) error {
-	b, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return files.Replace(filepath.Join(dir, pastFile), b)
-}
-
-// loadPast returns what an earlier process has saved, nil if there is nothing.
-func loadPast(dir string) (*past, error) {
-	b, err := os.ReadFile(filepath.Join(dir, pastFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	p := &past{}
-	if err == nil {
-		err = json.Unmarshal(b, p)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", pastFile, err)
-	}
-	return p, nil
 }
 
 // Past returns the history of the run so far, for nodes that join later. It serves PastName.

@@ -1,7 +1,6 @@
 package locate
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -55,30 +55,20 @@ func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
 			continue
 		}
 		path := filepath.Join(dir, trialsName, e.Name(), TrialResultName)
-		r, err := readResult(path)
-		switch {
+		switch r, err := jsonfile.Read[tune.Result](path); {
 		case errors.Is(err, fs.ErrNotExist):
-		case err == nil && r.Trial != trial:
-			corrupt = append(corrupt, fmt.Errorf("%s belongs to trial %d", path, r.Trial))
 		case err != nil:
-			corrupt = append(corrupt, fmt.Errorf("%s: %w", path, err))
+			corrupt = append(corrupt, err)
+		case r.Check() != nil:
+			corrupt = append(corrupt, fmt.Errorf("%s: %w", path, r.Check()))
+		case r.Trial != trial:
+			corrupt = append(corrupt, fmt.Errorf("%s belongs to trial %d", path, r.Trial))
 		default:
 			all = append(all, r)
 		}
 	}
 	slices.SortFunc(all, func(a, b tune.Result) int { return a.Trial - b.Trial })
 	return all, corrupt, nil
-}
-
-func readResult(path string) (r tune.Result, err error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return r, err
-	}
-	if err := json.Unmarshal(b, &r); err != nil {
-		return r, err
-	}
-	return r, r.Check()
 }
 
 // SearchError reports that Find could not read the search file or the results of a search.

@@ -374,7 +374,7 @@ func (f *Fleet) show() {
 // saveRoster writes nodes.json, which 'dlnode status' uses to find the nodes. Training continues if that fails.
 func (f *Fleet) saveRoster() {
 	if err := f.roster.write(f.cfg.Dir); err != nil {
-		f.out.Print("%s: %v", rosterName, err)
+		f.out.Print("%s: %v", RosterName, err)
 	}
 }
 

@@ -3,15 +3,12 @@ package fleet
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -34,9 +31,10 @@ func (l Layout) log(id string) string { return filepath.Join(l.Logs(), id+".log"
 // Node returns the run directory of a node.
 func (l Layout) Node(id string) string { return filepath.Join(string(l), id) }
 
-func (l Layout) roster() string { return filepath.Join(string(l), rosterName) }
+func (l Layout) roster() string { return filepath.Join(string(l), RosterName) }
 
-const rosterName = "nodes.json"
+// RosterName is the file that lists the nodes of a running fleet.
+const RosterName = "nodes.json"
 
 // Roster is the content of nodes.json.
 type Roster struct {
@@ -69,41 +67,4 @@ func (r *Roster) write(l Layout) error {
 
 // ReadRoster reads nodes.json of a run directory. The error is fs.ErrNotExist if no fleet is running.
 // A fleet that was killed leaves the file behind.
-func ReadRoster(l Layout) (*Roster, error) {
-	b, err := os.ReadFile(l.roster())
-	if err != nil {
-		return nil, err
-	}
-	r := &Roster{}
-	if err := json.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("%s: %w", l.roster(), err)
-	}
-	return r, nil
-}
-
-// Newest returns the directory below runs whose nodes.json was written last. The error is
-// fs.ErrNotExist if there is none.
-func Newest(runs string) (Layout, error) {
-	found, err := filepath.Glob(filepath.Join(runs, "*", rosterName))
-	if err != nil {
-		return "", err
-	}
-	var newest Layout
-	var at time.Time
-	for _, path := range found {
-		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it has just ended
-		}
-		if err != nil {
-			return "", err
-		}
-		if info.ModTime().After(at) {
-			newest, at = Layout(filepath.Dir(path)), info.ModTime()
-		}
-	}
-	if newest == "" {
-		return "", fmt.Errorf("no launch is running in %s: %w", runs, fs.ErrNotExist)
-	}
-	return newest, nil
-}
+func ReadRoster(l Layout) (Roster, error) { return jsonfile.Read[Roster](l.roster()) }

@@ -2,7 +2,6 @@ package tuner
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -30,8 +30,6 @@ import (
 // Each file is written atomically, so the directory can be read while the search runs, and after a crash.
 type Dir string
 
-const originName = "origin.json"
-
 // Origin is what a search depends on beside its file.
 type Origin struct {
 	Numerics int    `json:"numerics"`    // version with which it started, and which it keeps
@@ -39,25 +37,9 @@ type Origin struct {
 }
 
 // Origin returns that of the search in the directory, and the zero value if there is none yet.
-func (d Dir) Origin() (o Origin, err error) {
-	b, err := os.ReadFile(filepath.Join(string(d), originName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return o, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &o)
-	}
-	return o, err
-}
+func (d Dir) Origin() (Origin, error) { return jsonfile.ReadOptional[Origin](d.originFile()) }
 
-// saveOrigin is called before the first trial.
-func (d Dir) saveOrigin(o Origin) error {
-	b, err := json.Marshal(o)
-	if err != nil {
-		return err
-	}
-	return write(filepath.Join(string(d), originName), append(b, '\n'))
-}
+func (d Dir) originFile() string { return filepath.Join(string(d), "origin.json") }
 
 // Search returns the path of the search file.
 func (d Dir) Search() string { return locate.SearchFile(string(d)) }
@@ -67,11 +49,6 @@ func (d Dir) Trial(trial int) fleet.Layout { return fleet.Layout(locate.TrialDir
 
 // Job returns the path of a trial's job file.
 func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), locate.TrialJobName) }
-
-// results reads all results, sorted by trial. The trials of corrupt ones are trained again.
-func (d Dir) results() (all []tune.Result, corrupt []error, err error) {
-	return locate.TrialResults(string(d))
-}
 
 // save writes a result.
 func (d Dir) save(r tune.Result) error {
@@ -156,11 +133,8 @@ func (d Dir) saveSearch(s *tune.Search, text []byte) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return write(d.Search(), text)
 	}
-	if err != nil {
+	if err != nil || bytes.Equal(old, text) {
 		return err
-	}
-	if bytes.Equal(old, text) {
-		return nil
 	}
 	before, err := tune.Parse(d.Search(), old)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -89,7 +90,7 @@ func Run(ctx context.Context, cfg Config) (_ []tune.Result, err error) {
 	if t.origin, err = t.data.fit(ctx, cfg.Search, cfg.Dir); err != nil {
 		return nil, err
 	}
-	known, corrupt, err := cfg.Dir.results()
+	known, corrupt, err := locate.TrialResults(string(cfg.Dir))
 	if err != nil {
 		return nil, err
 	}

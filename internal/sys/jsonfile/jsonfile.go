@@ -1,0 +1,42 @@
+// Package jsonfile reads and writes small files that hold one JSON value.
+package jsonfile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// Write replaces a file atomically by one line of JSON.
+func Write(path string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return files.Replace(path, append(text, '\n'))
+}
+
+// Read returns the value in a file, or the zero value and an error that names the file.
+func Read[T any](path string) (v T, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return v, err
+	}
+	if err := json.Unmarshal(text, &v); err != nil {
+		return *new(T), fmt.Errorf("%s: %w", path, err)
+	}
+	return v, nil
+}
+
+// ReadOptional is like Read, but a missing file is no error.
+func ReadOptional[T any](path string) (T, error) {
+	v, err := Read[T](path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return v, nil
+	}
+	return v, err
+}
