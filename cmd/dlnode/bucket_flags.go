@@ -35,16 +35,6 @@ func (p *checkpointPlace) Set(text string) error {
 	return check(text)
 }
 
-// values returns what the flag was given.
-func (p *checkpointPlace) values() (all []string) {
-	for _, v := range []string{p.dir, p.bucket} {
-		if v != "" {
-			all = append(all, v)
-		}
-	}
-	return all
-}
-
 // String implements pflag.Value.
 func (p *checkpointPlace) String() string { return p.dir + p.bucket }
 

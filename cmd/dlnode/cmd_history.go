@@ -105,19 +105,21 @@ type runEpoch struct {
 func epochTable(epochs []runEpoch, names []string) *ui.Table {
 	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "seconds", "epoch_seconds", "samples", "nodes", "learning_rate"}, names...)}
 	for _, e := range epochs {
-		var at, seconds, took, nodes any
-		if !e.Time.IsZero() {
-			at, seconds = e.Time.UTC().Format(time.RFC3339), toMillis(e.At)
-		}
-		if e.Seconds > 0 {
-			took = toMillis(e.Seconds)
-		}
-		if e.World > 0 {
-			nodes = e.World
-		}
-		t.Rows = append(t.Rows, append([]any{e.run, e.Number, e.Step, at, seconds, took, e.Samples, nodes, float64(e.LR)}, valuesOf(e.Epoch, names)...))
+		timed := !e.Time.IsZero()
+		t.Rows = append(t.Rows, append([]any{
+			e.run, e.Number, e.Step, cellIf(timed, e.Time.UTC().Format(time.RFC3339)), cellIf(timed, toMillis(e.At)),
+			cellIf(e.Seconds > 0, toMillis(e.Seconds)), e.Samples, cellIf(e.World > 0, e.World), float64(e.LR),
+		}, valuesOf(e.Epoch, names)...))
 	}
 	return t
+}
+
+// cellIf returns a value if it is known, and otherwise an empty cell.
+func cellIf(known bool, value any) any {
+	if !known {
+		return nil
+	}
+	return value
 }
 
 // toMillis rounds seconds to milliseconds.
@@ -125,22 +127,14 @@ func toMillis(seconds float64) float64 { return math.Round(seconds*1000) / 1000 
 
 // summaryTable returns the main fields of each epoch, for text output.
 func summaryTable(epochs []runEpoch, names []string, several bool) *ui.Table {
-	t := &ui.Table{Columns: append([]string{"epoch", "step", "time", "nodes", "learning_rate"}, names...)}
-	for _, e := range epochs {
-		var at, nodes any
-		if !e.Time.IsZero() {
-			at = ui.Span(time.Duration(e.At * float64(time.Second)))
-		}
-		if e.World > 0 {
-			nodes = e.World
-		}
-		t.Rows = append(t.Rows, append([]any{e.Number, e.Step, at, nodes, float64(e.LR)}, valuesOf(e.Epoch, names)...))
-	}
+	first := 1 // column; the name of a single run is left out
 	if several {
-		t.Columns = append([]string{"run"}, t.Columns...)
-		for i, e := range epochs {
-			t.Rows[i] = append([]any{e.run}, t.Rows[i]...)
-		}
+		first = 0
+	}
+	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "nodes", "learning_rate"}, names...)[first:]}
+	for _, e := range epochs {
+		at := cellIf(!e.Time.IsZero(), ui.Span(time.Duration(e.At*float64(time.Second))))
+		t.Rows = append(t.Rows, append([]any{e.run, e.Number, e.Step, at, cellIf(e.World > 0, e.World), float64(e.LR)}, valuesOf(e.Epoch, names)...)[first:])
 	}
 	return t
 }
@@ -162,12 +156,10 @@ func valueNames(runs []*observe.Run) (names []string) {
 }
 
 // valuesOf returns the values of an epoch with these names, nil for missing ones.
-func valuesOf(e observe.Epoch, names []string) []any {
-	cells := make([]any, len(names))
-	for i, name := range names {
-		if v, ok := e.Values[name]; ok {
-			cells[i] = float64(v)
-		}
+func valuesOf(e observe.Epoch, names []string) (cells []any) {
+	for _, name := range names {
+		v, ok := e.Values[name]
+		cells = append(cells, cellIf(ok, float64(v)))
 	}
 	return cells
 }

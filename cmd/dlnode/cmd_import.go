@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -89,10 +89,7 @@ func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 	if _, err := job.Parse("the new job", []byte(content)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode import, please report it", err)
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	if err := writeWeights(tensors, model); err != nil {
+	if err := createNew(tensors, func(w io.Writer) error { _, err := model.WriteWeights(w); return err }); err != nil {
 		return err
 	}
 	if err := writeNew(text, []byte(content)); err != nil {
@@ -115,11 +112,7 @@ func samplesFor(m *onnx.Imported) string {
 	if len(m.Inputs) == 0 {
 		return fmt.Sprintf("samples of shape %v", m.Input)
 	}
-	var all []string
-	for _, in := range m.Inputs {
-		all = append(all, fmt.Sprintf("%s %v", in.Name, in.Shape))
-	}
-	return "samples of " + strings.Join(all, " and ")
+	return "samples of " + joinFunc(m.Inputs, " and ", func(in nn.Input) string { return fmt.Sprintf("%s %v", in.Name, in.Shape) })
 }
 
 // rejectWeights returns an error for a file of tensors without layers, such as a state dictionary of PyTorch.
@@ -159,16 +152,6 @@ func readModel(file string, o onnx.ImportOptions) (*onnx.Imported, error) {
 		return nil, exit(codeData, fmt.Errorf("%s: %w", file, err))
 	}
 	return model, nil
-}
-
-func writeWeights(path string, model *onnx.Imported) (err error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	_, err = model.WriteWeights(f)
-	return err
 }
 
 // publishedModel returns the published model that path refers to, if it is a directory, a config.json, or a name on the Hub. dir is

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -125,7 +126,7 @@ func (j *joiner) serve(ctx context.Context) error {
 			pause = retryAfter
 			j.log.Error("this node has left the run; joining again in "+pause.String(), "error", err)
 		}
-		pauseFor(ctx, pause)
+		notify.Wait(ctx, nil, pause)
 	}
 }
 
@@ -136,7 +137,7 @@ func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, e
 	if err != nil {
 		j.log.Warn("cannot read which run this node has joined before", "error", err)
 	}
-	for reported := ""; ctx.Err() == nil; pauseFor(ctx, askInterval) {
+	for reported := ""; ctx.Err() == nil; notify.Wait(ctx, nil, askInterval) {
 		inv, err := j.ask(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -212,7 +213,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 
 // awaitOtherRun returns when the node at the address trains a different run, or ctx ends.
 func (j *joiner) awaitOtherRun(ctx context.Context, current [32]byte) {
-	for pauseFor(ctx, askInterval); ctx.Err() == nil; pauseFor(ctx, askInterval) {
+	for notify.Wait(ctx, nil, askInterval) {
 		if inv, err := agent.AskToJoin(ctx, j.client, j.addr); err == nil && inv.Run != current {
 			j.log.Info("another run has started at " + j.addr + "; switching to it")
 			return
@@ -246,12 +247,4 @@ func reasonOf(err error) string {
 		return parts[len(parts)-1]
 	}
 	return call.Message
-}
-
-// pauseFor waits for d, or until ctx ends.
-func pauseFor(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -60,11 +61,7 @@ func manualPage(c *cobra.Command) string {
 		line("%s COMMAND", roff(c.CommandPath()))
 	}
 	line(".fi\n.SH DESCRIPTION")
-	long := c.Long
-	if long == "" {
-		long = c.Short + "."
-	}
-	b.WriteString(paragraphs(long))
+	b.WriteString(paragraphs(cmp.Or(c.Long, c.Short+".")))
 	if subs := listed(c); len(subs) > 0 {
 		line(".SH COMMANDS")
 		for _, sub := range subs {
@@ -141,13 +138,7 @@ func paragraphs(text string) string {
 // roff escapes what would be a command or another character in a manual page.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(text)
-	lines := strings.Split(text, "\n")
-	for i, l := range lines {
-		if strings.HasPrefix(l, ".") {
-			lines[i] = `\&` + l
-		}
-	}
-	return strings.Join(lines, "\n")
+	return strings.ReplaceAll("\n"+text, "\n.", "\n\\&.")[1:] // a dot at the start of a line
 }
 
 func lowerFirst(s string) string {

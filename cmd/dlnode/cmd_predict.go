@@ -175,8 +175,7 @@ func (cmd *predictCommand) skippedError() error {
 // suggestStdin adds a hint to the error of a file argument that looks like a literal text. The error need not be fs.ErrNotExist:
 // a long text exceeds the limit for file names.
 func suggestStdin(err error, command string, args []string) error {
-	var e *fs.PathError
-	if errors.As(err, &e) && !errors.Is(err, fs.ErrPermission) && strings.Contains(e.Path, " ") && slices.Contains(args, e.Path) {
+	if e, ok := errors.AsType[*fs.PathError](err); ok && !errors.Is(err, fs.ErrPermission) && strings.Contains(e.Path, " ") && slices.Contains(args, e.Path) {
 		return fmt.Errorf("%w (to pass a text, pipe it into dlnode %s and use - as the file)", err, command)
 	}
 	return err

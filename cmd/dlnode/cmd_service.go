@@ -11,12 +11,15 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // serviceDir is where the unit dlnode@NAME finds NAME.yaml, NAME.env and NAME.secret.
@@ -207,16 +210,15 @@ func replaceFile(path string, data []byte, mode fs.FileMode, gid int) error {
 // get their full path.
 func serviceFlags(flags *pflag.FlagSet) (args []string) {
 	flags.Visit(func(f *pflag.Flag) {
-		if f.Name == "secret-file" {
-			return
-		}
+		values := []string{flagText(f)}
 		if place, ok := f.Value.(*checkpointPlace); ok { // a directory, a bucket, or both
-			for _, v := range place.values() {
+			values = slices.DeleteFunc([]string{place.dir, place.bucket}, func(v string) bool { return v == "" })
+		}
+		if f.Name != "secret-file" {
+			for _, v := range values {
 				args = append(args, "--"+f.Name+"="+fullPath(f, v))
 			}
-			return
 		}
-		args = append(args, "--"+f.Name+"="+fullPath(f, flagText(f)))
 	})
 	return args
 }
@@ -270,7 +272,7 @@ func watchService(ctx context.Context, out *printer, unit string) error {
 			code, _ := strconv.Atoi(state["ExecMainStatus"])
 			return exit(max(code, codeFailed), fmt.Errorf("%s exited with code %d (%s):\n%s", unit, code, state["Result"], serviceLog(ctx, state["InvocationID"])))
 		}
-		pauseFor(ctx, startTime/10) // if ctx ends, systemctl fails
+		notify.Wait(ctx, nil, startTime/10) // if ctx ends, systemctl fails
 	}
 	return nil
 }

@@ -185,11 +185,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 func short(hash string) string { return hash[:min(16, len(hash))] }
 
 func values(all []train.Value) string {
-	var b strings.Builder
-	for _, v := range all {
-		fmt.Fprintf(&b, ", %v", ui.Value{Name: v.Name, Value: float64(v.Value)})
-	}
-	return b.String()
+	return joinFunc(all, "", func(v train.Value) string { return ", " + ui.Value{Name: v.Name, Value: float64(v.Value)}.String() })
 }
 
 // printMembers prints a table of the members of the view, by rank, and of the other known nodes.

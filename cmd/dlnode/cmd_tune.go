@@ -99,21 +99,19 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if cmd.workers > s.Lag && len(s.Needs(s.Lag)) > 0 {
 		d.Event(fmt.Sprintf("at most %s at the same time (tune.lag); the other workers join them", ui.Plural(s.Lag, "trial")))
 	}
-	var progress func(int, map[int]float64)
+	cfg := tuner.Config{
+		Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Program: program, Env: cmd.env, Gossip: gossip,
+		Data:  cmd.loader(cmd.dataEnv(), uploads{}),
+		Ended: func(e tuner.Ended) { d.Event(endedLine(s, e)) },
+		Warn:  func(err error) { d.Event("warning: " + err.Error()) },
+	}
 	if cmd.stdout.interactive() {
-		progress = func(ended int, running map[int]float64) { d.Progress(searchProgress(s, ended, running)) }
+		cfg.Progress = func(ended int, running map[int]float64) { d.Progress(searchProgress(s, ended, running)) }
 	}
-	var more []string
 	if cmd.tensorboard {
-		more = append(more, "--tensorboard")
+		cfg.Args = []string{"--tensorboard"}
 	}
-	results, err := tuner.Run(ctx, tuner.Config{
-		Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Program: program, Env: cmd.env, Args: more, Gossip: gossip,
-		Data:     cmd.loader(cmd.dataEnv(), uploads{}),
-		Ended:    func(e tuner.Ended) { d.Event(endedLine(s, e)) },
-		Progress: progress,
-		Warn:     func(err error) { d.Event("warning: " + err.Error()) },
-	})
+	results, err := tuner.Run(ctx, cfg)
 	if err == nil || len(results) > 0 {
 		cmd.drawOptional("the plots of the search", func() error {
 			_, err := chart.SaveSearch(cmd.dir, s, results)
@@ -177,11 +175,8 @@ func searchDir(s *tune.Search) string {
 
 // searchProgress is the last line on a terminal.
 func searchProgress(s *tune.Search, ended int, running map[int]float64) ui.Progress {
-	var notes []string
-	for _, t := range slices.Sorted(maps.Keys(running)) {
-		notes = append(notes, fmt.Sprintf("trial %d: %.0f %%", t, 100*running[t]))
-	}
-	return ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: strings.Join(notes, ", ")}
+	note := joinFunc(slices.Sorted(maps.Keys(running)), ", ", func(t int) string { return fmt.Sprintf("trial %d: %.0f %%", t, 100*running[t]) })
+	return ui.Progress{Title: "trials", Step: uint64(ended), Steps: uint64(s.Trials), Note: note}
 }
 
 // endedLine is the line for a trial that has ended.

@@ -108,17 +108,22 @@ func trialRows(s *tune.Search, results []tune.Result) []trialResult {
 	return rows
 }
 
+// cells returns the score of a trial and the values of all parameters, for a table.
+func (r trialResult) cells(s *tune.Search) (score any, values []any) {
+	if r.Score != nil {
+		score = *r.Score
+	}
+	for _, p := range s.Params {
+		values = append(values, r.Values[p.Name].cell())
+	}
+	return score, values
+}
+
 func writeTrials(w io.Writer, s *tune.Search, rows []trialResult) error {
 	t := &ui.Table{Columns: slices.Concat([]string{"trial", s.Objective.Name, "epochs"}, s.ShortNames(), []string{"state"})}
 	for _, r := range rows {
-		row := []any{r.Trial, nil, r.Epochs}
-		if r.Score != nil {
-			row[1] = *r.Score
-		}
-		for _, p := range s.Params {
-			row = append(row, r.Values[p.Name].cell())
-		}
-		t.Rows = append(t.Rows, append(row, strings.TrimSuffix(r.State+": "+r.Reason, ": ")))
+		score, values := r.cells(s)
+		t.Rows = append(t.Rows, slices.Concat([]any{r.Trial, score, r.Epochs}, values, []any{strings.TrimSuffix(r.State+": "+r.Reason, ": ")}))
 	}
 	return t.WriteText(w)
 }
@@ -131,14 +136,8 @@ func trialTable(s *tune.Search, rows []trialResult) *ui.Table {
 	}
 	t.Columns = append(t.Columns, "reason", "model_sha256")
 	for _, r := range rows {
-		row := []any{r.Trial, r.State, nil, r.Epochs}
-		if r.Score != nil {
-			row[2] = *r.Score
-		}
-		for _, p := range s.Params {
-			row = append(row, r.Values[p.Name].cell())
-		}
-		t.Rows = append(t.Rows, append(row, r.Reason, r.Model))
+		score, values := r.cells(s)
+		t.Rows = append(t.Rows, slices.Concat([]any{r.Trial, r.State, score, r.Epochs}, values, []any{r.Reason, r.Model}))
 	}
 	return t
 }

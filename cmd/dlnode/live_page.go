@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ type livePage struct {
 	examples *samples.Recorder // example predictions after each epoch
 	log      *slog.Logger
 	stop     context.CancelFunc
-	done     chan struct{} // closed when node.Run has ended
+	running  sync.WaitGroup // node.Run
 }
 
 // openPage serves the live page of a node, if --http is set. It adds the page to the node's observers; its predictions stop
@@ -49,7 +50,7 @@ func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 	if cfg.Health == nil {
 		cfg.Health = train.NewHealth()
 	}
-	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log, done: make(chan struct{})}
+	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log}
 	p.node = web.NewNode(web.NodeConfig{
 		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
@@ -70,10 +71,7 @@ func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 	}
 	running, stop := context.WithCancel(context.Background())
 	p.stop = stop
-	go func() {
-		defer close(p.done)
-		p.node.Run(running)
-	}()
+	p.running.Go(func() { p.node.Run(running) })
 	cfg.HTTP = p.server.URL(n.http.advertise)
 	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.examples.Watch(ctx)})
 	past.Tell(web.PastName, p.node.Past)
@@ -99,7 +97,7 @@ func (p *livePage) close() {
 		p.log.Debug("the live page was not shut down cleanly", "error", err)
 	}
 	p.stop()
-	<-p.done
+	p.running.Wait()
 	p.peers.Close()
 }
 

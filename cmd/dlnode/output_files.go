@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,6 +23,11 @@ func writeOutput(path string, content []byte) error {
 
 // writeNew writes the file of the flag --output, which must not exist.
 func writeNew(path string, text []byte) error {
+	return createNew(path, func(w io.Writer) error { _, err := w.Write(text); return err })
+}
+
+// createNew is like writeNew for content that a function writes.
+func createNew(path string, write func(io.Writer) error) error {
 	if err := makeFolderOf(path); err != nil {
 		return err
 	}
@@ -32,8 +38,7 @@ func writeNew(path string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Close())
+	return errors.Join(write(f), f.Close())
 }
 
 func existsAlready(path string) error {
