@@ -23,10 +23,7 @@ type addresses struct {
 
 // newAddresses returns addresses of a host; "" is loopback.
 func newAddresses(host string) *addresses {
-	if host == "" {
-		host = supervise.Loopback()
-	}
-	return &addresses{of: map[string]string{}, any: net.JoinHostPort(host, "0"), free: freePort}
+	return &addresses{of: map[string]string{}, any: net.JoinHostPort(cmp.Or(host, supervise.Loopback()), "0"), free: freePort}
 }
 
 // newPages returns addresses for live pages, host:port. If the port is not 0, the nodes get the next free ports starting there.

@@ -94,9 +94,8 @@ type Fleet struct {
 	addrs *addresses
 	pages *addresses // of the live pages; nil without them
 
-	mail  chan func(now time.Time)
-	ended chan struct{} // closed when all processes have ended
-	gone  chan struct{} // closed when the loop has ended
+	mail chan func(now time.Time)
+	gone chan struct{} // closed when the loop has ended
 }
 
 // Run starts a fleet and returns when all nodes have exited. Ctrl-C or canceling ctx makes the nodes save their state and leave; the same
@@ -111,8 +110,11 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 		defer f.sup.ForwardInterrupts()()
 	}
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
-	reports := f.wait()
-	o, err := f.outcome(reports)
+	f.loop()
+	if err := os.Remove(cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		cfg.Display.Event(err.Error())
+	}
+	o, err := f.outcome(f.sup.Wait())
 	o.Took = time.Since(started)
 	return o, err
 }
@@ -124,7 +126,7 @@ func start(cfg Config) (*Fleet, error) {
 	f := &Fleet{
 		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: newOutput(), addrs: newAddresses(cfg.Host),
 		roster: Roster{PID: os.Getpid(), Job: cfg.JobName, Started: time.Now()},
-		mail:   make(chan func(time.Time), 256), ended: make(chan struct{}), gone: make(chan struct{}),
+		mail:   make(chan func(time.Time), 256), gone: make(chan struct{}),
 	}
 	if cfg.HTTP != "" {
 		f.pages = newPages(cfg.HTTP)
@@ -142,11 +144,7 @@ func start(cfg Config) (*Fleet, error) {
 	f.sup, err = supervise.Start(supervise.Config{
 		Policy: cfg.Policy, Command: f.command, LogDir: cfg.Dir.Logs(), Line: f.line, Event: f.event,
 	}, f.initial...)
-	if err != nil {
-		return nil, err
-	}
-	go f.loop()
-	return f, nil
+	return f, err
 }
 
 // --- for Config.Watch ---
@@ -191,19 +189,15 @@ func (f *Fleet) command(id string, attempt int) supervise.Command {
 		expect = len(f.initial)
 	}
 	bind, join := f.addrs.start(id)
-	argv := f.cfg.argv(id, f.label, expect, bind, join, f.page(id)...)
-	c := supervise.Command{Argv: argv, Env: append(supervise.Share(f.cfg.Nodes, f.cfg.Threads), f.cfg.Env...)}
-	c.CPUs = f.cfg.cpus(slices.Index(f.initial, id))
-	return c
-}
-
-// page returns the flag for the live page of a node that is about to start.
-func (f *Fleet) page(id string) []string {
-	if f.pages == nil {
-		return nil
+	var page []string
+	if f.pages != nil {
+		at, _ := f.pages.start(id)
+		page = []string{"--http", at}
 	}
-	at, _ := f.pages.start(id)
-	return []string{"--http", at}
+	return supervise.Command{
+		Argv: f.cfg.argv(id, f.label, expect, bind, join, page...),
+		Env:  append(supervise.Share(f.cfg.Nodes, f.cfg.Threads), f.cfg.Env...), CPUs: f.cfg.cpus(slices.Index(f.initial, id)),
+	}
 }
 
 // Pinned reports whether each node gets CPUs of its own.
@@ -312,9 +306,12 @@ func (f *Fleet) loop() {
 		case now := <-ticker.C:
 			f.out.Tick(now)
 			f.stopLate(now)
-		case <-f.ended:
-			f.drain()
-			return
+		case <-f.sup.Done():
+			if len(f.mail) == 0 { // the processes have posted all their output
+				f.out.Tick(time.Now().Add(holdFor))
+				f.show()
+				return
+			}
 		}
 		f.show()
 	}
@@ -333,21 +330,6 @@ func (f *Fleet) stopLate(now time.Time) {
 	for _, id := range f.out.Unfinished() {
 		if err := f.sup.Leave(id); err != nil && !errors.Is(err, supervise.ErrOver) {
 			f.out.Print("%v", err)
-		}
-	}
-}
-
-// drain handles the remaining work after the end of all processes.
-func (f *Fleet) drain() {
-	for {
-		select {
-		case work := <-f.mail:
-			work(time.Now())
-			f.show()
-		default:
-			f.out.Tick(time.Now().Add(holdFor))
-			f.show()
-			return
 		}
 	}
 }
@@ -376,17 +358,6 @@ func (f *Fleet) saveRoster() {
 	if err := f.roster.write(f.cfg.Dir); err != nil {
 		f.out.Print("%s: %v", RosterName, err)
 	}
-}
-
-// wait returns when all processes have ended and their output is shown.
-func (f *Fleet) wait() []supervise.Report {
-	reports := f.sup.Wait()
-	close(f.ended)
-	<-f.gone
-	if err := os.Remove(f.cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.cfg.Display.Event(err.Error())
-	}
-	return reports
 }
 
 // outcome returns the common result of the nodes, or a *Failure.

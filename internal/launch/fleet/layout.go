@@ -47,8 +47,8 @@ type Roster struct {
 // put adds a node that is ready, or replaces it.
 func (r *Roster) put(ready train.Ready) {
 	r.drop(ready.Node)
-	i, _ := slices.BinarySearchFunc(r.Nodes, ready.Node, func(n train.Ready, id string) int { return cmp.Compare(n.Node, id) })
-	r.Nodes = slices.Insert(r.Nodes, i, ready)
+	r.Nodes = append(r.Nodes, ready)
+	slices.SortFunc(r.Nodes, func(a, b train.Ready) int { return cmp.Compare(a.Node, b.Node) })
 }
 
 // drop removes a node that has ended.

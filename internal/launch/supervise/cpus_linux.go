@@ -43,14 +43,8 @@ func byCore(all []int) {
 
 // topology returns the core or package of a CPU, 0 if the system doesn't say.
 func topology(cpu int, what string) int {
-	b, err := os.ReadFile(fmt.Sprintf("/sys/devices/system/cpu/cpu%d/topology/%s", cpu, what))
-	if err != nil {
-		return 0
-	}
-	n, err := strconv.Atoi(strings.TrimSpace(string(b)))
-	if err != nil {
-		return 0
-	}
+	b, _ := os.ReadFile(fmt.Sprintf("/sys/devices/system/cpu/cpu%d/topology/%s", cpu, what))
+	n, _ := strconv.Atoi(strings.TrimSpace(string(b))) // 0 without the file, or without a number in it
 	return n
 }
 

@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -24,15 +25,10 @@ type Policy struct {
 }
 
 func (p Policy) withDefaults() Policy {
-	set := func(d *time.Duration, to time.Duration) {
-		if *d == 0 {
-			*d = to
-		}
-	}
-	set(&p.Backoff, 250*time.Millisecond)
-	set(&p.MaxBackoff, 10*time.Second)
-	set(&p.Healthy, 30*time.Second)
-	set(&p.LeaveGrace, 30*time.Second)
+	p.Backoff = cmp.Or(p.Backoff, 250*time.Millisecond)
+	p.MaxBackoff = cmp.Or(p.MaxBackoff, 10*time.Second)
+	p.Healthy = cmp.Or(p.Healthy, 30*time.Second)
+	p.LeaveGrace = cmp.Or(p.LeaveGrace, 30*time.Second)
 	return p
 }
 
@@ -357,12 +353,10 @@ func (m *machine) tick(now time.Time) {
 
 // due returns when tick has something to do for a node.
 func (n *node) due() (time.Time, bool) {
-	switch {
-	case n.alive:
+	if n.alive {
 		return n.deadline, !n.deadline.IsZero()
-	default:
-		return n.again, n.outcome == Running
 	}
+	return n.again, n.outcome == Running
 }
 
 // next returns when tick has something to do; ok is false if it never has.

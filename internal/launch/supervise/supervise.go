@@ -29,8 +29,10 @@ import (
 	"regexp"
 	"runtime"
 	"sync"
+	"syscall"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/launch/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -135,8 +137,11 @@ func (s *Supervisor) Leave(id string) error {
 }
 
 // Interrupt asks all nodes to leave. The second call kills them.
-func (s *Supervisor) Interrupt() {
-	s.post(func(now time.Time) { s.machine.interrupt(now) })
+func (s *Supervisor) Interrupt() { s.post(s.machine.interrupt) }
+
+// ForwardInterrupts calls Interrupt at each Ctrl-C, SIGTERM and SIGHUP of this process, until stop is called.
+func (s *Supervisor) ForwardInterrupts() (stop func()) {
+	return interrupt.Watch(func(os.Signal) { s.Interrupt() }, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 }
 
 // Wait waits until all nodes have ended, and returns how they ended,
@@ -221,9 +226,7 @@ func (s *Supervisor) loop() {
 func (s *Supervisor) await() {
 	var alarm <-chan time.Time
 	if at, ok := s.machine.next(); ok {
-		timer := time.NewTimer(time.Until(at))
-		defer timer.Stop()
-		alarm = timer.C
+		alarm = time.After(time.Until(at))
 	}
 	select {
 	case <-s.wake:
@@ -286,10 +289,5 @@ func (s *Supervisor) signal(id string, sig os.Signal) {
 // AwaitParent returns when the Supervisor that has started this process has ended. stdin is os.Stdin,
 // from which nothing else may read.
 func AwaitParent(stdin io.Reader) {
-	buf := make([]byte, 64)
-	for {
-		if _, err := stdin.Read(buf); err != nil {
-			return
-		}
-	}
+	_, _ = io.Copy(io.Discard, stdin) // an error also means that the pipe has ended
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/train"
@@ -18,14 +19,13 @@ import (
 // join trains a trial together with another machine, until it ends or a new trial is available for this worker. If that fails,
 // for example because of a firewall, this machine continues with its own trials.
 func (t *Tuner) join(ctx context.Context, one *trial) error {
-	attending := make(chan struct{})
-	go func() {
-		defer close(attending)
+	var attending sync.WaitGroup
+	attending.Go(func() {
 		t.attend(ctx, one)
 		one.yield()
-	}()
+	})
 	err := t.train(ctx, one)
-	<-attending
+	attending.Wait()
 	if err != nil && ctx.Err() == nil {
 		t.cfg.Warn(fmt.Errorf("this machine can't join the trials of other machines: %w", err))
 		t.mu.Lock()

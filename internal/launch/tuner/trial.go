@@ -126,8 +126,8 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		if step := r.pace.reached(); step > last {
 			last, idle = step, 0
 		}
-		died := (*fleet.Failure)(nil)
-		again := errors.As(err, &died) && (died.Status == 1 || died.Status == 2)
+		died, ok := errors.AsType[*fleet.Failure](err)
+		again := ok && (died.Status == 1 || died.Status == 2)
 		switch {
 		case again && idle < maxIdle:
 			continue
@@ -143,8 +143,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 
 // failed returns the result of the trial if it fails.
 func (r *trial) failed(reason string) *tune.Result {
-	f := tune.Failure(r.number, r.values, reason)
-	return &f
+	return new(tune.Failure(r.number, r.values, reason))
 }
 
 // halted reports whether the stopping rule has paused the trial, and whether it is left to another machine.

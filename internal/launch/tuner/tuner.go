@@ -142,34 +142,14 @@ func (t *Tuner) searchWithOthers(ctx context.Context) error {
 	return errors.Join(err, talk.Wait())
 }
 
-// assignment is what a worker does next.
-type assignment struct {
-	verb    tune.Verb
-	trial   *trial          // of Train and Join
-	helps   bool            // Join: this machine trains the trial already
-	changed <-chan struct{} // closed when there may be something else to do
-}
-
 // work is a worker: it trains one trial after another.
 func (t *Tuner) work(ctx context.Context) error {
 	for ctx.Err() == nil {
-		next, err := t.next()
-		if err != nil {
+		do, err := t.next(ctx)
+		if do == nil {
 			return err
 		}
-		switch {
-		case next.verb == tune.Rest:
-			return nil
-		case next.verb == tune.Train:
-			err = t.train(ctx, next.trial)
-		case next.verb == tune.Join && next.helps:
-			next.trial.help(ctx)
-		case next.verb == tune.Join:
-			err = t.join(ctx, next.trial)
-		default:
-			notify.Wait(ctx, next.changed, lookEvery)
-		}
-		if err != nil {
+		if err := do(); err != nil {
 			return err
 		}
 	}
@@ -179,30 +159,34 @@ func (t *Tuner) work(ctx context.Context) error {
 // lookEvery is how often a worker without work looks for a trial to join: how long they still take changes all the time.
 const lookEvery = time.Second
 
-// next returns the next piece of work. A trial is taken for the caller.
-func (t *Tuner) next() (assignment, error) {
+// next returns what a worker does next, or nil if the search has ended or fails. A trial is taken for the caller.
+func (t *Tuner) next(ctx context.Context) (do func() error, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for {
-		w := t.look()
-		next := assignment{verb: w.Verb, trial: t.running[w.Trial], changed: t.changed.Next()}
-		switch {
-		case w.Verb == tune.Add:
-			if err := t.learn(w.Result, 0); err != nil {
-				return next, err
-			}
-			continue
-		case w.Verb == tune.Join && next.trial != nil:
-			next.helps = true
-			next.trial.pace.helped(1)
-			t.announce()
-		case w.Verb == tune.Join || w.Verb == tune.Train:
-			next.trial = newTrial(t, w)
-			t.running[w.Trial] = next.trial
-			t.announce()
+	w := t.look()
+	for ; w.Verb == tune.Add; w = t.look() {
+		if err := t.learn(w.Result, 0); err != nil {
+			return nil, err
 		}
-		return next, nil
 	}
+	switch one := t.running[w.Trial]; {
+	case w.Verb == tune.Rest:
+		return nil, nil
+	case w.Verb == tune.Await:
+		changed := t.changed.Next()
+		return func() error { notify.Wait(ctx, changed, lookEvery); return nil }, nil
+	case w.Verb == tune.Join && one != nil: // this machine trains the trial already
+		one.pace.helped(1)
+		t.announce()
+		return func() error { one.help(ctx); return nil }, nil
+	}
+	one := newTrial(t, w)
+	t.running[w.Trial] = one
+	t.announce()
+	if w.Verb == tune.Join {
+		return func() error { return t.join(ctx, one) }, nil
+	}
+	return func() error { return t.train(ctx, one) }, nil
 }
 
 // look returns what a free worker would do now. The caller holds mu.

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"strings"
 	"time"
 	"unicode"
@@ -22,16 +23,6 @@ type Config struct {
 	LineEvery time.Duration
 }
 
-func (c Config) withDefaults() Config {
-	if c.RedrawEvery == 0 {
-		c.RedrawEvery = 100 * time.Millisecond
-	}
-	if c.LineEvery == 0 {
-		c.LineEvery = 5 * time.Second
-	}
-	return c
-}
-
 // Screen decides what to write. It is pure: each method takes the time and returns the bytes to write.
 // It must not be used by several goroutines at once.
 type Screen struct {
@@ -49,7 +40,10 @@ type Screen struct {
 }
 
 // NewScreen returns an empty screen.
-func NewScreen(cfg Config) *Screen { return &Screen{cfg: cfg.withDefaults()} }
+func NewScreen(cfg Config) *Screen {
+	cfg.RedrawEvery, cfg.LineEvery = cmp.Or(cfg.RedrawEvery, 100*time.Millisecond), cmp.Or(cfg.LineEvery, 5*time.Second)
+	return &Screen{cfg: cfg}
+}
 
 // Control sequences of ECMA-48.
 const (

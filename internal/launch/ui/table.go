@@ -45,24 +45,16 @@ func (t *Table) WriteText(w io.Writer) error {
 // WriteCSV writes comma-separated values. Non-finite numbers are NaN, Infinity and -Infinity. A text that a spreadsheet would
 // interpret as a formula is prefixed with an apostrophe.
 func (t *Table) WriteCSV(w io.Writer) error {
-	cw := csv.NewWriter(w)
-	line := make([]string, len(t.Columns))
-	for i, name := range t.Columns {
-		line[i] = escapeFormula(name)
+	lines := make([][]string, 1+len(t.Rows))
+	for _, name := range t.Columns {
+		lines[0] = append(lines[0], escapeFormula(name))
 	}
-	if err := cw.Write(line); err != nil {
-		return err
-	}
-	for _, row := range t.Rows {
-		for i, c := range row {
-			line[i] = csvCell(c)
-		}
-		if err := cw.Write(line); err != nil {
-			return err
+	for i, row := range t.Rows {
+		for _, c := range row {
+			lines[1+i] = append(lines[1+i], csvCell(c))
 		}
 	}
-	cw.Flush()
-	return cw.Error()
+	return csv.NewWriter(w).WriteAll(lines)
 }
 
 func csvCell(c any) string {

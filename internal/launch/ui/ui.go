@@ -102,7 +102,9 @@ func partsOf(p Progress, rate float64, eta time.Duration) []part {
 	}
 	add(8, rateText(rate))
 	add(7, worldText(p.World))
-	add(5, etaText(eta))
+	if eta > 0 {
+		add(5, "ETA "+Span(eta))
+	}
 	return parts
 }
 
@@ -179,13 +181,6 @@ func worldText(n int) string {
 		return ""
 	}
 	return Plural(n, "node")
-}
-
-func etaText(eta time.Duration) string {
-	if eta <= 0 {
-		return ""
-	}
-	return "ETA " + Span(eta)
 }
 
 // Plural writes a number of things: "1 node", "3 nodes", "4 batches".
