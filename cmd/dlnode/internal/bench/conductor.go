@@ -19,14 +19,19 @@ import (
 
 // Worker describes a worker.
 type Worker struct {
-	Name    string `json:"name"`
-	Addr    string `json:"addr"`
+	Name string `json:"name"`
+	Addr string `json:"addr"`
+	about
+
+	link farAddr
+}
+
+// about is what a worker reports about itself.
+type about struct {
 	Program string `json:"program"`
 	Threads int    `json:"threads"`
 	CPUs    int    `json:"cpus"`
 	Kernels string `json:"kernels"`
-
-	link farAddr
 }
 
 // Conductor sends requests to workers.
@@ -50,7 +55,7 @@ func Conduct(ctx context.Context, workers []Worker, protection *tls.Config, do f
 	}
 	for i, h := range replies {
 		w := &c.Workers[i]
-		if w.Program, w.Threads, w.CPUs, w.Kernels, w.link = h.Program, h.Threads, h.CPUs, h.Kernels, h.Link; w.Program != workers[0].Program {
+		if w.about, w.link = h.about, h.Link; w.Program != workers[0].Program {
 			return fmt.Errorf("%s runs %s, but %s runs %s: all workers must run the same program", workers[0].Name, workers[0].Program, w.Name, w.Program)
 		}
 	}
@@ -81,7 +86,7 @@ type workerError struct {
 }
 
 func (e *workerError) Error() string {
-	if r := (*wire.Error)(nil); errors.As(e.err, &r) && r.Kind == wire.Rejected {
+	if r, ok := errors.AsType[*wire.Error](e.err); ok && r.Kind == wire.Rejected {
 		return e.worker + ": " + r.Message
 	}
 	return e.worker + ": " + e.err.Error()

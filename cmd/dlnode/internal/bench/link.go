@@ -87,27 +87,15 @@ func (f *farEnd) accept() {
 
 // serveFar performs what the first byte requests, until the other end closes the connection.
 func serveFar(c net.Conn) {
-	first := make([]byte, 1)
-	if _, err := io.ReadFull(c, first); err != nil {
-		return
-	}
-	switch first[0] {
-	case echoes:
-		b := make([]byte, echoBytes)
-		for {
-			if _, err := io.ReadFull(c, b); err != nil {
-				return
-			}
-			if _, err := c.Write(b); err != nil {
-				return
-			}
+	b := make([]byte, pieceBytes)
+	_, err := io.ReadFull(c, b[:1])
+	for what := b[0]; err == nil && (what == echoes || what == pours); {
+		if what == echoes {
+			b = b[:echoBytes]
+			_, err = io.ReadFull(c, b)
 		}
-	case pours:
-		b := make([]byte, pieceBytes)
-		for {
-			if _, err := c.Write(b); err != nil {
-				return
-			}
+		if err == nil {
+			_, err = c.Write(b)
 		}
 	}
 }
@@ -166,20 +154,17 @@ const warmTrips = 20
 
 // timed repeats f for a while and returns the quantiles of its time.
 func timed(during time.Duration, f func() error) (Quantiles, error) {
-	for range warmTrips {
-		if err := f(); err != nil {
-			return Quantiles{}, err
-		}
-	}
 	var times []time.Duration
-	for start := time.Now(); len(times) < warmTrips || time.Since(start) < during && len(times) < 20000; {
+	for start := time.Now(); len(times) < 2*warmTrips || time.Since(start) < during && len(times) < warmTrips+20000; {
 		at := time.Now()
 		if err := f(); err != nil {
 			return Quantiles{}, err
 		}
-		times = append(times, time.Since(at))
+		if times = append(times, time.Since(at)); len(times) == warmTrips {
+			start = time.Now()
+		}
 	}
-	return QuantilesOf(times), nil
+	return QuantilesOf(times[warmTrips:]), nil
 }
 
 // dialFar connects to a far end until ctx ends, and sends the key and the first byte.

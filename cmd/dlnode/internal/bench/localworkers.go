@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 )
@@ -65,7 +66,7 @@ func Local(ctx context.Context, cfg LocalConfig, f func(context.Context, *Conduc
 		},
 		Event: func(e supervise.Event) {
 			if e.Kind == supervise.Exited {
-				fail(&diedError{e, lastLine(filepath.Join(dir, e.ID+".log"))})
+				fail(died(e, filepath.Join(dir, e.ID+".log")))
 			}
 		},
 	}, names...)
@@ -88,32 +89,21 @@ func Local(ctx context.Context, cfg LocalConfig, f func(context.Context, *Conduc
 		}
 	}
 	err = Conduct(ctx, workers, nil, f)
-	if died := (*diedError)(nil); err != nil && errors.As(context.Cause(ctx), &died) {
+	if died, ok := errors.AsType[diedError](context.Cause(ctx)); ok && err != nil {
 		return died // f's error is a consequence
 	}
 	return err
 }
 
 // diedError reports how a worker of this machine ended.
-type diedError struct {
-	event supervise.Event
-	last  string // line of its log
-}
+type diedError struct{ error }
 
-func (e *diedError) Error() string {
-	text := fmt.Sprintf("%s %s", e.event.ID, e.event.Exit)
-	if e.last != "" {
-		text += ": " + e.last
+// died returns the error for the exit of a worker, with the last line of its log if there is one.
+func died(e supervise.Event, log string) error {
+	text := fmt.Sprintf("%s %s", e.ID, e.Exit)
+	if b, err := os.ReadFile(log); err == nil {
+		b = bytes.TrimSpace(b)
+		text = strings.TrimSuffix(text+": "+string(b[bytes.LastIndexByte(b, '\n')+1:]), ": ")
 	}
-	return text
-}
-
-// lastLine returns the last line of a log, "" without one.
-func lastLine(path string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return ""
-	}
-	b = bytes.TrimSpace(b)
-	return string(b[bytes.LastIndexByte(b, '\n')+1:])
+	return diedError{errors.New(text)}
 }

@@ -18,11 +18,8 @@ type request struct {
 
 // helloReply describes a worker.
 type helloReply struct {
-	Program string  `json:"program"`
-	Threads int     `json:"threads"`
-	CPUs    int     `json:"cpus"`
-	Kernels string  `json:"kernels"`
-	Link    farAddr `json:"link"`
+	about
+	Link farAddr `json:"link"`
 }
 
 // openRequest makes a worker a rank of a new world, and makes it listen for the others. It leaves its previous world.

@@ -67,26 +67,18 @@ func (r *socketRing) send() {
 	close(r.sent)
 }
 
-func (r *socketRing) write(n int) error {
-	for n > 0 {
-		k := min(n, len(r.to))
-		if _, err := r.right.Write(r.to[:k]); err != nil {
-			return err
-		}
-		n -= k
+func (r *socketRing) write(n int) (err error) {
+	for ; n > 0 && err == nil; n -= len(r.to) {
+		_, err = r.right.Write(r.to[:min(n, len(r.to))])
 	}
-	return nil
+	return err
 }
 
-func (r *socketRing) read(n int) error {
-	for n > 0 {
-		k := min(n, len(r.from))
-		if _, err := io.ReadFull(r.left, r.from[:k]); err != nil {
-			return err
-		}
-		n -= k
+func (r *socketRing) read(n int) (err error) {
+	for ; n > 0 && err == nil; n -= len(r.from) {
+		_, err = io.ReadFull(r.left, r.from[:min(n, len(r.from))])
 	}
-	return nil
+	return err
 }
 
 // do sends and receives what an all-reduce of a vector of so many bytes needs.

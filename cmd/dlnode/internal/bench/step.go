@@ -72,10 +72,7 @@ func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 	for {
 		select {
 		case err := <-ended:
-			if err == nil { // the user has interrupted it
-				err = errors.New("interrupted")
-			}
-			return StepRow{}, err
+			return StepRow{}, cmp.Or(err, errors.New("interrupted")) // by the user, if there is no error
 		case p := <-news:
 			if p.World != cfg.Fleet.Nodes || p.Step < cfg.Warm || first != nil && time.Since(first.at) < cfg.Time {
 				continue
@@ -87,10 +84,7 @@ func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 			continue
 		}
 		stop(errStopped)
-		if left := <-ended; err == nil && left != nil {
-			err = left
-		}
-		if err != nil {
+		if err := cmp.Or(err, <-ended); err != nil {
 			return StepRow{}, err
 		}
 		return stepRow(cfg, first, s)

@@ -82,7 +82,7 @@ var errNoWorld = errors.New("invalid request: this worker has not joined a proce
 func (w *worker) answer(ctx context.Context, r request) (any, error) {
 	switch {
 	case r.Hello != nil:
-		return helloReply{w.cfg.Program, w.cfg.Threads, runtime.NumCPU(), w.cfg.Kernels, w.far.addr()}, nil
+		return helloReply{about{w.cfg.Program, w.cfg.Threads, runtime.NumCPU(), w.cfg.Kernels}, w.far.addr()}, nil
 	case r.Open != nil:
 		w.leave()
 		s, err := openSession(w, r.Open)

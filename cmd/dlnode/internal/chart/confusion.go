@@ -122,7 +122,5 @@ func shade(share float64, right bool) color.Color {
 	if right {
 		full = hue(0)
 	}
-	t := math.Sqrt(share)
-	mix := func(v uint8) uint8 { return uint8(math.Round(255 + t*(float64(v)-255))) }
-	return color.NRGBA{mix(full.R), mix(full.G), mix(full.B), 0xff}
+	return blend(color.NRGBA{0xff, 0xff, 0xff, 0xff}, full, math.Sqrt(share))
 }

@@ -231,14 +231,12 @@ func (p *panel) marks(r *observe.Run, unit float64) {
 
 // worldAt returns the number of nodes of the first step at or after a time, 0 if there is none.
 func worldAt(s *observe.Steps, t float64) int {
-	if s == nil {
-		return 0
+	if s != nil {
+		if i, _ := slices.BinarySearch(s.At, t); i < len(s.At) {
+			return s.World[i]
+		}
 	}
-	i, _ := slices.BinarySearch(s.At, t)
-	if i == len(s.At) {
-		return 0
-	}
-	return s.World[i]
+	return 0
 }
 
 // faults draws a vertical line where a node was lost.

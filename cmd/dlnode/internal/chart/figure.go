@@ -12,11 +12,9 @@ import (
 	"fmt"
 	"image"
 	"image/color"
-	"io"
 	"math"
 	"path/filepath"
 	"sort"
-	"strings"
 
 	"codeberg.org/go-fonts/liberation/liberationsansbold"
 	"codeberg.org/go-fonts/liberation/liberationsansregular"
@@ -47,13 +45,9 @@ var Formats = []string{".svg", ".png"}
 // Save writes the figure to a file, in the format of the file name extension. If it fails, an existing
 // file is unchanged.
 func (p *Figure) Save(path string) error {
-	w, err := p.render(filepath.Ext(path))
-	var file bytes.Buffer
+	content, err := p.render(filepath.Ext(path))
 	if err == nil {
-		_, err = w.WriteTo(&file)
-	}
-	if err == nil {
-		err = files.Replace(path, file.Bytes())
+		err = files.Replace(path, content)
 	}
 	if err != nil {
 		return fmt.Errorf("saving %s: %w", path, err)
@@ -62,34 +56,28 @@ func (p *Figure) Save(path string) error {
 }
 
 // Image rasterizes the figure.
-func (p *Figure) Image() image.Image {
-	c := vgimg.NewWith(vgimg.UseWH(p.width, p.height), vgimg.UseDPI(96))
+func (p *Figure) Image() image.Image { return p.raster(96).Image() }
+
+func (p *Figure) raster(dpi int) *vgimg.Canvas {
+	c := vgimg.NewWith(vgimg.UseWH(p.width, p.height), vgimg.UseDPI(dpi))
 	p.paint(draw.New(c))
-	return c.Image()
+	return c
 }
 
-func (p *Figure) render(ext string) (io.WriterTo, error) {
+func (p *Figure) render(ext string) ([]byte, error) {
+	var file bytes.Buffer
 	switch ext {
 	case ".svg":
 		c := vgsvg.New(p.width, p.height)
 		p.paint(draw.New(c))
-		return substitutes(c)
+		_, err := c.WriteTo(&file)
+		const ours = "font-family:Liberation Sans" // followed by common fonts of the same widths, for machines without it
+		return bytes.ReplaceAll(file.Bytes(), []byte(ours+";"), []byte(ours+",Arial,Helvetica,sans-serif;")), err
 	case ".png":
-		c := vgimg.NewWith(vgimg.UseWH(p.width, p.height), vgimg.UseDPI(dpi))
-		p.paint(draw.New(c))
-		return vgimg.PngCanvas{Canvas: c}, nil
+		_, err := vgimg.PngCanvas{Canvas: p.raster(dpi)}.WriteTo(&file)
+		return file.Bytes(), err
 	}
 	return nil, fmt.Errorf("the extension %q is not supported (want .svg or .png)", ext)
-}
-
-// substitutes adds common fonts of the same widths to the SVG file, for machines without Liberation Sans.
-func substitutes(c *vgsvg.Canvas) (io.WriterTo, error) {
-	var b bytes.Buffer
-	if _, err := c.WriteTo(&b); err != nil {
-		return nil, err
-	}
-	const ours = "font-family:Liberation Sans;"
-	return strings.NewReader(strings.ReplaceAll(b.String(), ours, "font-family:Liberation Sans,Arial,Helvetica,sans-serif;")), nil
 }
 
 func (p *Figure) paint(c draw.Canvas) {

@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -22,20 +23,18 @@ func (g *search) parameters() *Figure {
 	}
 	var panels []*panel
 	for _, e := range effects[:min(maxPanels, len(effects))] {
-		i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == e.Param })
-		panels = append(panels, g.effect(i, e))
+		panels = append(panels, g.effect(e))
 	}
 	entries := append(g.legend(), entry{text: "expected " + g.word() + ", averaged over the other parameters", colour: hue(1)})
 	return page("Effect and importance of each parameter", entries, panels, 3, panelWidth, panelHeight)
 }
 
-func (g *search) effect(i int, e tune.Effect) *panel {
-	q := &g.Params[i]
-	p := newPanel(fmt.Sprintf("%s: %.0f %%", fit(sans(10, true, ink), g.ShortNames()[i], 0.8*panelWidth), 100*e.Importance), "", false, false)
-	at := axisOf(q)
+func (g *search) effect(e tune.Effect) *panel {
+	at := g.axisOf(e.Param)
+	p := newPanel(fmt.Sprintf("%s: %.0f %%", fit(sans(10, true, ink), at.title, 0.8*panelWidth), 100*e.Importance), "", false, false)
 	seen := map[float64]int{}
 	for _, r := range g.all {
-		if x, ok := r.Values[q.Name]; ok && r.State != tune.Paused {
+		if x, ok := r.Values[at.Name]; ok && r.State != tune.Paused {
 			style, y := g.mark(r)
 			style.Radius *= 0.8
 			where := at.place(x)
@@ -51,7 +50,7 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 	for i, x := range e.Values {
 		points = append(points, point{X: at.place(x), Y: e.Scores[i]})
 	}
-	if q.Kind == tune.Choice && !q.Ordered { // no line between categories
+	if at.Kind == tune.Choice && !at.Ordered { // no line between categories
 		for _, b := range points {
 			p.line([]point{{X: b.X - 0.3, Y: b.Y}, {X: b.X + 0.3, Y: b.Y}}, hue(1), false)
 		}
@@ -67,19 +66,22 @@ func (g *search) effect(i int, e tune.Effect) *panel {
 // few values.
 type paramAxis struct {
 	*tune.Param
+	title     string
 	low, high float64
 }
 
 // fewValues is the maximum number of values that are evenly spaced.
 const fewValues = 8
 
-func axisOf(p *tune.Param) paramAxis {
-	a := paramAxis{Param: p}
+// axisOf returns the axis of the parameter with a name.
+func (g *search) axisOf(name string) paramAxis {
+	i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == name })
+	a := paramAxis{Param: &g.Params[i], title: g.ShortNames()[i]}
 	if a.few() {
-		a.low, a.high = -0.5, float64(p.Levels())-0.5
+		a.low, a.high = -0.5, float64(a.Levels())-0.5
 		return a
 	}
-	low, high := a.place(p.Min), a.place(p.Max)
+	low, high := a.place(a.Min), a.place(a.Max)
 	room := (high - low) * 0.04
 	a.low, a.high = low-room, high+room
 	return a
@@ -98,19 +100,11 @@ func (a paramAxis) place(x float64) float64 {
 	case a.few() && a.Log && a.Step > 0:
 		return math.Round(math.Log(x/a.Min) / math.Log(a.Step))
 	case a.few():
-		return (x - a.Min) / max(a.Step, a.unitStep())
+		return (x - a.Min) / cmp.Or(a.Step, 1)
 	case a.Log:
 		return math.Log10(x)
 	}
 	return x
-}
-
-// unitStep is the spacing of the values if the parameter has no step.
-func (a paramAxis) unitStep() float64 {
-	if a.Step > 0 {
-		return 0
-	}
-	return 1
 }
 
 // ticks returns at most about n ticks.
@@ -130,7 +124,7 @@ func (a paramAxis) ticks(n int) (ticks []tick) {
 		case a.Log && a.Step > 0:
 			x = a.Min * math.Pow(a.Step, x)
 		default:
-			x = a.Min + x*max(a.Step, a.unitStep())
+			x = a.Min + x*cmp.Or(a.Step, 1)
 		}
 		ticks = append(ticks, tick{Value: float64(i), Label: fit(sans(9, false, ink), a.label(x), vg.Length(panelWidth-50)/vg.Length(min(levels, n)))})
 	}
@@ -169,16 +163,14 @@ func (g *search) parallel() *Figure {
 	if len(g.scored) < 2 || len(g.Params) == 0 {
 		return nil
 	}
-	var params []axis
-	for i, name := range g.ShortNames() {
-		params = append(params, axis{axisOf(&g.Params[i]), name})
+	var params []paramAxis
+	for _, p := range g.Params {
+		params = append(params, g.axisOf(p.Name))
 	}
 	if effects := g.Effects(g.all); len(params) > maxPanels && len(effects) > 0 {
-		all := params
 		params = nil
 		for _, e := range effects[:maxPanels] {
-			i := slices.IndexFunc(g.Params, func(p tune.Param) bool { return p.Name == e.Param })
-			params = append(params, all[i])
+			params = append(params, g.axisOf(e.Param))
 		}
 	}
 	width := vg.Length(max(560, 130*(len(params)+1)))
@@ -192,14 +184,8 @@ func (g *search) parallel() *Figure {
 // besideAxes is the width on the left of the first axis.
 const besideAxes = 60
 
-// axis is one axis of a parallel coordinates plot.
-type axis struct {
-	paramAxis
-	title string
-}
-
 // drawParallel draws the axes in a canvas from its left to its right end.
-func (g *search) drawParallel(c draw.Canvas, params []axis) {
+func (g *search) drawParallel(c draw.Canvas, params []paramAxis) {
 	apart := (c.Max.X - c.Min.X) / vg.Length(len(params))
 	height := func(share float64) vg.Length { return c.Min.Y + (c.Max.Y-c.Min.Y)*vg.Length(share) }
 	best, _ := g.inside(g.scored[0].Score)
@@ -243,7 +229,7 @@ func (g *search) drawParallel(c draw.Canvas, params []axis) {
 var axisStyle = draw.LineStyle{Color: faint, Width: 0.8}
 
 // parallelAxis draws the axis of a parameter with its values. Adjacent titles are staggered.
-func parallelAxis(c draw.Canvas, at *axis, x, apart vg.Length, upper bool) {
+func parallelAxis(c draw.Canvas, at *paramAxis, x, apart vg.Length, upper bool) {
 	c.StrokeLine2(axisStyle, x, c.Min.Y, x, c.Max.Y)
 	top := c.Max.Y + 12
 	if upper {

@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"image/color"
@@ -51,13 +52,10 @@ func newSearch(s *tune.Search, results []tune.Result) *search {
 		}
 	}
 	slices.SortStableFunc(g.scored, func(a, b tune.Result) int {
-		switch {
-		case s.Objective.Better(a.Score, b.Score):
-			return -1
-		case s.Objective.Better(b.Score, a.Score):
-			return 1
+		if s.Objective.Maximize {
+			a, b = b, a
 		}
-		return 0
+		return cmp.Compare(a.Score, b.Score)
 	})
 	if len(g.scored) > 0 {
 		best := g.scored[0]
@@ -178,7 +176,11 @@ func tone(share float64) color.NRGBA {
 	stops := []color.NRGBA{{0xd8, 0xd8, 0xd8, 0xff}, {0x9e, 0xc4, 0xdf, 0xff}, {0x00, 0x72, 0xb2, 0xff}, {0x08, 0x2a, 0x4d, 0xff}}
 	at := max(0, min(1, share)) * float64(len(stops)-1)
 	i := min(int(at), len(stops)-2)
-	mix := func(a, b uint8) uint8 { return uint8(math.Round(float64(a) + (at-float64(i))*(float64(b)-float64(a)))) }
-	a, b := stops[i], stops[i+1]
+	return blend(stops[i], stops[i+1], at-float64(i))
+}
+
+// blend returns the color at a fraction t of the way from a to b.
+func blend(a, b color.NRGBA, t float64) color.NRGBA {
+	mix := func(a, b uint8) uint8 { return uint8(math.Round(float64(a) + t*(float64(b)-float64(a)))) }
 	return color.NRGBA{mix(a.R, b.R), mix(a.G, b.G), mix(a.B, b.B), 0xff}
 }
