@@ -1,11 +1,6 @@
 package tune
 
-import (
-	"encoding/json"
-	"fmt"
-
-	"github.com/dlnode/dlnode/job"
-)
+import "github.com/dlnode/dlnode/job"
 
 // Name returns the name of the job, or "" if the search file sets none.
 func (s *Search) Name() string {
@@ -45,11 +40,7 @@ func (s *Search) summary() []byte {
 	for _, name := range []string{"checkpoint", "min_nodes"} { // they do not affect results
 		delete(out, name)
 	}
-	b, err := json.Marshal(out)
-	if err != nil {
-		panic(fmt.Sprintf("tune: summary: %v", err)) // it contains only strings and numbers
-	}
-	return b
+	return encode(out)
 }
 
 // plain converts a value of the search file for JSON encoding.

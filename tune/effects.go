@@ -116,17 +116,12 @@ func (s *Search) point(v Values) []float64 {
 
 // drawn returns quasi-random point i, with one parameter set to fixed. Only that parameter and its dependents vary with fixed.
 func (s *Search) drawn(i int, fixed string, value float64) Values {
-	v := Values{}
-	for k := range s.Params {
-		switch p := &s.Params[k]; {
-		case !p.Active(v):
-		case p.Name == fixed:
-			v[p.Name] = value
-		default:
-			v[p.Name] = p.value(rng.Unit64(rng.New(1, rng.Tune, uint64(i), uint64(k), 0).Uint64(0)))
+	return s.assign(func(k int, p *Param) float64 {
+		if p.Name == fixed {
+			return value
 		}
-	}
-	return v
+		return p.value(rng.Unit64(rng.New(1, rng.Tune, uint64(i), uint64(k), 0).Uint64(0)))
+	})
 }
 
 // across returns values over the whole range of the parameter, in ascending order.

@@ -105,10 +105,13 @@ func (r Result) equal(o Result) bool {
 func (r Result) Ended() bool { return r.State != Paused }
 
 // Canonical returns the unique JSON encoding of a result.
-func (r Result) Canonical() []byte {
-	b, err := json.Marshal(r)
+func (r Result) Canonical() []byte { return encode(r) } // Check and Outcome reject non-finite numbers
+
+// encode returns the JSON of a value that consists of strings and finite numbers.
+func encode(v any) []byte {
+	b, err := json.Marshal(v)
 	if err != nil {
-		panic(fmt.Sprintf("tune: result of trial %d: %v", r.Trial, err)) // Check and Outcome reject non-finite numbers
+		panic("tune: " + err.Error())
 	}
 	return b
 }
@@ -138,15 +141,8 @@ func (r Result) Check() error {
 }
 
 func (r Result) finite() bool {
-	if !finite(r.Score) {
-		return false
-	}
-	for _, x := range r.Values {
-		if !finite(x) {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(r.Curve, func(x float64) bool { return !finite(x) })
+	all := slices.AppendSeq(append([]float64{r.Score}, r.Curve...), maps.Values(r.Values))
+	return len(finiteOnes(all)) == len(all)
 }
 
 // Outcome returns the result of a trial that has ended or is paused. curve holds the objective after each epoch. If it contains
@@ -174,10 +170,7 @@ func Failure(trial int, v Values, reason string) Result {
 func (s *Search) Ranking(results []Result) []Result {
 	out := slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return r.State == Failed || len(r.Curve) == 0 })
 	slices.SortFunc(out, func(a, b Result) int {
-		better := cmp.Compare(a.Score, b.Score)
-		if s.Objective.Maximize {
-			better = -better
-		}
+		better := cmp.Compare(s.cost(a.Score), s.cost(b.Score))
 		return cmp.Or(cmp.Compare(min(a.State, Stopped), min(b.State, Stopped)), better, cmp.Compare(a.Trial, b.Trial))
 	})
 	return out

@@ -10,7 +10,7 @@ import (
 
 // gp proposes the points with the highest expected improvement under a Gaussian process (Jones et al.: "Efficient global
 // optimization of expensive black-box functions", 1998). The best proposal is first.
-func (s *Search) gp(t int, h *history) []Values {
+func (s *Search) gp(t int, h *history) []proposal {
 	m := s.model(h)
 	if m == nil {
 		return nil
@@ -25,17 +25,11 @@ func (s *Search) gp(t int, h *history) []Values {
 			starts = append(starts, c.judge(c.near(m.values[i], 0.1)))
 		}
 	}
-	slices.SortStableFunc(starts, func(a, b proposal) int { return cmp.Compare(b.gain, a.gain) })
-	starts = starts[:min(len(starts), acquireStarts)]
+	starts = bestFirst(starts)[:acquireStarts]
 	for i := range starts {
 		starts[i] = c.climb(starts[i])
 	}
-	slices.SortStableFunc(starts, func(a, b proposal) int { return cmp.Compare(b.gain, a.gain) })
-	out := make([]Values, len(starts))
-	for i := range starts {
-		out[i] = starts[i].Values
-	}
-	return out
+	return bestFirst(starts)
 }
 
 const (
@@ -44,10 +38,16 @@ const (
 	acquireSteps  = 150 // steps of a local search, plus 50 per parameter
 )
 
-// proposal is a candidate with the logarithm of its expected improvement.
+// proposal is a candidate with its merit. For gp, that is the logarithm of its expected improvement.
 type proposal struct {
 	Values
 	gain float64
+}
+
+// bestFirst sorts proposals in place.
+func bestFirst(all []proposal) []proposal {
+	slices.SortStableFunc(all, func(a, b proposal) int { return cmp.Compare(b.gain, a.gain) })
+	return all
 }
 
 // climber maximizes the expected improvement by hill climbing.
@@ -81,32 +81,22 @@ func (c *climber) climb(p proposal) proposal {
 
 // near returns values that differ from v in some parameters, by about width.
 func (c *climber) near(v Values, width float64) Values {
-	out := Values{}
-	n := len(c.s.Params)
-	only := -1
+	n, only := len(c.s.Params), -1
 	if c.unit() < 0.3 {
 		only = int(c.unit() * float64(n))
 	}
-	for i := range c.s.Params {
-		p := &c.s.Params[i]
-		if !p.Active(out) {
-			continue
-		}
-		x, had := v[p.Name]
-		switch {
-		case !had:
-			out[p.Name] = p.value(c.unit())
-		case only >= 0 && only != i:
-			out[p.Name] = x
-		case p.nominal():
-			if out[p.Name] = x; only == i || c.unit() < 1/float64(2*n) {
-				out[p.Name] = p.value(c.unit())
-			}
+	return c.s.assign(func(i int, p *Param) float64 {
+		switch x, had := v[p.Name]; {
+		case had && only >= 0 && only != i:
+			return x
+		case had && !p.nominal():
+			return c.step(p, x, width)
+		case !had || only == i || c.unit() < 1/float64(2*n):
+			return p.value(c.unit())
 		default:
-			out[p.Name] = c.step(p, x, width)
+			return x
 		}
-	}
-	return out
+	})
 }
 
 // step perturbs a number. A discrete parameter with few values moves by at least one level, if at all.

@@ -1,7 +1,7 @@
 package tune
 
 import (
-	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
@@ -40,17 +40,9 @@ func permuted(s rng.Stream, n, i int) int {
 // primes are the bases of the dimensions.
 var primes = firstPrimes(maxParams)
 
-func firstPrimes(n int) []int {
-	var out []int
+func firstPrimes(n int) (out []int) {
 	for k := 2; len(out) < n; k++ {
-		isPrime := true
-		for _, p := range out {
-			if p > int(math.Sqrt(float64(k))) {
-				break
-			}
-			isPrime = isPrime && k%p != 0
-		}
-		if isPrime {
+		if !slices.ContainsFunc(out, func(p int) bool { return k%p == 0 }) {
 			out = append(out, k)
 		}
 	}

@@ -1,9 +1,7 @@
 package tune
 
 import (
-	"cmp"
 	"math"
-	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/rng"
@@ -23,7 +21,7 @@ const (
 
 // density is a mixture of kernels and a uniform prior.
 type density struct {
-	params []Param
+	search *Search
 	at     []Values
 	width  float64
 }
@@ -31,25 +29,20 @@ type density struct {
 func (s *Search) density(at []Values) *density {
 	n := float64(len(at) + 1)
 	width := tpeWidth * fmath.Pow(n, -1/float64(len(s.Params)+4))
-	return &density{s.Params, at, max(width, 1/min(100, n+1)/2)}
+	return &density{s, at, max(width, 1/min(100, n+1)/2)}
 }
 
 // tpe returns proposals, the best one first.
-func (s *Search) tpe(t int, h *history) []Values {
-	type scored struct {
-		Values
-		score float64
-	}
-	var seen []scored
+func (s *Search) tpe(t int, h *history) []proposal {
+	var seen []proposal
 	for i, y := range h.scores {
 		if !math.IsNaN(y) && h.values[i] != nil {
-			seen = append(seen, scored{h.values[i], y})
+			seen = append(seen, proposal{h.values[i], -y})
 		}
 	}
-	slices.SortStableFunc(seen, func(a, b scored) int { return cmp.Compare(a.score, b.score) })
 	split := min((len(seen)+9)/10, 25)
 	var good, bad []Values
-	for i, one := range seen {
+	for i, one := range bestFirst(seen) {
 		if i < split {
 			good = append(good, one.Values)
 		} else {
@@ -62,47 +55,34 @@ func (s *Search) tpe(t int, h *history) []Values {
 		}
 	}
 	l, g := s.density(good), s.density(bad)
-	out := make([]scored, tpeCandidates)
+	out := make([]proposal, tpeCandidates)
 	for i := range out {
 		v := l.draw(rng.New(s.Seed, rng.Tune, uint64(t), 1<<40, uint64(i)))
-		out[i] = scored{v, l.log(v) - g.log(v)}
+		out[i] = proposal{v, l.log(v) - g.log(v)}
 	}
-	slices.SortStableFunc(out, func(a, b scored) int { return cmp.Compare(b.score, a.score) })
-	values := make([]Values, len(out))
-	for i := range out {
-		values[i] = out[i].Values
-	}
-	return values
+	return bestFirst(out)
 }
 
 // draw samples from the density.
 func (d *density) draw(s rng.Stream) Values {
-	kernel := int(rng.Unit64(s.Uint64(0)) * float64(len(d.at)+1))
-	v := Values{}
-	for i := range d.params {
-		p := &d.params[i]
-		if !p.Active(v) {
-			continue
-		}
-		u := rng.Unit64(s.Uint64(uint64(2*i + 1)))
-		center, there := 0.0, false
-		if kernel < len(d.at) {
-			center, there = d.at[kernel][p.Name]
-		}
-		switch {
-		case !there:
-			v[p.Name] = p.value(u)
-		case p.nominal():
-			if stay := d.stay(p); u < stay {
-				v[p.Name] = center
-			} else {
-				v[p.Name] = p.value((u - stay) / (1 - stay))
-			}
-		default:
-			v[p.Name] = p.value(logistic{p.unit(center), d.widthOf(p)}.quantile(u))
-		}
+	var kernel Values // nil for the prior
+	if k := int(rng.Unit64(s.Uint64(0)) * float64(len(d.at)+1)); k < len(d.at) {
+		kernel = d.at[k]
 	}
-	return v
+	return d.search.assign(func(i int, p *Param) float64 {
+		u := rng.Unit64(s.Uint64(uint64(2*i + 1)))
+		center, there := kernel[p.Name]
+		switch stay := d.stay(p); {
+		case !there:
+			return p.value(u)
+		case !p.nominal():
+			return p.value(logistic{p.unit(center), d.widthOf(p)}.quantile(u))
+		case u < stay:
+			return center
+		default:
+			return p.value((u - stay) / (1 - stay))
+		}
+	})
 }
 
 // log returns the logarithm of the density at v.
@@ -110,8 +90,8 @@ func (d *density) log(v Values) float64 {
 	sum := 1.0
 	for _, at := range d.at {
 		product := 1.0
-		for i := range d.params {
-			p := &d.params[i]
+		for i := range d.search.Params {
+			p := &d.search.Params[i]
 			x, here := v[p.Name]
 			center, there := at[p.Name]
 			switch {

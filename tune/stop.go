@@ -2,6 +2,7 @@ package tune
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -156,9 +157,12 @@ func (s *Search) ladder(n int) []int {
 	return out
 }
 
+// halves reports whether the stopping rule is a form of successive halving.
+func (s *Search) halves() bool { return s.Stop == "halving" || s.Stop == "hyperband" }
+
 // rungs returns the epochs after which trial t is compared, followed by the full training length.
 func (s *Search) rungs(t int) []int {
-	if s.Stop != "halving" && s.Stop != "hyperband" {
+	if !s.halves() {
 		return []int{s.Epochs}
 	}
 	return s.groupOf(t).rungs
@@ -166,7 +170,7 @@ func (s *Search) rungs(t int) []int {
 
 // wholeBrackets rounds a number of trials up so that the last bracket is complete.
 func (s *Search) wholeBrackets(trials int) int {
-	if s.Stop != "halving" && s.Stop != "hyperband" {
+	if !s.halves() {
 		return trials
 	}
 	g := s.groupOf(trials - 1)
@@ -203,14 +207,11 @@ func (s *Search) halve(t, epochs int, results map[int]Result) (Decision, []Need)
 
 // compare orders two results by their best score within a number of epochs, better first. Failed trials come last.
 func (s *Search) compare(a, b Result, epochs int) int {
-	x, okA := s.Objective.Best(a.Curve[:min(epochs, len(a.Curve))])
-	y, okB := s.Objective.Best(b.Curve[:min(epochs, len(b.Curve))])
-	okA, okB = okA && a.State != Failed, okB && b.State != Failed
-	switch {
-	case okA && okB && x != y && s.Objective.Better(x, y), okA && !okB:
-		return -1
-	case okA && okB && x != y, okB && !okA:
-		return 1
+	cost := func(r Result) float64 {
+		if score, ok := s.Objective.Best(r.Curve[:min(epochs, len(r.Curve))]); ok && r.State != Failed {
+			return s.cost(score)
+		}
+		return math.Inf(1)
 	}
-	return cmp.Compare(a.Trial, b.Trial)
+	return cmp.Or(cmp.Compare(cost(a), cost(b)), cmp.Compare(a.Trial, b.Trial))
 }

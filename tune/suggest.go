@@ -97,7 +97,7 @@ func (s *Search) method(t int) string {
 	switch {
 	case s.Method != "auto" && s.Method != "":
 		return s.Method
-	case s.Stop == "halving" || s.Stop == "hyperband":
+	case s.halves():
 		return "halton"
 	case t > manyTrials:
 		return "tpe"
@@ -117,9 +117,9 @@ func (s *Search) next(t int, h *history) Values {
 		if method == "tpe" {
 			propose = s.tpe
 		}
-		for _, v := range propose(t, h) {
-			if fits(v) {
-				return v
+		for _, p := range propose(t, h) {
+			if fits(p.Values) {
+				return p.Values
 			}
 		}
 	}
@@ -170,10 +170,15 @@ func (s *Search) random(t, attempt int) Values {
 
 // pick returns the value at a position in [0, 1] for each active parameter.
 func (s *Search) pick(place func(i int) float64) Values {
+	return s.assign(func(i int, p *Param) float64 { return p.value(place(i)) })
+}
+
+// assign returns a value for each parameter that is active with the values before it.
+func (s *Search) assign(value func(i int, p *Param) float64) Values {
 	v := Values{}
 	for i := range s.Params {
 		if p := &s.Params[i]; p.Active(v) {
-			v[p.Name] = p.value(place(i))
+			v[p.Name] = value(i, p)
 		}
 	}
 	return v

@@ -2,6 +2,7 @@ package tune
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -108,10 +109,7 @@ func (s *Search) JobFile(v Values) ([]byte, error) {
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)
 	enc.SetIndent(2)
-	if err := enc.Encode(s.space.tree(s, v)); err != nil {
-		return nil, fmt.Errorf("tune: job file: %w", err)
-	}
-	if err := enc.Close(); err != nil {
+	if err := cmp.Or(enc.Encode(s.space.tree(s, v)), enc.Close()); err != nil {
 		return nil, fmt.Errorf("tune: job file: %w", err)
 	}
 	return text.Bytes(), nil

@@ -2,8 +2,6 @@ package tune
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,12 +58,7 @@ func (s *Search) imply() error {
 	if s.space.field("outputs") != nil {
 		return s.objectiveOfOutputs(metric)
 	}
-	numbers := []string{"loss"}
-	for _, m := range nn.Metrics() {
-		if m != nn.ConfusionMatrix {
-			numbers = append(numbers, m)
-		}
-	}
+	numbers := slices.DeleteFunc(append([]string{"loss"}, nn.Metrics()...), func(m string) bool { return m == nn.ConfusionMatrix })
 	if !slices.Contains(numbers, metric) {
 		return s.unknownObjective(metric, numbers)
 	}
@@ -202,14 +195,10 @@ func (s *Search) probe(p *Param) ([][]byte, *job.Error) {
 
 // probes returns the bounds of a range, or all choices.
 func (p *Param) probes() []float64 {
-	if p.Kind != Choice {
-		return []float64{p.value(0), p.value(1)}
+	if p.Kind == Choice {
+		return p.spread(false)
 	}
-	out := make([]float64, len(p.Choices))
-	for i := range out {
-		out[i] = float64(i)
-	}
-	return out
+	return []float64{p.value(0), p.value(1)}
 }
 
 // with returns values in which p is x and every other parameter is at the given position in [0, 1].
@@ -285,7 +274,7 @@ func (s *Search) first(p *Param, x float64, err error) *job.Error {
 func (s *Search) ID() string { return s.id }
 
 func (s *Search) identify(jobs []byte, constraints []string) string {
-	text, err := json.Marshal(struct {
+	text := encode(struct {
 		Version      int
 		Jobs         []byte
 		Params       []Param
@@ -295,9 +284,5 @@ func (s *Search) identify(jobs []byte, constraints []string) string {
 		Seed         uint64
 		Constraints  []string
 	}{2, jobs, s.Params, s.Objective, s.Method, s.Stop, s.Lag, s.Seed, constraints})
-	if err != nil {
-		panic("tune: " + err.Error()) // these are all plain values
-	}
-	sum := sha256.Sum256(text)
-	return hex.EncodeToString(sum[:])
+	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
