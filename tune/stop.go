@@ -207,11 +207,11 @@ func (s *Search) halve(t, epochs int, results map[int]Result) (Decision, []Need)
 
 // compare orders two results by their best score within a number of epochs, better first. Failed trials come last.
 func (s *Search) compare(a, b Result, epochs int) int {
-	cost := func(r Result) float64 {
+	merit := func(r Result) float64 {
 		if score, ok := s.Objective.Best(r.Curve[:min(epochs, len(r.Curve))]); ok && r.State != Failed {
-			return s.cost(score)
+			return -s.cost(score)
 		}
-		return math.Inf(1)
+		return math.NaN() // less than any number, for cmp.Compare
 	}
-	return cmp.Or(cmp.Compare(cost(a), cost(b)), cmp.Compare(a.Trial, b.Trial))
+	return cmp.Or(cmp.Compare(merit(b), merit(a)), cmp.Compare(a.Trial, b.Trial))
 }
