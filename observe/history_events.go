@@ -75,23 +75,21 @@ func (all *events) add(node string, r *journal.Record) {
 }
 
 // forget removes the oldest checkpoint if there are too many.
-func (all *events) forget(newest Event) {
+func (all events) forget(newest Event) {
 	if newest.Kind != string(report.EventCheckpoint) {
 		return
 	}
-	var old *event
-	n := 0
-	for _, e := range *all {
-		if e.Kind == newest.Kind {
-			n++
-			if old == nil || e.Step < old.Step {
-				old = e
-			}
-		}
+	if same := all.byKind()[newest.Kind]; len(same) > maxCheckpoints {
+		delete(all, slices.MinFunc(same, func(a, b *event) int { return cmp.Compare(a.Step, b.Step) }).ID)
 	}
-	if n > maxCheckpoints {
-		delete(*all, old.ID)
+}
+
+func (all events) byKind() map[string][]*event {
+	kinds := map[string][]*event{}
+	for _, e := range all {
+		kinds[e.Kind] = append(kinds[e.Kind], e)
 	}
+	return kinds
 }
 
 // thin periodically removes the older half of each kind that has too many events.
@@ -99,11 +97,7 @@ func (all events) thin() {
 	if len(all)%maxEvents != 0 {
 		return
 	}
-	kinds := map[string][]*event{}
-	for _, e := range all {
-		kinds[e.Kind] = append(kinds[e.Kind], e)
-	}
-	for _, same := range kinds {
+	for _, same := range all.byKind() {
 		if len(same) < maxEvents {
 			continue
 		}

@@ -70,8 +70,7 @@ func (h *History) summary(clock clock) Run {
 	r.Progress = h.progress(clock, r.State)
 	r.Nodes = h.nodes(r.State, r.Progress)
 	if r.State == finished {
-		result := h.result
-		r.Result = &result
+		r.Result = new(h.result)
 	}
 	return r
 }

@@ -32,8 +32,8 @@ func NewFiles(dir string) *Files { return &Files{dir, map[string]file{}} }
 func (f *Files) Read() (Results, error) {
 	var all Results
 	var bad error
-	for _, pattern := range []string{FileName, filepath.Join("*", FileName)} {
-		paths, err := fs.Glob(os.DirFS(f.dir), filepath.ToSlash(pattern))
+	for _, pattern := range []string{FileName, "*/" + FileName} {
+		paths, err := fs.Glob(os.DirFS(f.dir), pattern)
 		bad = errors.Join(bad, err)
 		for _, path := range paths {
 			r, err := f.read(filepath.Join(f.dir, filepath.FromSlash(path)))

@@ -34,7 +34,6 @@ func next(text *dataset.Windows, out, y []float32) (a observe.Answer) {
 		a.Output = append(a.Output, observe.Choice{Class: token(id), Value: rounded(last[id])})
 	}
 	want := int(y[len(y)-1])
-	right := likely[0] == want
-	a.Label, a.Right = token(want), &right
+	a.Label, a.Right = token(want), new(likely[0] == want)
 	return a
 }

@@ -126,8 +126,7 @@ func (o *output) answer(out, y []float32) observe.Answer {
 	for _, c := range o.choices(out, maxClasses) {
 		a.Output = append(a.Output, observe.Choice{Class: o.className(c.Class), Value: rounded(c.Probability)})
 	}
-	right := o.choices(out, 1)[0].Class == class
-	a.Right = &right
+	a.Right = new(o.choices(out, 1)[0].Class == class)
 	return a
 }
 

@@ -48,7 +48,11 @@ func openLog(dir string, newChecker func() checker) (*log, error) {
 	if err != nil {
 		return nil, err
 	}
-	rejected, err := l.inspect(files, newChecker())
+	rejected := false
+	err = l.filter(files, newChecker(), func(_ event, _ []byte, keep bool) error {
+		rejected = rejected || !keep
+		return nil
+	})
 	if err == nil && rejected {
 		err = l.rewrite(files, newChecker())
 	}
@@ -81,18 +85,15 @@ func (l *log) current() ([]string, error) {
 	return files, nil
 }
 
-// inspect records the events to keep, and reports whether any must be removed.
-func (l *log) inspect(files []string, check checker) (rejected bool, err error) {
+// filter reads all events anew, and passes each to f with the result of keep.
+func (l *log) filter(files []string, check checker, f func(e event, message []byte, keep bool) error) error {
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
-	for _, f := range files {
-		if err := readEvents(f, func(e event, _ []byte) error {
-			rejected = !l.keep(e, check) || rejected
-			return nil
-		}); err != nil {
-			return false, err
+	for _, file := range files {
+		if err := readEvents(file, func(e event, message []byte) error { return f(e, message, l.keep(e, check)) }); err != nil {
+			return err
 		}
 	}
-	return rejected, nil
+	return nil
 }
 
 // keep reports whether to keep an event, and records it if so.
@@ -126,22 +127,16 @@ func (l *log) rewrite(files []string, check checker) error {
 	if err := l.create(draft); err != nil {
 		return err
 	}
-	l.last, l.losses = map[string]int64{}, map[int64]float32{}
 	l.write(appendBytes(appendVarint(nil, 2, 0), 7, appendVarint(nil, 1, sessionStart)))
-	var err error
-	for _, f := range files {
-		if err == nil {
-			err = readEvents(f, func(e event, message []byte) error {
-				if !e.starts && l.keep(e, check) {
-					l.write(message)
-				}
-				if len(l.unsent) < maxUnsent {
-					return nil
-				}
-				return l.flush()
-			})
+	err := l.filter(files, check, func(e event, message []byte, keep bool) error {
+		if keep && !e.starts {
+			l.write(message)
 		}
-	}
+		if len(l.unsent) < maxUnsent {
+			return nil
+		}
+		return l.flush()
+	})
 	if err = errors.Join(err, l.close()); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@
 package tensorboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"image"
@@ -82,9 +83,7 @@ type Writer struct {
 
 // New returns a Writer. It does not touch any file before the node is ready.
 func New(cfg Config) *Writer {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	return &Writer{cfg: cfg, journal: journal.NewLosses(filepath.Join(cfg.Dir, journal.FileName))}
 }
 

@@ -1,7 +1,7 @@
 package web
 
 import (
-	"crypto"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/sha256"
@@ -11,7 +11,6 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"math/big"
 	"net"
 	"time"
@@ -87,20 +86,7 @@ func (a *authority) issue(host string, now time.Time) (*tls.Certificate, error) 
 	return &tls.Certificate{Certificate: [][]byte{der, a.cert.Raw}, PrivateKey: a.page}, err
 }
 
-// sign signs a certificate. The authority signs its own, too.
+// sign signs a certificate. The authority signs its own, too. Without a source of randomness, the signature is deterministic (RFC 6979).
 func (a *authority) sign(template *x509.Certificate, public *ecdsa.PublicKey) ([]byte, error) {
-	parent := a.cert
-	if parent == nil {
-		parent = template
-	}
-	return x509.CreateCertificate(nil, template, parent, public, deterministicSigner{a.key})
-}
-
-// deterministicSigner produces deterministic signatures.
-type deterministicSigner struct{ key *ecdsa.PrivateKey }
-
-func (s deterministicSigner) Public() crypto.PublicKey { return s.key.Public() }
-
-func (s deterministicSigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
-	return s.key.Sign(nil, digest, opts)
+	return x509.CreateCertificate(nil, template, cmp.Or(a.cert, template), public, a.key)
 }

@@ -79,10 +79,9 @@ func newEpochs(from, to []observe.Epoch) (added []observe.Epoch) {
 		for len(from) > 0 && from[0].Number < e.Number {
 			from = from[1:]
 		}
-		if len(from) > 0 && sameEpoch(from[0], e) {
-			continue
+		if len(from) == 0 || !sameEpoch(from[0], e) {
+			added = append(added, e)
 		}
-		added = append(added, e)
 	}
 	return added
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -101,22 +100,14 @@ func (f *feed) renew(to observe.Update, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.current {
-		f.add(b)
+		f.lines = append(f.lines[max(0, len(f.lines)+1-keptLines):], b)
+		f.next++
 	}
 	f.state, f.current, f.sent = to, true, now
 	if !c.empty() {
 		f.whole = nil
 	}
 	f.news.Send()
-}
-
-// add adds a line. The caller holds the mutex.
-func (f *feed) add(b []byte) {
-	if len(f.lines) == keptLines {
-		f.lines = slices.Delete(f.lines, 0, 1)
-	}
-	f.lines = append(f.lines, b)
-	f.next++
 }
 
 // encode returns a line of the stream.

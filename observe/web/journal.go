@@ -65,14 +65,12 @@ func (f *historyReader) poll() (news bool, err error) {
 		return err == nil && isNews(changes), err
 	}
 	h, err := f.open()
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	if err == nil {
+		f.history = h
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = nil
 	}
-	if err != nil {
-		return false, err
-	}
-	f.history = h
-	return true, nil
+	return f.history != nil, err
 }
 
 // isNews reports whether what Poll has returned has any changes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -135,7 +134,7 @@ func (p *peers) poll(ctx context.Context, m train.MemberStatus) {
 		reported.page, reported.state, reported.phases = s.HTTP, s.State, &s.Phases
 		p.seen[s.HTTP] = true
 	}
-	if slices.ContainsFunc(p.present, func(other train.MemberStatus) bool { return other.Incarnation == m.Incarnation }) {
+	if _, present := p.reported[m.Incarnation]; present {
 		p.reported[m.Incarnation] = reported
 	}
 }
@@ -180,7 +179,7 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 		}
 		all = append(all, n)
 	}
-	for _, name := range slices.SortedFunc(maps.Keys(p.lost), strings.Compare) {
+	for _, name := range slices.Sorted(maps.Keys(p.lost)) {
 		all = append(all, p.lost[name].Node)
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -43,7 +44,11 @@ func (f *Files) Config() (*tls.Config, error) {
 	if f.current, err = f.load(); err != nil {
 		return nil, err
 	}
-	if err := verifyIssued(f.current.authorities, f.current.own.Leaf, f.current.own.Certificate[1:]); err != nil {
+	chain, err := x509.ParseCertificates(slices.Concat(f.current.own.Certificate...))
+	if err == nil {
+		err = verifyIssued(f.current.authorities, chain)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: the other nodes will not accept this certificate: %w", f.Certificate, err)
 	}
 	return &tls.Config{
@@ -56,26 +61,18 @@ func (f *Files) Config() (*tls.Config, error) {
 			if len(c.PeerCertificates) == 0 {
 				return errors.New("the peer sent no certificate")
 			}
-			var between [][]byte
-			for _, p := range c.PeerCertificates[1:] {
-				between = append(between, p.Raw)
-			}
-			return verifyIssued(f.now().authorities, c.PeerCertificates[0], between)
+			return verifyIssued(f.now().authorities, c.PeerCertificates)
 		},
 	}, nil
 }
 
-// verifyIssued checks that a certificate was issued by a trusted CA and is currently valid.
-func verifyIssued(authorities *x509.CertPool, leaf *x509.Certificate, between [][]byte) error {
+// verifyIssued checks that the first certificate of a chain was issued by a trusted CA and is currently valid.
+func verifyIssued(authorities *x509.CertPool, chain []*x509.Certificate) error {
 	intermediates := x509.NewCertPool()
-	for _, der := range between {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return err
-		}
+	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: authorities, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: authorities, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	return err
 }
 

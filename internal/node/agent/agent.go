@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -81,18 +82,11 @@ func (e *ConfigError) Unwrap() error { return e.Err }
 
 // withDefaults validates a Config and fills in the defaults.
 func (cfg Config) withDefaults() (Config, error) {
-	if cfg.Threads == 0 {
-		cfg.Threads = runtime.GOMAXPROCS(0)
-	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Gossip.Incarnation == 0 {
-		cfg.Gossip.Incarnation = cluster.NewIncarnation()
-	}
-	if cfg.Past == nil {
-		cfg.Past = NewPast()
-	}
+	cfg.Threads = cmp.Or(cfg.Threads, runtime.GOMAXPROCS(0))
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Past = cmp.Or(cfg.Past, NewPast())
+	cfg.Health = cmp.Or(cfg.Health, NewHealth())
+	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())
 	cfg.Gossip.Wait = true
 	cfg.Gossip.Log = cfg.Log
 	cfg.HTTP = cfg.pageOutside()

@@ -45,9 +45,8 @@ func (a *agent) featuresOf(ctx context.Context, f view.Fact, next int64) int64 {
 		}
 		if err != nil {
 			a.log.Debug("cannot verify the cached features of a peer", "peer", f.ID, "error", err)
-			return next
 		}
-		if n == 0 {
+		if err != nil || n == 0 {
 			return next
 		}
 		next += int64(n)

@@ -16,7 +16,7 @@ import (
 const StuckLimit = 30 * time.Second
 
 // Health reports a node's liveness and readiness to a supervisor such as Kubernetes. It also works while the node loads its data, and
-// across all its incarnations. A node ignores a nil *Health.
+// across all its incarnations. It is safe for concurrent use.
 type Health struct {
 	server *rpc.HealthServer
 	addr   string
@@ -71,9 +71,6 @@ func (h *Health) Ready() bool { return h.member.Load() && h.Live() }
 
 // turn is called by the loop after each event.
 func (h *Health) turn(n *replica.Node) {
-	if h == nil {
-		return
-	}
 	h.turned.Store(int64(time.Since(h.began)))
 	state := stateName(n)
 	h.member.Store(state != "waiting" && state != "copying")
@@ -81,15 +78,7 @@ func (h *Health) turn(n *replica.Node) {
 
 // loopEnded is called when the loop has ended; it keeps running while a node stays up after the run. The node remains ready during the
 // shutdown, since saving the state can take long.
-func (h *Health) loopEnded() {
-	if h != nil {
-		h.turned.Store(0)
-	}
-}
+func (h *Health) loopEnded() { h.turned.Store(0) }
 
 // gone is called when the node has stopped. It may start again.
-func (h *Health) gone() {
-	if h != nil {
-		h.member.Store(false)
-	}
-}
+func (h *Health) gone() { h.member.Store(false) }

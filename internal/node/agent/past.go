@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/node/pull"
@@ -14,9 +15,9 @@ import (
 // Past lets a node that joins late, or was offline, backfill the history of a run from other nodes: per-step losses, the curves of the live
 // page and TensorBoard summaries. Each kind of history is a named payload. Past is safe for concurrent use.
 type Past struct {
+	node    atomic.Pointer[agent] // the running node; nil if there is none
 	mu      sync.Mutex
 	tellers map[string]Teller
-	node    *agent // the running node; nil if there is none
 }
 
 // Teller serves a payload, starting at a position such as a step. It returns at most MaxTold bytes, or a single item that is larger.
@@ -39,9 +40,7 @@ func (p *Past) Tell(name string, t Teller) {
 // Ask requests the named payload from the other nodes of the run, longest-standing members first, until use returns true. It also returns
 // when all nodes were asked or ctx is canceled. It asks no node before this one has found others, or after it has stopped.
 func (p *Past) Ask(ctx context.Context, name string, from int64, use func(node string, answer []byte) (enough bool)) {
-	p.mu.Lock()
-	a := p.node
-	p.mu.Unlock()
+	a := p.node.Load()
 	if a == nil {
 		return
 	}
@@ -74,11 +73,4 @@ func (p *Past) answer(ctx context.Context, name string, from int64) ([]byte, err
 		return nil, fs.ErrNotExist
 	}
 	return teller(ctx, from)
-}
-
-// attach sets the running node, or nil.
-func (p *Past) attach(a *agent) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.node = a
 }

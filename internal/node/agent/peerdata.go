@@ -133,22 +133,15 @@ func (p *peerData) addStuck(n int, reason string) {
 func (p *peerData) candidates(now time.Time) []view.Fact {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	type candidate struct {
-		view.Fact
-		score float64
-	}
-	var all []candidate
-	for _, n := range p.nodes {
+	var all []view.Fact
+	score := map[view.Node]float64{}
+	for id, n := range p.nodes {
 		if n.Trajectory != [32]byte{} && (p.run == [32]byte{} || n.Trajectory == p.run) && !now.Before(n.retryAt) {
-			all = append(all, candidate{n.Fact, n.hits + float64(rand.Float64()/2)})
+			all, score[id] = append(all, n.Fact), n.hits+float64(rand.Float64()/2)
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
-	facts := make([]view.Fact, len(all))
-	for i, c := range all {
-		facts[i] = c.Fact
-	}
-	return facts
+	slices.SortFunc(all, func(a, b view.Fact) int { return cmp.Compare(score[b.Node()], score[a.Node()]) })
+	return all
 }
 
 // answered updates the statistics of a node after a request that ended with err.

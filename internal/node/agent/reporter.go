@@ -88,8 +88,7 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 		line.Gradient, line.Own = fmt.Sprintf("%016x", c.Total), fmt.Sprintf("%016x", c.Own)
 	}
 	if len(c.Means) > 0 {
-		loss := report.Number(c.Means[0])
-		line.Loss = &loss
+		line.Loss = new(report.Number(c.Means[0]))
 	}
 	r.journal.Write(line)
 	if c.Kind == step.Update {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,15 +32,9 @@ type saver struct {
 }
 
 func newSaver(a *agent) (*saver, error) {
-	fsys := a.cfg.fs
-	if fsys == nil {
-		fsys = checkpoint.OS()
-	}
-	s := &saver{queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}
-	fsys, s.disk = checkpoint.Watch(fsys)
-	var err error
-	s.store, err = checkpoint.Open(fsys, a.cfg.Checkpoints)
-	return s, err
+	fsys, disk := checkpoint.Watch(cmp.Or(a.cfg.fs, checkpoint.OS()))
+	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
+	return &saver{store: store, disk: disk, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, err
 }
 
 // restore downloads newer checkpoints of the run, or of a run that it continues, from Config.Mirror.

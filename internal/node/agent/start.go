@@ -117,7 +117,7 @@ func (a *agent) start(s *step.State) error {
 		return err
 	}
 	a.updateStatus(time.Now())
-	a.cfg.Past.attach(a)
+	a.cfg.Past.node.Store(a)
 	a.calls.Go(a.awaitJoined)
 	if a.cfg.AllLosses {
 		a.calls.Go(func() { a.keepBackfilling(a.ctx) })
@@ -188,7 +188,7 @@ func (a *agent) serverAddr() (string, error) {
 // anyAddr replaces an empty or unspecified host by this machine's wildcard address.
 func anyAddr(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = cluster.AnyIP().String()
 	}
 	return net.JoinHostPort(host, port), err
@@ -206,10 +206,7 @@ func (a *agent) advertisedAddr() string {
 	}
 	addr := a.server.rpc.Addr()
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	if ip := net.ParseIP(host); ip == nil || !ip.IsUnspecified() {
+	if err != nil || !net.ParseIP(host).IsUnspecified() {
 		return addr
 	}
 	if ip := a.ip.Load(); ip != nil {
@@ -309,7 +306,7 @@ func (a *agent) reportUnanswered(err error) {
 		return // it needs no others
 	}
 	text := err.Error()
-	if failed := (*cluster.JoinError)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*cluster.JoinError](err); ok {
 		a.unanswered = failed.Tried()
 		v, _ := a.host.Node().View()
 		text = unansweredText(failed, v != nil, a.waitsForOthers(a.host.Node().State()), cmp.Or(a.cfg.MinNodes, a.task.Job.MinNodes))
@@ -337,8 +334,7 @@ func unansweredText(failed *cluster.JoinError, trains, waits bool, minNodes int)
 
 // sendReady sends the addresses of this node to the parent process.
 func (a *agent) sendReady() {
-	r := a.ready()
-	a.report.parent.send(report.Line{Ready: &r})
+	a.report.parent.send(report.Line{Ready: new(a.ready())})
 }
 
 func (a *agent) ready() report.Ready {
@@ -364,7 +360,7 @@ func pageAt(page string, host func() string) string {
 	if err != nil {
 		return page
 	}
-	if ip := net.ParseIP(at.Hostname()); ip != nil && ip.IsUnspecified() {
+	if net.ParseIP(at.Hostname()).IsUnspecified() {
 		at.Host = net.JoinHostPort(host(), at.Port())
 	}
 	return at.String()

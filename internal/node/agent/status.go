@@ -68,8 +68,7 @@ func (a *agent) updateStatus(now time.Time) {
 func (a *agent) sendProgress(now time.Time) {
 	a.progressAt = now
 	if a.report.parent.queue.len() <= maxBacklog {
-		p := a.progress(now)
-		a.report.parent.send(report.Line{Progress: &p})
+		a.report.parent.send(report.Line{Progress: new(a.progress(now))})
 	}
 }
 

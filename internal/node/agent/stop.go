@@ -16,11 +16,27 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
+// reportEnd reports once that the run is finished, if the node stays up to serve the final state. Otherwise the result of Run reports it.
+func (a *agent) reportEnd(now time.Time) {
+	n := a.host.Node()
+	if a.endReported || a.host.Exit() != nil || !n.Ended() || n.Saving() || !a.cfg.Stay && !n.Views().OthersLack() {
+		return
+	}
+	a.endReported = true
+	until := "until all other nodes have copied the final state"
+	if a.cfg.Stay {
+		until = "until it is stopped"
+	}
+	model, _ := a.host.Digests()
+	text := fmt.Sprintf("the run is finished, the model has SHA-256 %x; this node stays %s", model, until)
+	a.Report(report.Event{Time: now, Kind: string(report.EventFinished), Step: n.State().Step, Text: text})
+}
+
 // end stops a node whose Host has exited and returns how the run ended.
 func (a *agent) end(ctx context.Context) (report.Result, error) {
 	a.server.exited.Store(true)
 	exit := *a.host.Exit()
-	if err := (*replica.ExpelledError)(nil); errors.As(exit.Err, &err) {
+	if err, ok := errors.AsType[*replica.ExpelledError](exit.Err); ok {
 		exit.Err = a.reportExpelled(err)
 	}
 	if exit.Finished && exit.Err == nil {
@@ -82,7 +98,7 @@ func (a *agent) result(exit replica.Exit) report.Result {
 // stop shuts down whatever start and listen have started, even if they failed. A hung system call can't be interrupted, so stop waits at
 // most replica.HangLimit for each part.
 func (a *agent) stop() {
-	a.cfg.Past.attach(nil)
+	a.cfg.Past.node.Store(nil)
 	if a.gossip != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		if err := a.gossip.Leave(ctx); err != nil {

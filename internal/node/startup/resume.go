@@ -92,7 +92,7 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 	}
 	find := l.Find
 	if find == nil {
-		find = findRun
+		find = locate.FindRun
 	}
 	found, err := find(fork)
 	if err == nil && found.Single {
@@ -123,15 +123,6 @@ func (l Loader) InitialState(e Existing, fork string) (*checkpoint.Snapshot, err
 	}
 	l.notify("starting from %s", at)
 	return snap, nil
-}
-
-// findRun finds the checkpoints of the one run at a local path.
-func findRun(path string) (*locate.Checkpoints, error) {
-	found, err := locate.Find(path)
-	if err != nil {
-		return nil, err
-	}
-	return found, found.SelectRun()
 }
 
 // KeepStart saves the initial state of a fork in its checkpoint directory, so that all nodes that share the directory start from it.

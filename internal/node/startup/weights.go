@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
 )
@@ -51,7 +52,7 @@ func WeightsFile(path string) (string, error) {
 	if err != nil || !info.IsDir() {
 		return path, err
 	}
-	found, err := findRun(path)
+	found, err := locate.FindRun(path)
 	if err != nil {
 		return "", err
 	}
