@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -155,7 +154,8 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	} else {
 		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
-	w.printf("progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values(p.Values), ui.SI(s.Rate))
+	values := joinFunc(p.Values, "", func(v train.Value) string { return ", " + valueText(v) })
+	w.printf("progress  epoch %d/%d, step %d/%d%s, %s samples/s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, ui.SI(s.Rate))
 	if s.PositiveClass != "" {
 		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
 	}
@@ -184,29 +184,19 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 // short returns the first digits of a hash.
 func short(hash string) string { return hash[:min(16, len(hash))] }
 
-func values(all []train.Value) string {
-	return joinFunc(all, "", func(v train.Value) string { return ", " + ui.Value{Name: v.Name, Value: float64(v.Value)}.String() })
-}
+func valueText(v train.Value) string { return ui.Value{Name: v.Name, Value: float64(v.Value)}.String() }
 
 // printMembers prints a table of the members of the view, by rank, and of the other known nodes.
 func printMembers(w *printer, s *train.Status) {
 	t := table{{"NODE", "ROLE", "ADDRESS", "ZONE", "RANK", "VERSION", "SAMPLES/S", "MEMBER SINCE"}}
 	members := slices.SortedFunc(slices.Values(s.Members), func(a, b train.MemberStatus) int { return a.Rank - b.Rank })
 	for _, m := range append(members, s.Others...) {
-		name, rank, speed, since := m.Node, "-", "-", "-"
+		name := m.Node
 		if m.Self {
 			name += " *"
 		}
-		if m.Rank >= 0 {
-			rank = strconv.Itoa(m.Rank)
-		}
-		if m.Speed > 0 {
-			speed = ui.SI(m.Speed)
-		}
-		if m.Entry > 0 {
-			since = fmt.Sprintf("generation %d", m.Entry)
-		}
-		t.add(name, m.Role, m.Addr, cmp.Or(m.Zone, "-"), rank, m.Transition, speed, since)
+		t.add(name, m.Role, m.Addr, cmp.Or(m.Zone, "-"), cellIf(m.Rank >= 0, m.Rank), m.Transition,
+			cellIf(m.Speed > 0, ui.SI(m.Speed)), cellIf(m.Entry > 0, fmt.Sprintf("generation %d", m.Entry)))
 	}
 	w.table(t)
 	for _, m := range s.Others {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -67,10 +68,10 @@ func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.
 }
 
 // rosterOf returns the processes of the launch in a run directory, none if it is not running.
-func rosterOf(ts *testscript.TestScript, dir string) *fleet.Roster {
+func rosterOf(ts *testscript.TestScript, dir string) fleet.Roster {
 	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(dir)))
 	if errors.Is(err, fs.ErrNotExist) {
-		return &fleet.Roster{}
+		return fleet.Roster{}
 	}
 	ts.Check(err)
 	return r
@@ -270,5 +271,21 @@ func benchRows(ts *testscript.TestScript, args []string) {
 		if row.World != 2 || row.Ops < 5 || row.MedianUS <= 0 || row.AlgBW <= 0 || row.BusBW != row.AlgBW || row.CPUPerGB <= 0 || row.ShareOfTCP <= 0 || row.ShareOfBus <= 0 {
 			ts.Fatalf("%+v", row)
 		}
+	}
+}
+
+func TestTheFileModifiedLastIsFound(t *testing.T) {
+	dir := t.TempDir()
+	if got := lastModified(filepath.Join(dir, "*")); got != "" {
+		t.Errorf("got %s in an empty directory", got)
+	}
+	for i, name := range []string{"a", "c", "b"} {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.WriteFile(path, nil, 0o644), os.Chtimes(path, time.Time{}, time.Unix(int64(1000*(i+1)), 0))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := lastModified(filepath.Join(dir, "[ab]"), filepath.Join(dir, "c")); filepath.Base(got) != "b" {
+		t.Errorf("got %s, want b", got)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -117,17 +118,14 @@ func bestEpoch(j *job.Job, r train.Result) string {
 	if e := j.EarlyStopping; e != nil {
 		monitor, maximize, warmup = e.Monitor, e.Maximizes(), e.StartFromEpoch
 	}
-	name, validated := strings.CutPrefix(monitor, "val_")
-	column, best, least := slices.Index(r.Scalars, name), -1, 0.0
+	best, least := -1, 0.0
 	for i, e := range r.History {
-		values := e.Train
-		if validated {
-			values = e.Validation
-		}
-		if column < 0 || column >= len(values) || e.Epoch <= warmup || e.WithinRound { // within a round, it has the figures of a later epoch
+		values := journal.EpochValues(r.Scalars, e)
+		column := slices.IndexFunc(values, func(v train.Value) bool { return v.Name == monitor })
+		if column < 0 || e.Epoch <= warmup || e.WithinRound { // within a round, it has the figures of a later epoch
 			continue
 		}
-		x := float64(values[column])
+		x := float64(values[column].Value)
 		if maximize {
 			x = -x
 		}
@@ -143,15 +141,10 @@ func bestEpoch(j *job.Job, r train.Result) string {
 		return ""
 	}
 	e := r.History[best]
-	prefix, values := "val_", e.Validation
-	if values == nil {
-		prefix, values = "", e.Train
+	if e.Validation != nil {
+		e.Train = nil
 	}
-	figures := make([]string, len(values))
-	for i, v := range values {
-		figures[i] = ui.Value{Name: prefix + r.Scalars[i], Value: float64(v)}.String()
-	}
-	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), strings.Join(figures, ", "))
+	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), joinFunc(journal.EpochValues(r.Scalars, e), ", ", valueText))
 	switch {
 	case !r.Finished:
 	case restored:

@@ -124,7 +124,7 @@ func (p *printer) jsonLine(v any) {
 	}
 }
 
-// A table holds rows of cells, which are formatted as by fmt.Sprint. Rows may differ in length.
+// A table holds rows of cells, which are formatted as by fmt.Sprint; nil is a dash. Rows may differ in length.
 type table [][]any
 
 func (t *table) add(cells ...any) { *t = append(*t, cells) }
@@ -138,9 +138,16 @@ func (p *printer) numbers(t table) { p.columns(t, tabwriter.AlignRight, "\t\n") 
 func (p *printer) columns(t table, align uint, end string) {
 	w := tabwriter.NewWriter(p, 0, 0, 2, ' ', align)
 	for _, row := range t {
-		fmt.Fprint(w, joinFunc(row, "\t", func(cell any) string { return ui.Clean(fmt.Sprint(cell)) }), end)
+		fmt.Fprint(w, joinFunc(row, "\t", cellText), end)
 	}
 	p.record(w.Flush())
+}
+
+func cellText(cell any) string {
+	if cell == nil {
+		return "-"
+	}
+	return ui.Clean(fmt.Sprint(cell))
 }
 
 // display returns a display, which redraws its last line on a terminal. The caller must close it.

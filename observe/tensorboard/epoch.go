@@ -156,16 +156,13 @@ func (w *Writer) addEpoch(e train.EpochState, all []entry) error {
 	scalars := e.Task.Scalars()
 	if e.Validation != nil {
 		for i, name := range scalars {
-			tag := epochTag(name)
-			w.validation.add(at, number, tag, scalar(tag, float64(e.Validation[i])))
-			tag = evaluationTag(name)
-			w.validation.add(at, step, tag, scalar(tag, float64(e.Validation[i])))
+			w.validation.addScalar(at, number, epochTag(name), float64(e.Validation[i]))
+			w.validation.addScalar(at, step, evaluationTag(name), float64(e.Validation[i]))
 		}
 	}
-	w.train.add(at, number, epochLearningRate, scalar(epochLearningRate, float64(e.LR)))
+	w.train.addScalar(at, number, epochLearningRate, float64(e.LR))
 	for i, name := range slices.Backward(scalars) { // the loss is the first
-		tag := epochTag(name)
-		w.train.add(at, number, tag, scalar(tag, float64(e.Train[i])))
+		w.train.addScalar(at, number, epochTag(name), float64(e.Train[i]))
 	}
 	return nil
 }

@@ -52,18 +52,12 @@ func appendDouble(b []byte, field protowire.Number, v float64) []byte {
 	return protowire.AppendFixed64(protowire.AppendTag(b, field, protowire.Fixed64Type), math.Float64bits(v))
 }
 
-// appendEvent appends an Event with a Summary. at is in milliseconds since 1970.
-func appendEvent(b []byte, at, step int64, values ...value) []byte {
-	n := 0
-	for _, v := range values {
-		n += protowire.SizeTag(1) + protowire.SizeBytes(len(v))
-	}
+// appendEvent appends an Event whose Summary has one value. at is in milliseconds since 1970.
+func appendEvent(b []byte, at, step int64, v value) []byte {
 	b = appendVarint(appendDouble(b, 1, float64(at)/1000), 2, uint64(step))
-	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(n))
-	for _, v := range values {
-		b = appendBytes(b, 1, v)
-	}
-	return b
+	size := protowire.SizeTag(1) + protowire.SizeBytes(len(v))
+	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(size))
+	return appendBytes(b, 1, v)
 }
 
 // event holds the fields of an Event that identify its content.

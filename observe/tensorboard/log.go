@@ -155,6 +155,8 @@ func (l *log) add(at, step int64, tag string, v value) {
 	}
 }
 
+func (l *log) addScalar(at, step int64, tag string, x float64) { l.add(at, step, tag, scalar(tag, x)) }
+
 // nextPath returns a path that sorts after those of all other files.
 func (l *log) nextPath() string {
 	l.newest = max(l.newest+1, time.Now().Unix())

@@ -159,7 +159,7 @@ func (w *Writer) addLosses() error {
 			break // it is still being backfilled
 		}
 		if l.At > 0 {
-			w.train.add(l.At, i+1, batchLoss, scalar(batchLoss, l.Value))
+			w.train.addScalar(l.At, i+1, batchLoss, l.Value)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
@@ -27,8 +28,7 @@ type Node struct {
 	joined  notify.Signal // there may be a node to backfill from
 	read    notify.Signal // the page was read while the node is on standby
 
-	mu    sync.Mutex
-	about observe.Run // what doesn't change: Job, Layers, Settings, Given
+	about atomic.Pointer[observe.Run] // what doesn't change: Job, Layers, Settings, Given
 }
 
 // NodeConfig configures the data sources of a Node.
@@ -59,11 +59,7 @@ func NewNode(cfg NodeConfig) *Node {
 }
 
 // Describe sets the constant fields of the run: Job, Layers, Settings and Given.
-func (n *Node) Describe(about observe.Run) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.about = about
-}
+func (n *Node) Describe(about observe.Run) { n.about.Store(&about) }
 
 // Report receives the latest Status of this node, and never blocks. Use it as train.Observer.Status.
 func (n *Node) Report(s *train.Status) {
@@ -102,9 +98,8 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 		n.read.Send()
 	}
 	r := n.past.Load().with(n.journal.now(ctx))
-	n.mu.Lock()
-	r.Job, r.Layers, r.Settings, r.Given = n.about.Job, n.about.Layers, n.about.Settings, n.about.Given
-	n.mu.Unlock()
+	about := cmp.Or(n.about.Load(), &observe.Run{})
+	r.Job, r.Layers, r.Settings, r.Given = about.Job, about.Layers, about.Settings, about.Given
 	describe(&r, s)
 	n.addSamples(&r)
 	r.Nodes = n.peers.nodes(s)
@@ -152,7 +147,10 @@ func allEpochs(known []observe.Epoch, s *train.Status) (all []observe.Epoch) {
 	for _, e := range s.History {
 		in := of[e.Epoch]
 		if len(in.Values) != len(e.Train)+len(e.Validation) {
-			in = observe.Epoch{Number: e.Epoch, Step: e.Step, At: in.At, LR: e.LR, Values: valuesOf(s.Scalars, e)}
+			in = observe.Epoch{Number: e.Epoch, Step: e.Step, At: in.At, LR: e.LR, Values: map[string]train.Number{}}
+			for _, v := range journal.EpochValues(s.Scalars, e) {
+				in.Values[v.Name] = v.Value
+			}
 		}
 		all = append(all, in)
 	}
@@ -171,16 +169,4 @@ func progressOf(s *train.Status, past *observe.Progress) *observe.Progress {
 		now.Left = float64(p.Steps-min(p.Step, p.Steps)) * perStep / s.Rate
 	}
 	return now
-}
-
-// valuesOf returns loss and metrics of an epoch by their names.
-func valuesOf(scalars []string, e train.Epoch) map[string]train.Number {
-	values := map[string]train.Number{}
-	for i, v := range e.Train {
-		values[scalars[i]] = v
-	}
-	for i, v := range e.Validation {
-		values["val_"+scalars[i]] = v
-	}
-	return values
 }

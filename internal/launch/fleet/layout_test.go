@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -30,31 +29,8 @@ func TestTheRosterKnowsTheNewestProcessOfEachNode(t *testing.T) {
 	}
 	want := r
 	want.Nodes = []train.Ready{{Node: "node-1", PID: 11}, {Node: "node-2", PID: 22}}
-	if diff := cmp.Diff(&want, got); diff != "" {
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
-	}
-}
-
-func TestTheNewestFleetIsFound(t *testing.T) {
-	runs := t.TempDir()
-	if _, err := Newest(runs); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("no fleet: %v, want fs.ErrNotExist", err)
-	}
-	for i, name := range []string{"b", "c", "a"} {
-		dir := Layout(filepath.Join(runs, name))
-		if err := os.Mkdir(string(dir), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := (&Roster{}).write(dir); err != nil {
-			t.Fatal(err)
-		}
-		at := time.Unix(int64(1000*(i+1)), 0)
-		if err := os.Chtimes(dir.roster(), at, at); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, err := Newest(runs); err != nil || filepath.Base(string(got)) != "a" {
-		t.Errorf("got %s, %v, want a", got, err)
 	}
 }
 

@@ -78,7 +78,7 @@ func (d *searchData) of(ctx context.Context, j *job.Job) error {
 	if d.job != nil && same(d.job) && !j.NeedsExpansion() { // opening the data expands the job
 		return nil
 	}
-	if err := d.closeLocked(); err != nil {
+	if err := d.close(); err != nil {
 		return err
 	}
 	var err error
@@ -106,13 +106,8 @@ func (d *searchData) build(ctx context.Context, j *job.Job) (*train.Task, error)
 	return t, nil
 }
 
+// close closes the datasets. The caller holds mu, or the workers have ended.
 func (d *searchData) close() error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.closeLocked()
-}
-
-func (d *searchData) closeLocked() error {
 	if d.job == nil {
 		return nil
 	}

@@ -278,9 +278,12 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if o.Finished {
-		r.curve = curve(r.t.cfg.Search.Objective.Name, o.Result)
-		for i, value := range r.curve {
-			r.curve[i] = r.scored(value)
+		r.curve = nil
+		for i, e := range o.Result.History {
+			r.epoch(i+1, journal.EpochValues(o.Result.Scalars, e))
+		}
+		if len(r.curve) < len(o.Result.History) { // an epoch lacks the objective
+			r.curve = nil
 		}
 	}
 	r.judge()
@@ -293,24 +296,6 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 		out.Saved, out.Score = saved, out.Curve[saved-1]
 	}
 	return &out
-}
-
-// curve returns the objective after each epoch of a run.
-func curve(objective string, r train.Result) []float64 {
-	name, validation := strings.CutPrefix(objective, "val_")
-	i := slices.Index(r.Scalars, name)
-	var out []float64
-	for _, e := range r.History {
-		of := e.Train
-		if validation {
-			of = e.Validation
-		}
-		if i < 0 || i >= len(of) {
-			return nil
-		}
-		out = append(out, float64(of[i]))
-	}
-	return out
 }
 
 // judge asks the stopping rule about all epochs that it has not been asked about. The caller holds mu.

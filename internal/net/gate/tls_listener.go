@@ -41,9 +41,8 @@ func NewTLSListener(inner net.Listener, log *Log, timeout time.Duration) *TLSLis
 // acceptLoop accepts connections until the listener fails.
 func (l *TLSListener) acceptLoop() {
 	defer close(l.ended)
-	for {
-		l.gate.Pace()
-		raw, err := l.Listener.Accept()
+	for entered := l.gate.Listener(l.Listener); ; {
+		c, err := entered.Accept()
 		if t, ok := err.(interface{ Temporary() bool }); ok && t.Temporary() {
 			time.Sleep(10 * time.Millisecond) // too many open files
 			continue
@@ -52,9 +51,7 @@ func (l *TLSListener) acceptLoop() {
 			l.err = err
 			return
 		}
-		if c, err := l.gate.Enter(raw); err == nil {
-			l.waiting.Go(func() { l.screen(c) })
-		}
+		l.waiting.Go(func() { l.screen(c.(*Conn)) })
 	}
 }
 

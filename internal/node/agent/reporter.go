@@ -110,7 +110,7 @@ func (r *reporter) epoch(now time.Time, t *step.Task, e report.Epoch, later int)
 	took := r.epochTime.take(1 + later)
 	r.epochs[e.Epoch] = true
 	r.journal.Write(journal.Record{
-		T: "epoch", Time: now, Epoch: e.Epoch, Step: e.Step, Samples: e.Samples, LR: &e.LR, Values: epochValues(t, e),
+		T: "epoch", Time: now, Epoch: e.Epoch, Step: e.Step, Samples: e.Samples, LR: &e.LR, Values: journal.EpochValues(t.Scalars(), e),
 		Millis: replica.Millis(took.steps), Waited: replica.Millis(took.input.Waited), Read: replica.Millis(took.input.Read), WithinRound: e.WithinRound,
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/train/report"
@@ -107,25 +108,14 @@ func samplesTrained(s *step.State) uint64 {
 // validation.
 func currentValues(t *step.Task, s *step.State) (all []report.Value) {
 	if s.Samples > 0 {
-		all = epochValues(t, report.Epoch{Train: step.EpochMeans(t, s)})
+		all = journal.EpochValues(t.Scalars(), report.Epoch{Train: step.EpochMeans(t, s)})
 	} else if len(s.History) > 0 {
-		all = epochValues(t, report.Epoch{Train: s.History[len(s.History)-1].Train})
+		all = journal.EpochValues(t.Scalars(), report.Epoch{Train: s.History[len(s.History)-1].Train})
 	}
 	for _, e := range slices.Backward(s.History) {
 		if e.Validation != nil {
-			return append(all, epochValues(t, report.Epoch{Validation: e.Validation})...)
+			return append(all, journal.EpochValues(t.Scalars(), report.Epoch{Validation: e.Validation})...)
 		}
-	}
-	return all
-}
-
-// epochValues names the loss and the metrics of an epoch.
-func epochValues(t *step.Task, e report.Epoch) (all []report.Value) {
-	for i, v := range e.Train {
-		all = append(all, report.Value{Name: t.Scalars()[i], Value: v})
-	}
-	for i, v := range e.Validation {
-		all = append(all, report.Value{Name: "val_" + t.Scalars()[i], Value: v})
 	}
 	return all
 }

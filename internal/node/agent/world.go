@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
@@ -187,7 +188,7 @@ func (a *agent) catchUpOnStandby(now time.Time) {
 // reportEpoch reports a completed epoch. later is the number of later epochs that ended in the same round.
 func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, later int) {
 	a.report.epoch(now, a.task, e, later)
-	values := epochValues(a.task, e)
+	values := journal.EpochValues(a.task.Scalars(), e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
 		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,

@@ -86,6 +86,17 @@ type Record struct {
 	Flawed bool `json:"-"` // the checksum doesn't match
 }
 
+// EpochValues names the loss and the metrics of an epoch, as in Record.Values.
+func EpochValues(scalars []string, e report.Epoch) (all []report.Value) {
+	for i, v := range e.Train {
+		all = append(all, report.Value{Name: scalars[i], Value: v})
+	}
+	for i, v := range e.Validation {
+		all = append(all, report.Value{Name: "val_" + scalars[i], Value: v})
+	}
+	return all
+}
+
 // IsUpdate reports whether r is the record of a training step, not of an evaluation or the like.
 func (r *Record) IsUpdate() bool { return r.T == "step" && r.Kind == string(step.Update) }
 

@@ -96,12 +96,21 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 	if m.Elements < 1 || m.Elements > allreduce.DefaultMaxElements || m.Ops < 1 || m.Warm < 0 {
 		return nil, fmt.Errorf("invalid request: got %d operations on %d elements, expected at least 1 operation on 1 to %d elements", m.Ops, m.Elements, allreduce.DefaultMaxElements)
 	}
-	op, sent, err := s.exchange(ctx, m)
-	if err != nil {
-		return nil, err
+	op, sent := s.trainOp, s.group.sent
+	switch e := s.rings[m.Kind]; {
+	case m.Kind == Train:
+		s.prepare(m.Elements)
+	case m.Kind == Bare:
+		s.prepare(m.Elements)
+		op = s.bareOp
+	case e == nil:
+		return nil, fmt.Errorf("this process group has no socket ring of kind %q", m.Kind)
+	default:
+		op = func(ctx context.Context) (time.Duration, error) { return e.ring.do(ctx, 4*m.Elements) }
+		sent = func() uint64 { return e.ring.total }
 	}
 	for range m.Warm {
-		if _, err := op(); err != nil {
+		if _, err := op(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -111,7 +120,8 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 	r := &measured{Times: make([]time.Duration, m.Ops)}
 	cpu, bytes := cputime.Used(), sent()
 	for i := range r.Times {
-		if r.Times[i], err = op(); err != nil {
+		var err error
+		if r.Times[i], err = op(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -124,31 +134,6 @@ func (s *session) measure(ctx context.Context, m *measureRequest) (*measured, er
 		r.Digest, r.Over = digest(s.drill.Mean()), s.group.over()
 	}
 	return r, nil
-}
-
-// exchange returns a function that performs an op of a kind and returns its time, and a function that returns the bytes sent so
-// far.
-func (s *session) exchange(ctx context.Context, m *measureRequest) (op func() (time.Duration, error), sent func() uint64, err error) {
-	switch m.Kind {
-	case Train, Bare:
-		s.prepare(m.Elements)
-		if m.Kind == Train {
-			return func() (time.Duration, error) { return s.trainOp(ctx) }, s.group.sent, nil
-		}
-		return func() (time.Duration, error) { return s.bareOp(ctx) }, s.group.sent, nil
-	}
-	e := s.rings[m.Kind]
-	if e == nil {
-		return nil, nil, fmt.Errorf("this process group has no socket ring of kind %q", m.Kind)
-	}
-	var total uint64
-	return func() (time.Duration, error) {
-		total += e.ring.bytesSent(4 * m.Elements)
-		defer e.ring.within(ctx)()
-		start := time.Now()
-		err := e.ring.do(4 * m.Elements)
-		return time.Since(start), err
-	}, func() uint64 { return total }, nil
 }
 
 // prepare makes a drill for a size.

@@ -18,6 +18,7 @@ type socketRing struct {
 	from, to    []byte     // buffers for receiving and sending
 	steps       chan int   // bytes to send
 	sent        chan error // the result for each step
+	total       uint64     // bytes sent so far
 }
 
 // pieceBytes is the size of a read or write.
@@ -81,15 +82,19 @@ func (r *socketRing) read(n int) (err error) {
 	return err
 }
 
-// do sends and receives what an all-reduce of a vector of so many bytes needs.
-func (r *socketRing) do(bytes int) error {
-	chunk := (bytes + r.world - 1) / r.world
-	for range 2 * (r.world - 1) {
-		if err := r.step(chunk); err != nil {
-			return err
-		}
+// do sends and receives what an all-reduce of a vector of so many bytes needs, and returns its time. It fails when ctx ends.
+func (r *socketRing) do(ctx context.Context, bytes int) (took time.Duration, err error) {
+	defer context.AfterFunc(ctx, func() {
+		past := time.Unix(1, 0)
+		_ = r.left.SetDeadline(past) // an error means that it is closed, which has the same effect
+		_ = r.right.SetDeadline(past)
+	})()
+	start, chunk := time.Now(), (bytes+r.world-1)/r.world
+	for i := 0; i < 2*(r.world-1) && err == nil; i++ {
+		r.total += uint64(chunk)
+		err = r.step(chunk)
 	}
-	return nil
+	return time.Since(start), err
 }
 
 func (r *socketRing) step(chunk int) error {
@@ -105,20 +110,6 @@ func (r *socketRing) step(chunk int) error {
 		r.right.Close() // ends send
 	}
 	return errors.Join(err, <-r.sent)
-}
-
-// bytesSent returns the bytes that a rank sends in do.
-func (r *socketRing) bytesSent(bytes int) uint64 {
-	return uint64(2*(r.world-1)) * uint64((bytes+r.world-1)/r.world)
-}
-
-// within makes the ring's calls fail when ctx ends, until stop is called.
-func (r *socketRing) within(ctx context.Context) (stop func() bool) {
-	return context.AfterFunc(ctx, func() {
-		past := time.Unix(1, 0)
-		_ = r.left.SetDeadline(past) // an error means that it is closed, which has the same effect
-		_ = r.right.SetDeadline(past)
-	})
 }
 
 // close closes the ring. No call may be in progress.

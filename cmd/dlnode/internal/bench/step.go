@@ -159,17 +159,12 @@ type StepReport struct {
 
 // Settle sets Rows. Numbers of nodes keep the order of their first turns.
 func (r *StepReport) Settle() {
-	byNodes := map[int][]StepRow{}
-	var order []int
 	for _, t := range r.Turns {
-		if byNodes[t.Nodes] == nil {
-			order = append(order, t.Nodes)
+		if !slices.ContainsFunc(r.Rows, func(row StepRow) bool { return row.Nodes == t.Nodes }) {
+			turns := slices.DeleteFunc(slices.Clone(r.Turns), func(other StepRow) bool { return other.Nodes != t.Nodes })
+			slices.SortFunc(turns, func(a, b StepRow) int { return cmp.Compare(a.Samples, b.Samples) })
+			r.Rows = append(r.Rows, turns[len(turns)/2])
 		}
-		byNodes[t.Nodes] = append(byNodes[t.Nodes], t)
-	}
-	for _, n := range order {
-		turns := slices.SortedFunc(slices.Values(byNodes[n]), func(a, b StepRow) int { return cmp.Compare(a.Samples, b.Samples) })
-		r.Rows = append(r.Rows, turns[len(turns)/2])
 	}
 }
 

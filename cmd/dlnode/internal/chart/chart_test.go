@@ -52,11 +52,7 @@ func svg(t *testing.T, p *Figure, err error) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var b bytes.Buffer
-	if _, err := w.WriteTo(&b); err != nil {
-		t.Fatal(err)
-	}
-	return b.String()
+	return string(w)
 }
 
 func curves(t *testing.T, runs ...*observe.Run) string {
@@ -266,11 +262,7 @@ func TestASheetShowsTheColoursOfItsImages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var b bytes.Buffer
-	if _, err := w.WriteTo(&b); err != nil {
-		t.Fatal(err)
-	}
-	img, err := png.Decode(&b)
+	img, err := png.Decode(bytes.NewReader(w))
 	if err != nil {
 		t.Fatal(err)
 	}
