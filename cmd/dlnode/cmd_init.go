@@ -59,7 +59,8 @@ func newInitCommand(m *Main) *cobra.Command {
 	fl.BoolVar(&cmd.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
-	fl.StringArrayVar(&cmd.target, "target", nil, "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
+	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
+	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	addEncodingFlag(c, &cmd.encoding)
 	return c

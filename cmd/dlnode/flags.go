@@ -101,13 +101,24 @@ func (s *size) String() string {
 // Type implements pflag.Value.
 func (s *size) Type() string { return "size" }
 
+// funcFlag is a pflag.Value that passes each value of a flag to set. kind names the type of the values.
+type funcFlag struct {
+	kind string
+	set  func(text string) error
+}
+
+func (f funcFlag) Set(text string) error { return f.set(text) }
+func (f funcFlag) String() string        { return "" }
+func (f funcFlag) Type() string          { return f.kind }
+
 // addEncodingFlag adds the flag of commands that read texts without a job. It is called like the field of jobs.
 func addEncodingFlag(c *cobra.Command, encoding *string) {
-	c.Flags().Func("encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)", func(name string) error {
+	set := func(name string) error {
 		*encoding = name
 		_, err := charset.Lookup(name)
 		return err
-	})
+	}
+	c.Flags().Var(funcFlag{"name", set}, "encoding", "`name` of the text encoding if it is not Unicode, such as windows-1252 or shift_jis (default detected)")
 }
 
 // suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
