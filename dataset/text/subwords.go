@@ -3,6 +3,7 @@ package text
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -53,10 +54,5 @@ func (t *Tokenizer) Knows(row []int32) bool {
 	if t.OOV != "" {
 		least = 2 // 1 is the out-of-vocabulary id
 	}
-	for _, id := range row {
-		if id >= least {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(row, func(id int32) bool { return id >= least })
 }

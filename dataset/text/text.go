@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -81,10 +82,8 @@ func (o Options) words(text string, f func(string)) {
 		text = lower(text)
 	}
 	if o.CharLevel {
-		for text != "" {
-			_, n := utf8.DecodeRuneInString(text)
-			f(text[:n])
-			text = text[n:]
+		for character := range strings.SplitSeq(text, "") {
+			f(character)
 		}
 		return
 	}
@@ -145,22 +144,9 @@ func lower(s string) string {
 
 // finalSigma reports whether a sigma is at the end of a word, apart from marks.
 func finalSigma(before, after string) bool {
-	for before != "" {
-		r, n := utf8.DecodeLastRuneInString(before)
-		before = before[:len(before)-n]
-		if !ignorable(r) {
-			if !cased(r) {
-				return false
-			}
-			for _, r := range after {
-				if !ignorable(r) {
-					return !cased(r)
-				}
-			}
-			return true
-		}
-	}
-	return false
+	last, _ := utf8.DecodeLastRuneInString(strings.TrimRightFunc(before, ignorable))
+	next, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(after, ignorable))
+	return cased(last) && !cased(next)
 }
 
 func cased(r rune) bool {
@@ -218,11 +204,7 @@ func (c *Counter) Tokenizer() (*Tokenizer, error) {
 	if _, clash := c.words[t.OOV]; clash {
 		return nil, fmt.Errorf("oov_token: %q occurs in the texts (choose a token that does not)", t.OOV)
 	}
-	all := make([]*count, 0, len(c.words))
-	for _, k := range c.words {
-		all = append(all, k)
-	}
-	slices.SortFunc(all, func(a, b *count) int { return cmp.Or(cmp.Compare(b.n, a.n), cmp.Compare(a.first, b.first)) })
+	all := slices.SortedFunc(maps.Values(c.words), func(a, b *count) int { return cmp.Or(cmp.Compare(b.n, a.n), cmp.Compare(a.first, b.first)) })
 	if t.OOV != "" {
 		t.Words = append(t.Words, t.OOV)
 	}
@@ -364,4 +346,12 @@ func UnixLines(s string) string {
 		s = strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
 	}
 	return s
+}
+
+// Length returns the number of ids of a text before it is truncated or padded.
+func (t *Tokenizer) Length(text string) int {
+	if t.Subwords != nil {
+		return t.Subwords.RowLength(t.Prompt + text)
+	}
+	return len(t.sequence(text))
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -163,13 +164,5 @@ func (m *bytePair) encode(s *scratch, dst []int32, word []byte) []int32 {
 
 // fallsBack reports whether the bytes of an unknown character have ids.
 func (m *bytePair) fallsBack(text []byte) bool {
-	if m.bytes == nil {
-		return false
-	}
-	for _, b := range text {
-		if m.bytes[b] < 0 {
-			return false
-		}
-	}
-	return true
+	return m.bytes != nil && !slices.ContainsFunc(text, func(b byte) bool { return m.bytes[b] < 0 })
 }

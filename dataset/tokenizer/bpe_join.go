@@ -1,5 +1,7 @@
 package tokenizer
 
+import "slices"
+
 // shortWord is the number of tokens up to which a linear scan after each merge is faster than a heap.
 const shortWord = 32
 
@@ -83,14 +85,7 @@ func (m *bytePair) joinLong(s *scratch, ids []int32) int {
 		look(c.at)
 	}
 	s.heap = heap
-	n := 0
-	for _, id := range ids {
-		if id != merged {
-			ids[n] = id
-			n++
-		}
-	}
-	return n
+	return len(slices.DeleteFunc(ids, func(id int32) bool { return id == merged }))
 }
 
 // link holds the indices of a token's neighbors.

@@ -5,6 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 )
 
@@ -61,11 +65,8 @@ func parse(content []byte) (*Tokenizer, error) {
 	if err := checkDepth(content); err != nil {
 		return nil, err
 	}
-	var raw struct {
-		Version       string          `json:"version"`
-		Truncation    *truncation     `json:"truncation"`
-		Padding       *padding        `json:"padding"`
-		AddedTokens   []*addedToken   `json:"added_tokens"`
+	var raw struct { // the components shadow those of the file
+		file
 		Normalizer    json.RawMessage `json:"normalizer"`
 		PreTokenizer  json.RawMessage `json:"pre_tokenizer"`
 		PostProcessor json.RawMessage `json:"post_processor"`
@@ -81,7 +82,7 @@ func parse(content []byte) (*Tokenizer, error) {
 	if raw.Truncation != nil && raw.Truncation.Direction == "" {
 		raw.Truncation.Direction = "Right" // old files have none
 	}
-	f := file{Version: raw.Version, Truncation: raw.Truncation, Padding: raw.Padding, AddedTokens: raw.AddedTokens}
+	f := raw.file
 	var errs [5]error
 	f.Normalizer, errs[0] = normalizers.decode("normalizer", raw.Normalizer)
 	f.PreTokenizer, errs[1] = preTokenizers.decode("pre_tokenizer", raw.PreTokenizer)
@@ -114,7 +115,7 @@ func newTokenizer(f file) (t *Tokenizer, err error) {
 	if f.PostProcessor != nil {
 		t.before, t.after = f.PostProcessor.around()
 	}
-	for _, id := range append(t.before[:len(t.before):len(t.before)], t.after...) {
+	for _, id := range slices.Concat(t.before, t.after) {
 		if _, ok := t.Token(id); !ok {
 			return nil, fmt.Errorf("post_processor: no token has the id %d", id)
 		}
@@ -180,3 +181,44 @@ func (t *Tokenizer) UnmarshalJSON(content []byte) error {
 	*t = *parsed
 	return nil
 }
+
+// fileNames are the names of tokenizer files in a model directory.
+var fileNames = []string{"tokenizer.json", "vocab.txt"}
+
+// Open reads a tokenizer file, or the tokenizer in a model directory.
+func Open(path string) (*Tokenizer, error) {
+	content, err := read(path)
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer: %w", err)
+	}
+	t, err := parse(content)
+	if err != nil {
+		return nil, fmt.Errorf("tokenizer: %s: %w", path, err)
+	}
+	return t, nil
+}
+
+func read(path string) (content []byte, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // only read from
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		return nil, err
+	case info.IsDir():
+		for _, name := range fileNames {
+			if content, err := read(filepath.Join(path, name)); !os.IsNotExist(err) {
+				return content, err
+			}
+		}
+		return nil, fmt.Errorf("%s has neither %s nor %s", path, fileNames[0], fileNames[1])
+	case info.Size() > MaxFile:
+		return nil, fmt.Errorf("%s: %w", path, tooLong(info.Size()))
+	}
+	return io.ReadAll(io.LimitReader(f, MaxFile+1)) // a device or pipe may be longer than its reported size
+}
+
+func tooLong(size int64) error { return fmt.Errorf("size is %d bytes, the limit is %d", size, MaxFile) }

@@ -2,6 +2,7 @@ package tokenizer
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -64,10 +65,7 @@ func (l *learner) alphabet(words []counted, most int, always []rune) {
 	for _, r := range always {
 		count[r] = 1 << 62
 	}
-	kept := make([]rune, 0, len(count))
-	for r := range count {
-		kept = append(kept, r)
-	}
+	kept := slices.Collect(maps.Keys(count))
 	if most > 0 && len(kept) > most {
 		slices.SortFunc(kept, func(a, b rune) int { return cmp.Or(cmp.Compare(count[b], count[a]), cmp.Compare(a, b)) })
 		kept = kept[:most]

@@ -147,17 +147,3 @@ func (r *replace) normalize(dst, text []byte) []byte {
 	}
 	return dst
 }
-
-// finder returns the first match in text that begins at from or later, or -1.
-type finder func(text []byte, from int) (start, end int)
-
-func findText(s string) finder {
-	want := []byte(s)
-	return func(text []byte, from int) (start, end int) {
-		i := bytes.Index(text[from:], want)
-		if i < 0 {
-			return -1, -1
-		}
-		return from + i, from + i + len(want)
-	}
-}

@@ -16,6 +16,20 @@ const (
 	qwen2Pattern  = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 )
 
+// finder returns the first match in text that begins at from or later, or -1.
+type finder func(text []byte, from int) (start, end int)
+
+func findText(s string) finder {
+	want := []byte(s)
+	return func(text []byte, from int) (start, end int) {
+		i := bytes.Index(text[from:], want)
+		if i < 0 {
+			return -1, -1
+		}
+		return from + i, from + i + len(want)
+	}
+}
+
 // finder compiles a pattern.
 func (p pattern) finder() (finder, error) {
 	if (p.String == nil) == (p.Regex == nil) {

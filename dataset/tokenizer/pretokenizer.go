@@ -86,8 +86,9 @@ func (b behavior) check() error {
 	return fmt.Errorf("behavior: invalid value %q (want Removed, Isolated, MergedWithPrevious, MergedWithNext or Contiguous)", string(b))
 }
 
-// cut emits the pieces of a text according to b. s.spans must cover the text.
-func (s *stage) cut(text []byte, first bool, b behavior) {
+// cut emits the pieces of a text according to b. If invert is set, the gaps between the matches of find count as the matches.
+func (s *stage) cut(text []byte, first bool, find finder, invert bool, b behavior) {
+	s.findSpans(text, find, invert)
 	spans, joined := s.spans, 0
 	for i := 0; i < len(spans); i = joined {
 		joined = i + 1
@@ -115,23 +116,20 @@ func (s *stage) cut(text []byte, first bool, b behavior) {
 	}
 }
 
-// characters sets s.spans to the single characters that match, and the gaps between them.
-func (s *stage) characters(text []byte, match func(rune) bool) {
+// findSpans sets s.spans to the matches in a text and the gaps between them.
+func (s *stage) findSpans(text []byte, find finder, invert bool) {
 	s.spans = s.spans[:0]
-	from := 0
-	for i := 0; i < len(text); {
-		r, n := utf8.DecodeRune(text[i:])
-		if match(r) {
-			if from < i {
-				s.spans = append(s.spans, span{from, i, false})
-			}
-			from = i + n
-			s.spans = append(s.spans, span{i, from, true})
+	for at := 0; at < len(text); {
+		start, end := find(text, at)
+		if start < 0 {
+			s.spans = append(s.spans, span{at, len(text), invert})
+			break
 		}
-		i += n
-	}
-	if from < len(text) {
-		s.spans = append(s.spans, span{from, len(text), false})
+		if at < start {
+			s.spans = append(s.spans, span{at, start, invert})
+		}
+		s.spans = append(s.spans, span{start, end, !invert})
+		at = end
 	}
 }
 
@@ -148,22 +146,16 @@ func (*bertPreTokenizer) split(s *stage, text []byte, first bool) {
 
 // splitAt splits at characters with a property in mask. Whitespace is dropped; any other such character becomes a piece.
 func (s *stage) splitAt(text []byte, first bool, mask property) {
-	from := 0
-	for i := 0; i < len(text); {
-		r, n := utf8.DecodeRune(text[i:])
-		if p := properties(r); p&mask != 0 {
-			if from < i {
-				s.next(text[from:i], first && from == 0)
-			}
-			if p&space == 0 {
-				s.next(text[i:i+n], first && i == 0)
-			}
-			from = i + n
+	for from := 0; from < len(text); {
+		r, n := utf8.DecodeRune(text[from:])
+		p, end := properties(r)&mask, from+n
+		if p == 0 {
+			end = run(text, end, 0, mask)
 		}
-		i += n
-	}
-	if from < len(text) {
-		s.next(text[from:], first && from == 0)
+		if p&space == 0 {
+			s.next(text[from:end], first && from == 0)
+		}
+		from = end
 	}
 }
 
@@ -175,8 +167,7 @@ type punctuation struct {
 func (p *punctuation) check() error { return p.Behavior.check() }
 
 func (p *punctuation) split(s *stage, text []byte, first bool) {
-	s.characters(text, func(r rune) bool { return is(r, punctuationMark) })
-	s.cut(text, first, p.Behavior)
+	s.cut(text, first, punctuationMark.find, false, p.Behavior)
 }
 
 type digits struct {
@@ -185,12 +176,11 @@ type digits struct {
 }
 
 func (d *digits) split(s *stage, text []byte, first bool) {
-	s.characters(text, func(r rune) bool { return is(r, numeric) })
+	b := behavior("Contiguous")
 	if d.Individual {
-		s.cut(text, first, "Isolated")
-	} else {
-		s.cut(text, first, "Contiguous")
+		b = "Isolated"
 	}
+	s.cut(text, first, numeric.find, false, b)
 }
 
 type delimiter struct {
@@ -208,29 +198,21 @@ func checkCharacter(field, value string) error {
 }
 
 func (d *delimiter) split(s *stage, text []byte, first bool) {
-	want, _ := utf8.DecodeRuneInString(d.Delimiter)
-	s.characters(text, func(r rune) bool { return r == want })
-	s.cut(text, first, "Removed")
+	s.cut(text, first, findText(d.Delimiter), false, "Removed")
 }
 
 // whitespace emits runs of word characters, and runs of other non-whitespace characters.
 type whitespace struct{ kind }
 
 func (*whitespace) split(s *stage, text []byte, first bool) {
-	from, last := 0, space
-	for i := 0; i < len(text); {
-		r, n := utf8.DecodeRune(text[i:])
+	for from := 0; from < len(text); {
+		r, _ := utf8.DecodeRune(text[from:])
 		class := properties(r) & (space | word)
-		if class != last {
-			if last != space {
-				s.next(text[from:i], first && from == 0)
-			}
-			from, last = i, class
+		end := run(text, from, class, space|word)
+		if class != space {
+			s.next(text[from:end], first && from == 0)
 		}
-		i += n
-	}
-	if from < len(text) && last != space {
-		s.next(text[from:], first && from == 0)
+		from = end
 	}
 }
 
@@ -305,18 +287,5 @@ func (p *split) check() (err error) {
 }
 
 func (p *split) split(s *stage, text []byte, first bool) {
-	s.spans = s.spans[:0]
-	for at := 0; at < len(text); {
-		start, end := p.find(text, at)
-		if start < 0 {
-			s.spans = append(s.spans, span{at, len(text), p.Invert})
-			break
-		}
-		if at < start {
-			s.spans = append(s.spans, span{at, start, p.Invert})
-		}
-		s.spans = append(s.spans, span{start, end, !p.Invert})
-		at = end
-	}
-	s.cut(text, first, p.Behavior)
+	s.cut(text, first, p.find, p.Invert, p.Behavior)
 }

@@ -3,6 +3,7 @@ package tokenizer
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // A postProcessor adds special tokens to the ids of a text.
@@ -37,7 +38,7 @@ func (s *processorSequence) check() (err error) {
 func (s *processorSequence) around() (before, after []int32) {
 	for _, p := range s.parts {
 		b, a := p.around()
-		before, after = append(b[:len(b):len(b)], before...), append(after, a...)
+		before, after = slices.Concat(b, before), append(after, a...)
 	}
 	return before, after
 }

@@ -76,6 +76,15 @@ func properties(r rune) property { return characters().blocks[r>>8][r&0xff] }
 
 func is(r rune, p property) bool { return properties(r)&p != 0 }
 
+// find is the [finder] of single characters that have the property p.
+func (p property) find(text []byte, from int) (start, end int) {
+	if start = run(text, from, 0, p); start == len(text) {
+		return -1, -1
+	}
+	_, n := utf8.DecodeRune(text[start:])
+	return start, start + n
+}
+
 // appendLower appends text in lower case, character by character.
 func appendLower(dst, text []byte) []byte {
 	table := characters()
@@ -92,4 +101,29 @@ func appendLower(dst, text []byte) []byte {
 		i += n
 	}
 	return dst
+}
+
+// cleanUTF8 appends text with each invalid UTF-8 sequence replaced by U+FFFD. As in Python and Rust, the bytes of a truncated
+// character count as one sequence.
+func cleanUTF8(dst, text []byte) []byte {
+	for len(text) > 0 {
+		r, n := utf8.DecodeRune(text)
+		if r == utf8.RuneError && n == 1 {
+			n = brokenPrefix(text)
+			dst = utf8.AppendRune(dst, utf8.RuneError)
+		} else {
+			dst = append(dst, text[:n]...)
+		}
+		text = text[n:]
+	}
+	return dst
+}
+
+// brokenPrefix returns the length of the invalid sequence at the start of text, at least 1 (Unicode 16.0, table 3-8).
+func brokenPrefix(text []byte) int {
+	n := 1
+	for n < len(text) && !utf8.FullRune(text[:n+1]) { // more bytes could still complete a character
+		n++
+	}
+	return n
 }

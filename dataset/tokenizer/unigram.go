@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 )
@@ -83,15 +84,7 @@ func notBefore(in []sortedToken, text []byte) int {
 		high *= 2
 	}
 	low := high / 2
-	high = min(high, len(in))
-	for low < high {
-		if middle := (low + high) / 2; in[middle].token < string(text) {
-			low = middle + 1
-		} else {
-			high = middle
-		}
-	}
-	return low
+	return low + sort.Search(min(high, len(in))-low, func(i int) bool { return in[low+i].token >= string(text) })
 }
 
 // latticeNode is the best segmentation that ends at one offset of a piece (Viterbi).
