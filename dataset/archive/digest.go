@@ -3,13 +3,11 @@ package archive
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // Digest returns the SHA-256 of an archive file or, for a directory, of the names, sizes and digests of all its files.
@@ -38,31 +36,21 @@ func (s *Source) digestDir(ctx context.Context) (sum [sha256.Size]byte, err erro
 	if err != nil {
 		return sum, err
 	}
-	lines := make([]string, len(files.Members), len(files.Members)+2)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, m := range files.Members {
-		g.Go(func() error {
-			f, err := os.Open(files.at(m))
-			if err != nil {
-				return err
-			}
-			defer f.Close() // only read from
-			sum, err := digestFile(ctx, f, files.at(m), m.Size)
-			lines[i] = fmt.Sprintf("%q %d %s\n", m.Name, m.Size, hex.EncodeToString(sum[:]))
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return sum, err
-	}
-	if s.Tidy {
-		lines = append(lines, fmt.Sprintf("directories %q\n", files.Dirs), fmt.Sprintf("links %q\n", files.Links))
-	}
 	h := sha256.New()
-	for _, line := range lines {
-		io.WriteString(h, line) // hash.Hash: never returns an error
+	err = parallel.Ordered(ctx, len(files.Members), func(i int) ([sha256.Size]byte, error) {
+		m := files.Members[i]
+		f, err := os.Open(files.at(m))
+		if err != nil {
+			return [sha256.Size]byte{}, err
+		}
+		defer f.Close() // only read from
+		return digestFile(ctx, f, files.at(m), m.Size)
+	}, func(i int, sum [sha256.Size]byte) error {
+		_, err := fmt.Fprintf(h, "%q %d %x\n", files.Members[i].Name, files.Members[i].Size, sum)
+		return err
+	})
+	if s.Tidy {
+		fmt.Fprintf(h, "directories %q\nlinks %q\n", files.Dirs, files.Links)
 	}
-	h.Sum(sum[:0])
-	return sum, nil
+	return [sha256.Size]byte(h.Sum(nil)), err
 }

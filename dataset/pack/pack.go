@@ -27,6 +27,7 @@ package pack
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
@@ -73,6 +74,14 @@ func (s *Sum) UnmarshalText(text []byte) error {
 	}
 	_, err := hex.Decode(s[:], text)
 	return err
+}
+
+// check returns an error unless s is the digest of text.
+func (s Sum) check(text []byte) error {
+	if got := Sum(sha256.Sum256(text)); got != s {
+		return fmt.Errorf("SHA-256 is %v, want %v", got, s)
+	}
+	return nil
 }
 
 // Index describes a pack.
@@ -153,17 +162,6 @@ func (x *Index) header(s int) []byte {
 	b = binary.LittleEndian.AppendUint64(b, uint64(s)*uint64(x.PerShard))
 	b = binary.LittleEndian.AppendUint64(b, uint64(x.shardRecords(s)))
 	return b[:headerSize]
-}
-
-// checkHeader checks the header of shard s.
-func (x *Index) checkHeader(s int, got []byte) error {
-	want := x.header(s)
-	for i, b := range got {
-		if b != want[i] {
-			return fmt.Errorf("offset %d: shard header byte is 0x%02x, want 0x%02x", i, b, want[i])
-		}
-	}
-	return nil
 }
 
 // blockBytes returns the length of block b.

@@ -1,6 +1,7 @@
 package pack
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -24,7 +25,7 @@ type Reader struct {
 	weights []float32 // nil if there are none
 	from    *origin   // the source of missing blocks; nil if the whole pack is local
 	locks   locks
-	blocks  sync.Pool // *[]byte of a whole block
+	blocks  *sync.Pool // *[]byte of a whole block
 }
 
 // store holds the local blocks of a pack.
@@ -54,7 +55,7 @@ func Open(dir string) (*Reader, error) {
 	}
 	files := newShards(r)
 	r.store = files
-	if err := errors.Join(files.open(), r.readColumns(func(name string, _ Sum, limit int64) ([]byte, error) {
+	if err := errors.Join(files.open(os.O_RDONLY, checkShard), r.readColumns(func(name string, _ Sum, limit int64) ([]byte, error) {
 		return readFile(filepath.Join(dir, name), limit)
 	})); err != nil {
 		return nil, errors.Join(fmt.Errorf("pack: %w", err), r.Close())
@@ -67,12 +68,12 @@ func newReader(dir string, text []byte) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pack: %s: %w", filepath.Join(dir, IndexName), err)
 	}
-	r := &Reader{index: x, sum: sha256.Sum256(text), dir: dir}
-	r.blocks.New = func() any {
-		b := make([]byte, x.blockBytes(0)) // no other block is longer
-		return &b
-	}
-	return r, nil
+	return &Reader{index: x, sum: sha256.Sum256(text), dir: dir, blocks: newBuffers(x.blockBytes(0))}, nil // no other block is longer
+}
+
+// newBuffers returns a pool of *[]byte of the given length.
+func newBuffers(size int) *sync.Pool {
+	return &sync.Pool{New: func() any { return new(make([]byte, size)) }}
 }
 
 // readColumns reads the files of ids and weights, if there are any.
@@ -90,8 +91,8 @@ func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]by
 		if len(text) != n*size {
 			return nil, fmt.Errorf("%s: %d bytes, want %d", path, len(text), n*size)
 		}
-		if got := Sum(sha256.Sum256(text)); got != *want {
-			return nil, fmt.Errorf("%s: SHA-256 is %v, want %v", path, got, *want)
+		if err := want.check(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		return text, nil
 	}
@@ -261,27 +262,19 @@ func (r *Reader) Each(ctx context.Context, lo, hi int, use func(i int, payload [
 	defer loader.Wait()
 	defer stop()
 	loader.Go(func() {
-		for b := first; b < end; b++ {
-			next := loaded{buf: r.blocks.Get().(*[]byte)}
-			if next.err = ctx.Err(); next.err == nil {
-				next.err = r.load(ctx, b, (*next.buf)[:x.blockBytes(b)])
-			}
+		defer close(ahead)
+		for b := first; b < end && ctx.Err() == nil; b++ {
+			buf := r.blocks.Get().(*[]byte)
 			select {
-			case ahead <- next:
+			case ahead <- loaded{buf, r.load(ctx, b, (*buf)[:x.blockBytes(b)])}:
 			case <-ctx.Done():
-				return
 			}
 		}
 	})
 	for b := first; b < end; b++ {
-		var next loaded
-		select {
-		case next = <-ahead:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if next.err != nil {
-			return next.err
+		next := <-ahead
+		if err := cmp.Or(ctx.Err(), next.err); err != nil {
+			return err
 		}
 		part := (*next.buf)[:x.blockBytes(b)]
 		begin := b * x.PerBlock

@@ -21,50 +21,49 @@ func newShards(r *Reader) *shards {
 	return &shards{r: r, index: r.index, seen: make([]atomic.Uint32, len(r.index.Blocks)/32+1)}
 }
 
-// open opens the files and checks their lengths and headers.
-func (s *shards) open() error {
+// open opens the files with the flags of [os.OpenFile], and calls prepare for each.
+func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) error) error {
 	for n := range s.index.shards() {
-		f, err := os.Open(filepath.Join(s.r.dir, shardName(n)))
+		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), flag, 0o644)
 		if err != nil {
 			return err
 		}
 		s.files = append(s.files, f)
 		adviseRandom(f)
-		info, err := f.Stat()
-		if err != nil {
+		if err := prepare(s.index, n, f); err != nil {
 			return err
-		}
-		if want := s.index.shardBytes(n); info.Size() != want {
-			return fmt.Errorf("%s: %d bytes, want %d", f.Name(), info.Size(), want)
-		}
-		head := make([]byte, headerSize)
-		if _, err := f.ReadAt(head, 0); err != nil {
-			return fmt.Errorf("%s: offset 0: %w", f.Name(), err)
-		}
-		if err := s.index.checkHeader(n, head); err != nil {
-			return fmt.Errorf("%s: %w", f.Name(), err)
 		}
 	}
 	return nil
 }
 
-// create opens or creates the files for downloaded blocks.
-func (s *shards) create() error {
-	for n := range s.index.shards() {
-		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), os.O_RDWR|os.O_CREATE, 0o644)
-		if err != nil {
-			return err
-		}
-		s.files = append(s.files, f)
-		adviseRandom(f)
-		if _, err := f.WriteAt(s.index.header(n), 0); err != nil {
-			return err
-		}
-		if err := f.Truncate(s.index.shardBytes(n)); err != nil {
-			return err
+// checkShard checks the length and the header of the file of shard s.
+func checkShard(x *Index, s int, f *os.File) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if want := x.shardBytes(s); info.Size() != want {
+		return fmt.Errorf("%s: %d bytes, want %d", f.Name(), info.Size(), want)
+	}
+	head := make([]byte, headerSize)
+	if _, err := f.ReadAt(head, 0); err != nil {
+		return fmt.Errorf("%s: offset 0: %w", f.Name(), err)
+	}
+	for i, want := range x.header(s) {
+		if head[i] != want {
+			return fmt.Errorf("%s: offset %d: shard header byte is 0x%02x, want 0x%02x", f.Name(), i, head[i], want)
 		}
 	}
 	return nil
+}
+
+// formatShard prepares the file of shard s for downloaded blocks.
+func formatShard(x *Index, s int, f *os.File) error {
+	if _, err := f.WriteAt(x.header(s), 0); err != nil {
+		return err
+	}
+	return f.Truncate(x.shardBytes(s))
 }
 
 func (s *shards) checked(b int) bool { return s.seen[b/32].Load()&(1<<(b%32)) != 0 }

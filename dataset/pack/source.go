@@ -2,7 +2,6 @@ package pack
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -63,7 +62,7 @@ type origin struct {
 	life context.Context // cancelled by Close
 	stop context.CancelFunc
 	warn func(error)
-	runs sync.Pool // *[]byte of runBytes, or one block
+	runs *sync.Pool // *[]byte of runBytes, or one block
 }
 
 // OpenFrom opens the pack in src whose index has the digest want. It caches the blocks that it downloads.
@@ -79,7 +78,8 @@ func OpenFrom(ctx context.Context, src Source, want Sum, keep Keep) (*Reader, er
 	if err != nil {
 		return nil, err
 	}
-	r.setSource(ctx, src, keep)
+	r.from = &origin{src: src, warn: keep.Warn, runs: newBuffers(max(runBytes, r.index.blockBytes(0)))}
+	r.from.life, r.from.stop = context.WithCancel(context.WithoutCancel(ctx))
 	err = r.readColumns(func(name string, want Sum, limit int64) ([]byte, error) {
 		return cachedFile(ctx, src, keep.Dir, name, want, limit)
 	})
@@ -89,22 +89,11 @@ func OpenFrom(ctx context.Context, src Source, want Sum, keep Keep) (*Reader, er
 	return r, nil
 }
 
-// setSource sets the source of missing blocks.
-func (r *Reader) setSource(ctx context.Context, src Source, keep Keep) {
-	r.from = &origin{src: src, warn: keep.Warn}
-	r.from.life, r.from.stop = context.WithCancel(context.WithoutCancel(ctx))
-	size := max(runBytes, r.index.blockBytes(0))
-	r.from.runs.New = func() any {
-		b := make([]byte, size)
-		return &b
-	}
-}
-
 func (r *Reader) makeStore(keep Keep) error {
 	if keep.Bytes == 0 {
 		files := newShards(r)
 		r.store = files
-		return files.create()
+		return files.open(os.O_RDWR|os.O_CREATE, formatShard)
 	}
 	s, err := openBlockCache(filepath.Join(keep.Dir, cacheName), r.index, keep.Bytes)
 	if err == nil {
@@ -116,15 +105,10 @@ func (r *Reader) makeStore(keep Keep) error {
 // cachedFile returns a small file from dir, downloading it from src first if necessary.
 func cachedFile(ctx context.Context, src Source, dir, name string, want Sum, limit int64) ([]byte, error) {
 	path := filepath.Join(dir, name)
-	if text, err := readFile(path, limit); err == nil && Sum(sha256.Sum256(text)) == want {
+	if text, err := readFile(path, limit); err == nil && want.check(text) == nil {
 		return text, nil
 	}
-	text, err := src.Whole(ctx, name, limit, func(text []byte) error {
-		if got := Sum(sha256.Sum256(text)); got != want {
-			return fmt.Errorf("SHA-256 is %v, want %v", got, want)
-		}
-		return nil
-	})
+	text, err := src.Whole(ctx, name, limit, want.check)
 	if err != nil {
 		return nil, fmt.Errorf("%v: %s: %w", src, name, err)
 	}
@@ -192,6 +176,23 @@ func (r *Reader) keepRest(b int, run []byte) error {
 		}
 		if err := r.store.keep(b, run[:n]); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// Fetch downloads all blocks that are not local, so that the pack no longer needs its source. Records can be read meanwhile. Fetch
+// fails at once if the cache is too small for the pack.
+func (r *Reader) Fetch(ctx context.Context) error {
+	if c, limited := r.store.(*blockCache); limited && len(c.owner) < len(r.index.Blocks) {
+		return fmt.Errorf("the cache has room for %d of %d bytes", int64(len(c.owner))*c.size, int64(len(r.index.Blocks))*c.size)
+	}
+	if err := r.Verify(ctx, nil); err != nil {
+		return err
+	}
+	for b := range r.index.Blocks {
+		if r.store.wants(b) { // Keep.Warn has received the cause
+			return errors.New("not all blocks could be written to the cache")
 		}
 	}
 	return nil

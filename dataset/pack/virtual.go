@@ -14,7 +14,7 @@ import (
 type Virtual struct {
 	index   *Index
 	sum     Sum
-	files   map[string][]byte // index, ids, weights
+	files   map[string][]byte // index, ids, weights; nil for a file that is not needed
 	payload func(i int, dst []byte) error
 	ids     []uint64
 }
@@ -41,7 +41,7 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &Virtual{index: &x, payload: from.Payload, ids: from.IDs, files: map[string][]byte{}}
+	v := &Virtual{index: &x, payload: from.Payload, ids: from.IDs}
 	x.Blocks = make([]Sum, (x.Records-1)/x.PerBlock+1)
 	block := make([]byte, x.blockBytes(0))
 	for b := range x.Blocks {
@@ -59,11 +59,7 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 		return nil, err
 	}
 	v.sum = sha256.Sum256(text)
-	for name, text := range map[string][]byte{IndexName: text, IDsName: ids, WeightsName: weights} {
-		if text != nil {
-			v.files[name] = text
-		}
-	}
+	v.files = map[string][]byte{IndexName: text, IDsName: ids, WeightsName: weights}
 	return v, nil
 }
 
@@ -89,8 +85,8 @@ func (v *Virtual) String() string { return "a pack in memory" }
 
 // Whole implements Source.
 func (v *Virtual) Whole(_ context.Context, name string, limit int64, check func([]byte) error) ([]byte, error) {
-	text, ok := v.files[name]
-	if !ok {
+	text := v.files[name]
+	if text == nil {
 		return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	}
 	if int64(len(text)) > limit {

@@ -3,6 +3,7 @@ package pack
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -12,7 +13,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
+
+	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Layout specifies the record, block and shard sizes of a pack.
@@ -64,10 +67,8 @@ func (w *Writer) Add(id uint64, payload []byte) error {
 	if len(payload) != x.Record-idSize {
 		panic(fmt.Sprintf("pack: a payload of %d bytes, want %d", len(payload), x.Record-idSize))
 	}
-	if x.Records%x.PerShard == 0 {
-		if err := w.nextShard(); err != nil {
-			return err
-		}
+	if err := w.nextShard(); err != nil {
+		return err
 	}
 	w.block = append(binary.LittleEndian.AppendUint64(w.block, id), payload...)
 	w.ids = append(w.ids, id)
@@ -78,13 +79,10 @@ func (w *Writer) Add(id uint64, payload []byte) error {
 	return nil
 }
 
-// bytesAtOnce is the approximate size of the blocks that AddAll builds concurrently.
-const bytesAtOnce = 4 << 20
-
 // AddAll appends one record per id; payloads holds their concatenated payloads. It builds several blocks concurrently.
 func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 	x := &w.index
-	size, block := x.Record-idSize, x.PerBlock*x.Record
+	size := x.Record - idSize
 	if len(payloads) != len(ids)*size {
 		panic(fmt.Sprintf("pack: %d payloads of %d bytes in %d bytes", len(ids), size, len(payloads)))
 	}
@@ -103,50 +101,51 @@ func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 			return err
 		}
 	}
-	room := make([]byte, min(len(ids)/x.PerBlock, max(1, bytesAtOnce/block))*block)
-	for len(ids) >= x.PerBlock {
-		blocks := min(len(ids)/x.PerBlock, len(room)/block)
-		sums := make([]Sum, blocks)
-		var all sync.WaitGroup
-		for k := range sums {
-			all.Go(func() {
-				b := room[k*block : k*block : (k+1)*block]
-				for i := k * x.PerBlock; i < (k+1)*x.PerBlock; i++ {
-					b = append(binary.LittleEndian.AppendUint64(b, ids[i]), payloads[i*size:(i+1)*size]...)
-				}
-				sums[k] = sha256.Sum256(b)
-			})
-		}
-		all.Wait()
-		for k, sum := range sums {
-			if x.Records%x.PerShard == 0 {
-				if err := w.nextShard(); err != nil {
-					return err
-				}
-			}
-			if _, err := w.buf.Write(room[k*block : (k+1)*block]); err != nil {
-				return err
-			}
-			x.Blocks = append(x.Blocks, sum)
-			x.Records += x.PerBlock
-		}
-		n := blocks * x.PerBlock
-		w.ids = append(w.ids, ids[:n]...)
-		ids, payloads = ids[n:], payloads[n*size:]
+	type block struct {
+		records *[]byte
+		sum     Sum
 	}
+	buffers, whole := newBuffers(x.PerBlock*x.Record), len(ids)/x.PerBlock
+	err := parallel.Ordered(context.Background(), whole, func(k int) (block, error) {
+		buf := buffers.Get().(*[]byte)
+		b := (*buf)[:0]
+		for i := k * x.PerBlock; i < (k+1)*x.PerBlock; i++ {
+			b = append(binary.LittleEndian.AppendUint64(b, ids[i]), payloads[i*size:(i+1)*size]...)
+		}
+		return block{buf, sha256.Sum256(b)}, nil
+	}, func(k int, b block) error {
+		defer buffers.Put(b.records)
+		if err := w.nextShard(); err != nil {
+			return err
+		}
+		w.ids, x.Records = append(w.ids, ids[k*x.PerBlock:][:x.PerBlock]...), x.Records+x.PerBlock
+		return w.writeBlock(*b.records, b.sum)
+	})
+	if err != nil {
+		return err
+	}
+	ids, payloads = ids[whole*x.PerBlock:], payloads[whole*x.PerBlock*size:]
 	return add(len(ids))
 }
 
 // endBlock writes the current block.
 func (w *Writer) endBlock() error {
-	w.index.Blocks = append(w.index.Blocks, sha256.Sum256(w.block))
-	_, err := w.buf.Write(w.block)
-	w.block = w.block[:0]
+	block := w.block
+	w.block = block[:0]
+	return w.writeBlock(block, sha256.Sum256(block))
+}
+
+func (w *Writer) writeBlock(block []byte, sum Sum) error {
+	w.index.Blocks = append(w.index.Blocks, sum)
+	_, err := w.buf.Write(block)
 	return err
 }
 
-// nextShard starts a shard, with room for the header.
+// nextShard starts a shard, with room for the header, if the next record is the first of one.
 func (w *Writer) nextShard() error {
+	if w.index.Records%w.index.PerShard != 0 {
+		return nil
+	}
 	if err := w.endShard(); err != nil {
 		return err
 	}
@@ -194,7 +193,7 @@ func (w *Writer) Finish(meta []byte) (Sum, error) {
 	if err != nil {
 		return Sum{}, fmt.Errorf("pack %s: %w", w.dir, err)
 	}
-	return sha256.Sum256(text), writeFile(filepath.Join(w.dir, IndexName), text)
+	return sha256.Sum256(text), files.Replace(filepath.Join(w.dir, IndexName), text)
 }
 
 // encode returns the text of the index with meta.
@@ -232,8 +231,7 @@ func (c *columns) put(x *Index) (ids, weights []byte, err error) {
 		for _, id := range c.ids {
 			ids = binary.LittleEndian.AppendUint64(ids, id)
 		}
-		sum := Sum(sha256.Sum256(ids))
-		x.IDs, x.FirstID = &sum, 0
+		x.IDs, x.FirstID = new(Sum(sha256.Sum256(ids))), 0
 		if id, twice := repeated(c.ids); twice {
 			return nil, nil, fmt.Errorf("duplicate record id %d; ids must be unique", id)
 		}
@@ -245,8 +243,7 @@ func (c *columns) put(x *Index) (ids, weights []byte, err error) {
 		for _, v := range c.weights {
 			weights = binary.LittleEndian.AppendUint32(weights, math.Float32bits(v))
 		}
-		sum := Sum(sha256.Sum256(weights))
-		x.Weights = &sum
+		x.Weights = new(Sum(sha256.Sum256(weights)))
 	}
 	return ids, weights, nil
 }
@@ -278,10 +275,10 @@ func repeated(ids []uint64) (id uint64, twice bool) {
 func (w *Writer) writeColumns() error {
 	ids, weights, err := w.put(&w.index)
 	if err == nil && ids != nil {
-		err = writeFile(filepath.Join(w.dir, IDsName), ids)
+		err = files.Replace(filepath.Join(w.dir, IDsName), ids)
 	}
 	if err == nil && weights != nil {
-		err = writeFile(filepath.Join(w.dir, WeightsName), weights)
+		err = files.Replace(filepath.Join(w.dir, WeightsName), weights)
 	}
 	return err
 }
@@ -294,14 +291,4 @@ func (w *Writer) Close() error {
 	err := w.shard.Close()
 	w.shard = nil
 	return err
-}
-
-// writeFile writes a file and syncs it.
-func writeFile(path string, text []byte) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Sync(), f.Close())
 }

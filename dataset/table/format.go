@@ -42,15 +42,8 @@ func separatorName(sep byte) string {
 
 // line returns the first line of b without its line ending, and its length including the line ending.
 func line(b []byte) (line []byte, n int) {
-	n = bytes.IndexByte(b, '\n')
-	if n < 0 {
-		n = len(b)
-		line = b
-	} else {
-		line = b[:n]
-		n++
-	}
-	return bytes.TrimSuffix(line, []byte{'\r'}), n
+	line, rest, _ := bytes.Cut(b, []byte{'\n'})
+	return bytes.TrimSuffix(line, []byte{'\r'}), len(b) - len(rest)
 }
 
 // split appends the fields of the row at the start of b to dst. n is the length of the row including its line ending. A malformed

@@ -78,10 +78,10 @@ func (t *Table) warnGarbled() {
 	const most = 5 // columns reported individually
 	for i, d := range all {
 		if i == most {
-			t.warn("%d more columns appear to contain garbled characters", len(all)-most)
+			t.notes.Warn("%d more columns appear to contain garbled characters", len(all)-most)
 			break
 		}
-		t.warn("column %s: characters appear to be garbled, as in %q in line %d (the file may have been saved in the wrong encoding; export it again as UTF-8)",
+		t.notes.Warn("column %s: characters appear to be garbled, as in %q in line %d (the file may have been saved in the wrong encoding; export it again as UTF-8)",
 			short([]byte(t.columns[d.column])), d.example, c.to(d.at))
 	}
 }

@@ -35,10 +35,7 @@ func (f format) head(text []byte, at, line int) (rows []headRow) {
 	limit := min(len(text), at+headBytes)
 	for at < limit && len(rows) < headRows {
 		fields, n, err := f.split(text[at:], nil)
-		if err != nil {
-			fields = nil
-		}
-		if isRule(bytes.TrimRight(text[at:at+n], "\r\n")) {
+		if err != nil || isRule(bytes.TrimRight(text[at:at+n], "\r\n")) {
 			fields = nil
 		}
 		if err != nil || filled(fields) > 0 {
@@ -183,7 +180,7 @@ func (l *layout) name(t *Table) ([]string, error) {
 	case n < l.content && len(head) == l.width: // the last columns have no name
 		return names(head[:l.content], false)
 	case n == l.content-1 && len(head) == n && l.namesRows(t.text):
-		t.note("the first column has no header and is treated as row names, as written by R")
+		t.notes.Note("the first column has no header and is treated as row names, as written by R")
 		return names(slices.Insert(slices.Clone(head), 0, nil), false)
 	}
 	hint := ""

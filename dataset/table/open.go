@@ -8,10 +8,9 @@ import (
 	"io"
 	"math"
 	"os"
-	"runtime"
-	"runtime/debug"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // mapBytes is the size from which a file is memory-mapped, so that a large table needs no heap memory. A smaller file is read
@@ -69,22 +68,7 @@ func watch(f *os.File, path string) (unchanged func() error, err error) {
 
 // Guard calls use, which reads table fields. If a memory-mapped file cannot be paged in, because it was truncated or the disk
 // failed, Guard returns an error instead of letting the process crash.
-func Guard(use func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case interface { // a memory fault, as opposed to a nil dereference
-			runtime.Error
-			Addr() uintptr
-		}:
-			err = errors.New("cannot read part of a table (the file may have been modified, or the disk may be failing)")
-		default:
-			panic(r)
-		}
-	}()
-	return use()
-}
+func Guard(use func() error) error { return parallel.Guard(use) }
 
 // content returns the bytes of a file. unmap frees them; it is nil if the file was read.
 func content(f *os.File) (b []byte, unmap func() error, err error) {

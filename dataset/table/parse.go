@@ -33,8 +33,7 @@ func parse(ctx context.Context, b []byte, name, tmp string, o Options) (t *Table
 	if err == nil {
 		return t, nil
 	}
-	at := (*lineError)(nil)
-	switch inLine := errors.As(err, &at); {
+	switch at, inLine := errors.AsType[*lineError](err); {
 	case inLine && name == "":
 		err = fmt.Errorf("line %d: %w", at.line, at.error)
 	case inLine:
@@ -112,7 +111,7 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	}
 	t.setRows(f)
 	t.warnGarbled()
-	return t.dropTotals()
+	return t.dropTotals(ctx)
 }
 
 // looser returns the fallback format to try if some rows don't fit the format of the first rows.
@@ -151,12 +150,12 @@ func (t *Table) decode(b []byte, encoding string) (err error) {
 	} else if t.text, used, err = charset.Decode(b, used); err != nil {
 		return err
 	} else if encoding == "" {
-		t.note("detected encoding %s (set encoding to override)", used)
+		t.notes.Note("detected encoding %s (set encoding to override)", used)
 	}
 	const most = 512 // bytes of padding that old programs append to a file
 	text := bytes.TrimRight(t.text, "\x00\x1a")
 	if n := len(t.text) - len(text); n > most {
-		t.warn("the last %d bytes of the file are zeros (was it copied completely?)", n)
+		t.notes.Warn("the last %d bytes of the file are zeros (was it copied completely?)", n)
 	}
 	t.text = text
 	if mark := []byte("\n\ufeff"); bytes.Contains(t.text, mark) {
@@ -252,10 +251,10 @@ func formats(text []byte, delimiter string) (candidates []format, at int, err er
 // noteHead records how the first rows were interpreted.
 func (t *Table) noteHead(l *layout, o Options) {
 	if (o.Delimiter == "" || o.Delimiter == "auto") && t.width > 1 && l.sep != ',' && l.sep != '\t' && l.sep != cellFormat.sep {
-		t.note("the separator is a %s", separatorName(l.sep))
+		t.notes.Note("the separator is a %s", separatorName(l.sep))
 	}
 	if l.quote == '\'' {
-		t.note("the fields are in single quotes")
+		t.notes.Note("the fields are in single quotes")
 	}
 	if l.header > 0 {
 		first, last := l.rows[0], l.rows[l.header-1]
@@ -267,7 +266,7 @@ func (t *Table) noteHead(l *layout, o Options) {
 			lines, short(bytes.TrimSpace(t.text[first.at:first.end])))})
 	}
 	if l.header >= 0 && len(l.body()) > 0 && l.looksLikeValues() {
-		t.warn("the column names in line %d look like values: %q (set header: false if they are)", l.rows[l.header].line, strings.Join(t.columns[:min(len(t.columns), 5)], ", "))
+		t.notes.Warn("the column names in line %d look like values: %q (set header: false if they are)", l.rows[l.header].line, strings.Join(t.columns[:min(len(t.columns), 5)], ", "))
 	}
 	if l.hasUnits() {
 		units := l.body()[0]

@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // rows holds the positions of a table's rows.
@@ -93,42 +92,29 @@ type found struct {
 // partBytes is the size of the parts that are scanned concurrently.
 const partBytes = 4 << 20
 
-// concurrently calls read for 0 to n-1 on all cores, inside [Guard], and returns the first error.
-func concurrently(n int, read func(k int) error) error {
-	var g errgroup.Group
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for k := range n {
-		g.Go(func() error { return Guard(func() error { return read(k) }) })
-	}
-	return g.Wait()
-}
-
 // scan finds the rows starting at offset from. Parts of the text are scanned concurrently, each assuming that it starts after a
 // line ending. If that turns out to be inside a quoted field, the part is rescanned from the correct offset, so the result equals
 // that of a sequential scan.
 func (t *Table) scan(ctx context.Context, from int) (*found, error) {
 	parts := make([]found, max(1, (len(t.text)-from+partBytes-1)/partBytes))
 	limit := func(k int) int { return min(len(t.text), from+(k+1)*partBytes) }
-	err := concurrently(len(parts), func(k int) error {
+	all, rows := &found{begin: from, end: from}, 0
+	err := parallel.Ordered(ctx, len(parts), func(k int) (found, error) {
 		begin := from
 		if k > 0 {
 			_, n := line(t.text[limit(k-1)-1:])
 			begin = limit(k-1) - 1 + n
 		}
-		parts[k] = t.scanPart(begin, limit(k))
+		return t.scanPart(begin, limit(k)), nil
+	}, func(k int, part found) error {
+		if part.begin != all.end {
+			part = t.scanPart(all.end, limit(k))
+		}
+		parts[k], all.end, rows = part, part.end, rows+len(part.starts)
 		return ctx.Err()
 	})
 	if err != nil {
 		return nil, err
-	}
-	all := &found{begin: from, end: from}
-	rows := 0
-	for k := range parts {
-		if parts[k].begin != all.end {
-			parts[k] = t.scanPart(all.end, limit(k))
-		}
-		all.end = parts[k].end
-		rows += len(parts[k].starts)
 	}
 	all.starts = make([]int64, 0, rows)
 	for k := range parts {

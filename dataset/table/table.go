@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // Options specifies what is known about a file. Anything else is detected.
@@ -34,12 +35,9 @@ type Options struct {
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
 func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.Second }
 
-// Note reports how a file was interpreted, for the user to check.
-type Note struct {
-	Warning bool // probably a mistake
-	Text    string
-	Skipped int // number of rows skipped for this reason
-}
+// Note reports how a file was interpreted, for the user to check. Warning marks a probable mistake, and Skipped counts the rows that
+// were skipped for the reason in Text.
+type Note = diag.Note
 
 // Broken describes a malformed row.
 type Broken struct {
@@ -53,7 +51,7 @@ type Table struct {
 	name    string
 	columns []string
 	first   string // first line of the text
-	notes   []Note
+	notes   diag.Log
 
 	text      []byte // in UTF-8
 	release   func() error
@@ -121,14 +119,6 @@ func (t *Table) Close() error {
 	release := t.release
 	t.release, t.text = nil, nil
 	return release()
-}
-
-func (t *Table) note(format string, args ...any) {
-	t.notes = append(t.notes, Note{Text: fmt.Sprintf(format, args...)})
-}
-
-func (t *Table) warn(format string, args ...any) {
-	t.notes = append(t.notes, Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 }
 
 // Read reads a table from r. name is the file name for messages. Temporary files are created in the directory tmp.

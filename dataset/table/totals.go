@@ -2,10 +2,15 @@ package table
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // This file finds total and subtotal rows below, above or between the data. A row is dropped only if its numbers prove it: they
@@ -17,30 +22,25 @@ import (
 const smallTable = 1 << 15
 
 // dropTotals removes total and subtotal rows.
-func (t *Table) dropTotals() error {
+func (t *Table) dropTotals(ctx context.Context) error {
 	n := t.Len()
 	if n < 3 || t.width < 2 && n < 4 {
 		return nil
 	}
 	f := &totalFinder{Table: t, rows: map[int]verdict{}}
-	var err error
 	if n > smallTable {
-		if f.only, err = f.suspects(); err != nil || len(f.only) == 0 {
-			return err
+		if f.only = f.suspects(ctx); len(f.only) == 0 {
+			return f.err
 		}
 	}
-	if err = f.find(func(i int) int { return i }); err != nil {
-		return err
+	f.find(func(i int) int { return i })
+	if f.mayStandAbove() {
+		f.find(func(i int) int { return n - 1 - i })
 	}
-	if above, err := f.mayStandAbove(); err != nil {
-		return err
-	} else if above {
-		if err := f.find(func(i int) int { return n - 1 - i }); err != nil {
-			return err
-		}
+	if f.err == nil {
+		f.drop()
 	}
-	f.drop()
-	return nil
+	return f.err
 }
 
 // warnTotals warns about the rows that look like totals in a block of a [Stream], which lacks the earlier rows that would prove them.
@@ -62,12 +62,14 @@ type totalFinder struct {
 	rows   map[int]verdict
 	fields [][]byte
 	cells  []cell
+	err    error // the first error, which makes the verdicts invalid
 }
 
-// read splits a row and returns its label.
-func (f *totalFinder) read(i int) (name label, err error) {
+// read splits a row and returns its label. A row that cannot be read sets f.err and counts as empty.
+func (f *totalFinder) read(i int) (name label) {
+	var err error
 	if f.fields, err = f.Row(i, f.fields); err != nil {
-		return ordinary, err
+		f.fields, f.err = make([][]byte, f.width), cmp.Or(f.err, err)
 	}
 	f.cells = slices.Grow(f.cells[:0], len(f.fields))
 	first := true
@@ -84,19 +86,16 @@ func (f *totalFinder) read(i int) (name label, err error) {
 		}
 		first = false
 	}
-	return name, nil
+	return name
 }
 
 // find compares each row with the blocks before it. at(i) is the i-th row in scan order.
-func (f *totalFinder) find(at func(i int) int) error {
+func (f *totalFinder) find(at func(i int) int) {
 	p := &history{now: newBlock(f.width), all: newBlock(f.width)}
 	left := len(f.only)
 	for i := range f.Len() {
 		row := at(i)
-		name, err := f.read(row)
-		if err != nil {
-			return err
-		}
+		name := f.read(row)
 		_, suspect := slices.BinarySearch(f.only, row)
 		if (suspect || f.only == nil) && f.rows[row] != isTotal {
 			if v := p.judge(f.cells, name); v != noTotal {
@@ -111,11 +110,10 @@ func (f *totalFinder) find(at func(i int) int) error {
 		}
 		if suspect {
 			if left--; left == 0 {
-				return nil
+				return
 			}
 		}
 	}
-	return nil
 }
 
 // history holds the rows scanned so far, which a total may sum.
@@ -157,17 +155,13 @@ func (p *history) judge(row []cell, name label) verdict {
 const nearby = 2
 
 // exceeds reports whether the numbers of a row are at least the sums of the next rows in a direction.
-func (f *totalFinder) exceeds(row, step int) (bool, error) {
-	if _, err := f.read(row); err != nil {
-		return false, err
-	}
+func (f *totalFinder) exceeds(row, step int) bool {
+	f.read(row)
 	total := slices.Clone(f.cells)
 	sums := newBlock(f.width)
 	for k := 1; k <= nearby; k++ {
 		if i := row + k*step; i >= 0 && i < f.Len() {
-			if _, err := f.read(i); err != nil {
-				return false, err
-			}
+			f.read(i)
 			sums.add(f.cells)
 		}
 	}
@@ -175,67 +169,46 @@ func (f *totalFinder) exceeds(row, step int) (bool, error) {
 	for k, c := range total {
 		if s := &sums.columns[k].read; c.number && s[0].n > 0 && min(s[0].low, s[1].low) >= 0 {
 			if c.value[0] < s[0].sum && c.value[1] < s[1].sum {
-				return false, nil
+				return false
 			}
 			some = true
 		}
 	}
-	return some, nil
+	return some
 }
 
 // mayStandAbove reports whether totals may precede the rows that they sum.
-func (f *totalFinder) mayStandAbove() (bool, error) {
-	name, err := f.read(0)
-	if err != nil || f.rows[0] == isTotal {
-		return false, err
-	}
-	if name != ordinary {
-		return true, nil
-	}
-	return f.exceeds(0, 1)
+func (f *totalFinder) mayStandAbove() bool {
+	return f.rows[0] != isTotal && (f.read(0) != ordinary || f.exceeds(0, 1))
 }
 
 // suspects returns the candidate totals of a large table. Labeled rows, rows without a key, and the first and last row qualify if
 // their numbers are large enough.
-func (f *totalFinder) suspects() ([]int, error) {
+func (f *totalFinder) suspects(ctx context.Context) []int {
 	const piece = 1 << 16
 	n := f.Len()
-	found := make([][]int, (n+piece-1)/piece)
-	err := concurrently(len(found), func(k int) error {
+	var all []int
+	f.err = parallel.Ordered(ctx, (n+piece-1)/piece, func(k int) (some []int, _ error) {
 		for i := k * piece; i < min(n, (k+1)*piece); i++ {
 			if f.mayBeTotal(i) {
-				found[k] = append(found[k], i)
+				some = append(some, i)
 			}
 		}
+		return some, nil
+	}, func(_ int, some []int) error {
+		all = append(all, some...)
 		return nil
 	})
-	if err != nil {
-		return nil, err
+	if f.err != nil {
+		return nil
 	}
-	all := slices.Concat(found...)
 	const usual = 100 // if more than one row in this many matches, the hint is meaningless
 	if len(all) > n/usual {
 		all = nil
 	}
-	var suspects []int
-	for _, i := range slices.Compact(slices.Concat([]int{0}, all, []int{n - 1})) {
-		name, err := f.read(i)
-		if err != nil {
-			return nil, err
-		}
-		below, err := f.exceeds(i, -1)
-		if err != nil {
-			return nil, err
-		}
-		above, err := f.exceeds(i, 1)
-		if err != nil {
-			return nil, err
-		}
-		if name == onlyMean || below || above {
-			suspects = append(suspects, i)
-		}
-	}
-	return suspects, nil
+	return slices.DeleteFunc(slices.Compact(slices.Concat([]int{0}, all, []int{n - 1})), func(i int) bool {
+		return f.read(i) != onlyMean && !f.exceeds(i, -1) && !f.exceeds(i, 1)
+	})
 }
 
 // mayBeTotal reports whether the first field of a row is empty or is the label of a total.
@@ -254,20 +227,14 @@ func (f *totalFinder) mayBeTotal(i int) bool {
 
 // drop removes the totals that were found, and reports them.
 func (f *totalFinder) drop() {
-	var sure, unsure []int
-	for i, v := range f.rows {
-		switch v {
-		case isTotal:
-			sure = append(sure, i)
-		case maybeTotal:
-			unsure = append(unsure, i)
-		}
+	judged := map[verdict][]int{}
+	for _, i := range slices.Sorted(maps.Keys(f.rows)) {
+		judged[f.rows[i]] = append(judged[f.rows[i]], i)
 	}
-	slices.Sort(sure)
-	slices.Sort(unsure)
+	sure, unsure := judged[isTotal], judged[maybeTotal]
 	const usual = 10 // if more than one row in this many matches, the labels are ordinary values
 	if len(unsure) > 0 && len(unsure) <= max(1, f.Len()/usual) {
-		f.warn("possible totals in %s, kept as data: %s", f.linesOf(unsure), f.excerpt(unsure[0]))
+		f.notes.Warn("possible totals in %s, kept as data: %s", f.linesOf(unsure), f.excerpt(unsure[0]))
 	}
 	if len(sure) > 0 {
 		text := fmt.Sprintf("skipped totals in %s: %s", f.linesOf(sure), f.excerpt(sure[0]))

@@ -15,15 +15,14 @@ const Blank = "blank"
 func fromWhitespace(text []byte) []byte {
 	out := cells{text: make([]byte, 0, len(text))}
 	var fields [][]byte
-	for len(text) > 0 {
-		row, n := line(text)
+	for whole := range bytes.Lines(text) {
+		row, _ := line(whole)
 		if fields = splitWhitespace(row, fields[:0]); !isRule(row) {
 			for _, f := range fields {
 				out.add(f)
 			}
 		}
 		out.endRow()
-		text = text[n:]
 	}
 	return out.text
 }

@@ -63,7 +63,7 @@ func (t *Table) sheet(ctx context.Context, f *workbook, o Options) ([]byte, erro
 			continue
 		}
 		if len(names) > 1 {
-			t.note("reading sheet %s; the others are %s (set sheet to choose another)", name, strings.Join(slices.Delete(names, i, i+1), ", "))
+			t.notes.Note("reading sheet %s; the others are %s (set sheet to choose another)", name, strings.Join(slices.Delete(names, i, i+1), ", "))
 		}
 		return text, nil
 	}
@@ -77,7 +77,7 @@ func (t *Table) readSheet(ctx context.Context, w *workbook, sheet string, o Opti
 	}
 	text, merged, err := read(ctx, sheet)
 	if err == nil && merged.count > 0 {
-		t.note("%d merged cells were filled with the value of their first cell", merged.count)
+		t.notes.Note("%d merged cells were filled with the value of their first cell", merged.count)
 	}
 	return text, err
 }

@@ -4,14 +4,14 @@ package parallel
 
 import (
 	"context"
+	"errors"
 	"runtime"
+	"runtime/debug"
 	"sync"
-
-	reader "github.com/dlnode/dlnode/dataset/table"
 )
 
 // Ordered calls produce concurrently for 0 to n-1, and use for each result in order while later ones are produced. It stops at the
-// first error in that order.
+// first error in that order. produce runs inside [Guard].
 func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), use func(i int, v T) error) error {
 	type result struct {
 		v   T
@@ -35,7 +35,7 @@ func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), 
 		all.Go(func() {
 			for i := range todo {
 				var r result
-				r.err = reader.Guard(func() (err error) {
+				r.err = Guard(func() (err error) {
 					if err = ctx.Err(); err == nil {
 						r.v, err = produce(i)
 					}
@@ -68,12 +68,20 @@ func Chunks[T any](ctx context.Context, rows []int, size int, produce func(rows 
 	}, func(_ int, v T) error { return use(v) })
 }
 
-// Gather splits rows into chunks of the given size, calls produce for them concurrently, and concatenates the results in order.
-func Gather[T any](ctx context.Context, rows []int, size int, produce func(rows []int) ([]T, error)) ([]T, error) {
-	all := make([]T, 0, len(rows))
-	err := Chunks(ctx, rows, size, produce, func(some []T) error {
-		all = append(all, some...)
-		return nil
-	})
-	return all, err
+// Guard calls use, and returns an error if it reads a part of a memory-mapped table that cannot be paged in.
+func Guard(use func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case interface { // a memory fault, as opposed to a nil dereference
+			runtime.Error
+			Addr() uintptr
+		}:
+			err = errors.New("cannot read part of a table (the file may have been modified, or the disk may be failing)")
+		default:
+			panic(r)
+		}
+	}()
+	return use()
 }

@@ -10,6 +10,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -250,4 +251,23 @@ func withLine(file string, line int) string {
 // Errorf returns an error prefixed with the position of a row.
 func (r *Records) Errorf(row int, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", r.Position(row), fmt.Errorf(format, args...))
+}
+
+// Filter returns the rows that pass a test, in the given order. Each task of perTask rows calls newTest for a test of its own.
+func (r *Records) Filter(ctx context.Context, rows []int, perTask int, newTest func() func(row int, fields [][]byte) bool) ([]int, error) {
+	all := make([]int, 0, len(rows))
+	err := parallel.Chunks(ctx, rows, perTask, func(rows []int) (some []int, err error) {
+		passes := newTest()
+		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
+			if passes(row, fields) {
+				some = append(some, row)
+			}
+			return nil
+		})
+		return some, cmp.Or(err, ctx.Err())
+	}, func(some []int) error {
+		all = append(all, some...)
+		return nil
+	})
+	return all, err
 }

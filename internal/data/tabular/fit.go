@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -317,15 +316,12 @@ func (r *Fitted) validRows(ctx context.Context, plans []featurePlan) ([]int, err
 	if !r.mayHaveInvalidRows(plans) {
 		return r.withImages(ctx, r.Train, plans)
 	}
-	rows, err := parallel.Gather(ctx, source.InFileOrder(r.Train), rowsPerTask, func(rows []int) (good []int, err error) {
+	rows, err := r.Filter(ctx, source.InFileOrder(r.Train), rowsPerTask, func() func(int, [][]byte) bool {
 		y := make([]float32, r.target.width())
-		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
-			if _, err := r.target.encode(fields, y); err == nil && !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) }) {
-				good = append(good, row)
-			}
-			return nil
-		})
-		return good, err
+		return func(_ int, fields [][]byte) bool {
+			_, err := r.target.encode(fields, y)
+			return err == nil && !slices.ContainsFunc(plans, func(p featurePlan) bool { return !p.accepts(fields[p.at]) })
+		}
 	})
 	if err != nil {
 		return nil, err

@@ -144,15 +144,12 @@ func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan
 	if len(r.Pictures) == 0 || len(rows) == 0 || !statistics || !r.Failures.Skip && r.Missing != "drop" {
 		return rows, nil
 	}
-	return parallel.Gather(ctx, rows, imageRowsPerTask, func(rows []int) (good []int, err error) {
+	return r.Filter(ctx, rows, imageRowsPerTask, func() func(int, [][]byte) bool {
 		x := make([]float32, ImagesLen(r.images.columns))
-		err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
-			if _, err := r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x); err == nil {
-				good = append(good, row)
-			}
-			return ctx.Err()
-		})
-		return good, err
+		return func(row int, fields [][]byte) bool {
+			_, err := r.images.values(ctx, r.ImageDir(r.Directory, row), fields, x)
+			return err == nil
+		}
 	})
 }
 
