@@ -125,7 +125,7 @@ func (c cifar) fill(ctx context.Context, w *setWriter, files *archive.Files) err
 	if len(classes) != c.classes {
 		return fmt.Errorf("%s: found %d class names, expected %d", title, len(classes), c.classes)
 	}
-	meta := packMeta{inBytes, Info{
+	meta := packMeta{Encoding: inBytes, Info: Info{
 		Name: c.spec.Kind(), Input: []int{cifarSide, cifarSide, 3}, Target: 1, Classes: len(classes), ClassNames: classes,
 	}}
 	id := uint64(0)

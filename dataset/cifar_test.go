@@ -173,7 +173,7 @@ func FuzzCIFAR(f *testing.F) {
 			c = (&CIFAR100{}).format()
 		}
 		w := &setWriter{dir: t.TempDir(), progress: func(int, int) {}}
-		p, err := w.part(packMeta{inBytes, Info{Name: "x", Input: []int{32, 32, 3}, Target: 1, Classes: c.classes}})
+		p, err := w.part(packMeta{Encoding: inBytes, Info: Info{Name: "x", Input: []int{32, 32, 3}, Target: 1, Classes: c.classes}})
 		if err != nil {
 			t.Fatal(err)
 		}

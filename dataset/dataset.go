@@ -106,22 +106,25 @@ func Slice(d Dataset, lo, hi int) Dataset {
 	if s, ok := d.(*slice); ok {
 		return Slice(s.base, s.lo+lo, s.lo+hi)
 	}
-	return &slice{base: d, lo: lo, hi: hi}
+	return &slice{view{d, lo, hi}}
 }
 
-// slice is a view of samples [lo, hi) of base, which is not itself a slice.
-type slice struct {
+// view holds what the datasets that present samples [lo, hi) of another have in common.
+type view struct {
 	base   Dataset
 	lo, hi int
 }
 
-func (s *slice) Len() int   { return s.hi - s.lo }
+func (v *view) viewed() *view        { return v }
+func (v *view) Len() int             { return v.hi - v.lo }
+func (v *view) ID(i int) uint64      { return v.base.ID(v.lo + i) }
+func (v *view) Weights() bool        { return Weights(v.base) != nil }
+func (v *view) Weight(i int) float32 { return v.base.(Weighted).Weight(v.lo + i) }
+
+// slice is a view that changes no sample. Its base is not itself a slice.
+type slice struct{ view }
+
 func (s *slice) Info() Info { return s.base.Info() }
-
-func (s *slice) ID(i int) uint64 { return s.base.ID(s.lo + i) }
-
-func (s *slice) Weights() bool        { return Weights(s.base) != nil }
-func (s *slice) Weight(i int) float32 { return s.base.(Weighted).Weight(s.lo + i) }
 
 func (s *slice) Read(i int, x, y []float32) (uint64, error) {
 	return s.readContext(context.Background(), i, x, y)

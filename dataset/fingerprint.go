@@ -1,8 +1,10 @@
 package dataset
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"hash"
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
@@ -11,70 +13,43 @@ import (
 // fingerprinter hashes a dataset: first the description of the samples, then each record.
 // All numbers are little-endian.
 type fingerprinter struct {
-	h   hash.Hash
-	buf []byte // bytes not yet written to h
+	*bufio.Writer // to h, since hashing in large batches is faster; writing to a hash never fails
+	h             hash.Hash
 }
 
 // newFingerprinter starts the hash of n samples. It includes the encoding, since equal bytes can stand for different values.
 func newFingerprinter(encoding string, info Info, n int) *fingerprinter {
-	f := &fingerprinter{h: sha256.New()}
-	b := append([]byte("dlnode dataset 1\n"), encoding...)
-	b = append(b, '\n')
+	h := sha256.New()
+	f := &fingerprinter{bufio.NewWriterSize(h, 32<<10), h}
+	fmt.Fprintf(f, "dlnode dataset 1\n%s\n", encoding)
 	for _, d := range append([]int{n, info.Target, info.Classes, len(info.Input)}, info.Input...) {
-		b = binary.LittleEndian.AppendUint64(b, uint64(d))
+		f.record(uint64(d), nil, nil)
 	}
 	if info.Sequence {
-		b = append(b, "sequence\n"...)
+		f.raw([]byte("sequence\n"))
 	}
-	f.buf = b
 	return f
 }
 
-// add replaces the buffer by b, which extends it. Hashing in large batches is faster.
-func (f *fingerprinter) add(b []byte) {
-	const enough = 32 << 10
-	if f.buf = b; len(b) >= enough {
-		f.flush()
+func (f *fingerprinter) raw(b []byte) { _, _ = f.Write(b) }
+
+// record adds a number, such as the ID of a record, and encoded values in two parts.
+func (f *fingerprinter) record(n uint64, first, second []byte) {
+	f.raw(binary.LittleEndian.AppendUint64(f.AvailableBuffer(), n))
+	f.raw(first)
+	f.raw(second)
+}
+
+// floats adds float32 values.
+func (f *fingerprinter) floats(x []float32) {
+	b, ok := pages.LittleEndian(x)
+	if !ok {
+		b = appendFloats(f.AvailableBuffer(), x...)
 	}
+	f.raw(b)
 }
 
-func (f *fingerprinter) flush() {
-	f.h.Write(f.buf) // hash.Hash: never returns an error
-	f.buf = f.buf[:0]
-}
-
-// floats adds one record of float32 values.
-func (f *fingerprinter) floats(id uint64, x, y []float32) {
-	f.buf = binary.LittleEndian.AppendUint64(f.buf, id)
-	f.values(x)
-	f.values(y)
-	f.add(f.buf)
-}
-
-// values adds numbers. A long slice is hashed in place, without a copy.
-func (f *fingerprinter) values(x []float32) {
-	const many = 256
-	if b, ok := pages.LittleEndian(x); ok && len(x) >= many {
-		f.flush()
-		f.h.Write(b)
-		return
-	}
-	f.buf = appendFloats(f.buf, x...)
-}
-
-// weight adds the weight of the last record.
-func (f *fingerprinter) weight(w float32) { f.add(appendFloats(f.buf, w)) }
-
-func (f *fingerprinter) sum() (s [sha256.Size]byte) {
-	f.flush()
-	f.h.Sum(s[:0])
-	return s
-}
-
-// raw adds one record of encoded values, given in two parts.
-func (f *fingerprinter) raw(id uint64, first, second []byte) {
-	b := binary.LittleEndian.AppendUint64(f.buf, id)
-	b = append(b, first...)
-	b = append(b, second...)
-	f.add(b)
+func (f *fingerprinter) sum() [sha256.Size]byte {
+	_ = f.Flush()
+	return [sha256.Size]byte(f.h.Sum(nil))
 }

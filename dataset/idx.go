@@ -50,13 +50,9 @@ func (f *Files) open(_ context.Context, env Env) (train, test Dataset, err error
 func (f *Files) load(name string, read func(path string) (*IDX, error), classNames []string) (train, test Dataset, err error) {
 	var g errgroup.Group
 	part := func(dst *Dataset, images, labels string) {
-		g.Go(func() error {
-			d, err := loadImages(name, read, images, labels, f.Classes, classNames)
-			if err != nil {
-				return err
-			}
-			*dst = d
-			return nil
+		g.Go(func() (err error) {
+			*dst, err = loadImages(Info{Name: name, Target: 1, Classes: f.Classes, ClassNames: classNames}, read, images, labels)
+			return err
 		})
 	}
 	part(&train, f.TrainImages, f.TrainLabels)
@@ -66,19 +62,10 @@ func (f *Files) load(name string, read func(path string) (*IDX, error), classNam
 	if err := g.Wait(); err != nil {
 		return nil, nil, err
 	}
-	return train, test, checkParts(train, test, f)
-}
-
-// checkParts checks that training and test samples have the same shape.
-func checkParts(train, test Dataset, f *Files) error {
-	if test == nil {
-		return nil
+	if test != nil && !slices.Equal(train.Info().Input, test.Info().Input) {
+		err = fmt.Errorf("%s: offset 8: image shape is %v, but %s has image shape %v", f.TestImages, test.Info().Input, f.TrainImages, train.Info().Input)
 	}
-	a, b := train.Info().Input, test.Info().Input
-	if !slices.Equal(a, b) {
-		return fmt.Errorf("%s: offset 8: image shape is %v, but %s has image shape %v", f.TestImages, b, f.TrainImages, a)
-	}
-	return nil
+	return train, test, err
 }
 
 // MaxIDXBytes is the maximum size of the data in an IDX file: 4 GiB, or 1 GiB on 32-bit platforms.
@@ -111,7 +98,7 @@ type byteImages struct {
 }
 
 // loadImages reads the image file, with the given function, and the label file of one split. A sample's ID is its record number.
-func loadImages(name string, read func(path string) (*IDX, error), imagePath, labelPath string, classes int, classNames []string) (*byteImages, error) {
+func loadImages(info Info, read func(path string) (*IDX, error), imagePath, labelPath string) (Dataset, error) {
 	pix, err := read(imagePath)
 	if err != nil {
 		return nil, err
@@ -123,10 +110,10 @@ func loadImages(name string, read func(path string) (*IDX, error), imagePath, la
 	if len(pix.Dims) < 2 {
 		return nil, fmt.Errorf("%s: offset 3: the file has %d dimension, want at least 2 (the number of images, then the image shape)", imagePath, len(pix.Dims))
 	}
-	if err := checkLabels(labelPath, lab, imagePath, pix.Dims[0], classes); err != nil {
+	if err := checkLabels(labelPath, lab, imagePath, pix.Dims[0], info.Classes); err != nil {
 		return nil, err
 	}
-	info := Info{Name: name, Input: pix.Dims[1:], Target: 1, Classes: classes, ClassNames: classNames}
+	info.Input = pix.Dims[1:]
 	return newByteImages(info, pix.Data, lab.Data), nil
 }
 
@@ -166,10 +153,12 @@ func (d *byteImages) ID(i int) uint64 { return uint64(i) }
 
 func (d *byteImages) Read(i int, x, y []float32) (uint64, error) {
 	checkRead(d.info, d.width, d.Len(), i, x, y)
-	kernel.Unit(x, d.pixels[i*d.width:(i+1)*d.width])
+	kernel.Unit(x, d.image(i))
 	y[0] = float32(d.labels[i])
 	return uint64(i), nil
 }
+
+func (d *byteImages) image(i int) []byte { return d.pixels[i*d.width : (i+1)*d.width] }
 
 // readLabel reads only the label of sample i.
 func (d *byteImages) readLabel(i int, y []float32) { y[0] = float32(d.labels[i]) }
@@ -179,7 +168,7 @@ func (d *byteImages) Fingerprint() [sha256.Size]byte { return d.digest() }
 func (d *byteImages) fingerprint() [sha256.Size]byte {
 	f := newFingerprinter("uint8/255", d.info, d.Len())
 	for i := range d.labels {
-		f.raw(uint64(i), d.labels[i:i+1], d.pixels[i*d.width:(i+1)*d.width])
+		f.record(uint64(i), d.labels[i:i+1], d.image(i))
 	}
 	return f.sum()
 }

@@ -71,7 +71,7 @@ func Relabel(d Dataset, outputs []Wanted) (Dataset, error) {
 	}
 	info := d.Info()
 	have := info.LabelParts()
-	r := &relabeled{base: d, width: info.Target}
+	r := &relabeled{view: view{d, 0, d.Len()}, width: info.Target}
 	info.Target, info.Classes, info.ClassNames, info.Labels, info.Sequence = 0, 0, nil, nil, false
 	for _, o := range outputs {
 		part, at, err := find(have, o.Label)
@@ -108,18 +108,14 @@ func find(parts []Label, name string) (part Label, at int, err error) {
 
 // relabeled is the view that Relabel and OneHot return.
 type relabeled struct {
-	base   Dataset
+	view
 	info   Info
 	width  int      // length of the base's y
 	from   []picked // one per output
 	oneHot bool     // it is from OneHot
 }
 
-func (r *relabeled) Len() int             { return r.base.Len() }
-func (r *relabeled) Info() Info           { return r.info }
-func (r *relabeled) ID(i int) uint64      { return r.base.ID(i) }
-func (r *relabeled) Weights() bool        { return Weights(r.base) != nil }
-func (r *relabeled) Weight(i int) float32 { return r.base.(Weighted).Weight(i) }
+func (r *relabeled) Info() Info { return r.info }
 
 // picked is a part of the base's y. Its fields are hashed into the fingerprint.
 type picked struct {
@@ -176,7 +172,7 @@ func OneHot(d Dataset) Dataset {
 			info.Name, info.Classes, info.Target))
 	}
 	info.Target = info.Classes
-	return &relabeled{base: d, info: info, width: 1, from: []picked{{len: 1, classes: info.Classes}}, oneHot: true}
+	return &relabeled{view: view{d, 0, d.Len()}, info: info, width: 1, from: []picked{{len: 1, classes: info.Classes}}, oneHot: true}
 }
 
 // baseOf returns the dataset that OneHot or Relabel was called with.

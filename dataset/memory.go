@@ -65,13 +65,6 @@ func (m *Memory) check() error {
 		return fmt.Errorf("%d samples of %d inputs and %d targets need %d and %d values, got %d and %d",
 			n, m.width, m.info.Target, n*m.width, n*m.info.Target, len(m.x), len(m.y))
 	}
-	if err := m.checkIDs(); err != nil {
-		return err
-	}
-	return m.checkValues()
-}
-
-func (m *Memory) checkIDs() error {
 	record := make(map[uint64]int, len(m.ids))
 	for i, id := range m.ids {
 		if first, dup := record[id]; dup {
@@ -79,10 +72,6 @@ func (m *Memory) checkIDs() error {
 		}
 		record[id] = i
 	}
-	return nil
-}
-
-func (m *Memory) checkValues() error {
 	for i := range m.n {
 		x, y := m.sample(i)
 		if err := cmp.Or(checkFinite("input", x), m.info.checkTarget(y)); err != nil {
@@ -143,9 +132,11 @@ func (m *Memory) fingerprint() [sha256.Size]byte {
 	f := newFingerprinter(encoding, m.info, m.Len())
 	for i := range m.n {
 		x, y := m.sample(i)
-		f.floats(m.ID(i), x, y)
+		f.record(m.ID(i), nil, nil)
+		f.floats(x)
+		f.floats(y)
 		if m.w != nil {
-			f.weight(m.w[i])
+			f.floats(m.w[i : i+1])
 		}
 	}
 	return f.sum()

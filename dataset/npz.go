@@ -165,7 +165,7 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 // part packs one split, shuffled with a seed. Bytes that are divided by 255 are stored as bytes.
 func (z *NPZ) part(ctx context.Context, w *setWriter, info Info, x, y *arrays.Reader, id, key uint64) (uint64, error) {
 	info.Target = y.Width()
-	meta := packMeta{inFloats, info}
+	meta := packMeta{Encoding: inFloats, Info: info}
 	if x.Type == "u1" && z.Scale == 255 {
 		meta.Encoding = inBytes
 	}

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -89,28 +91,77 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	defer Close(train, test) // only read from
 	return writeSet(spec, dir, "packing", env, func(w *setWriter) error {
 		w.manifest.describe(train)
-		total, done := recordsOf(train), 0
-		if test != nil {
-			total += recordsOf(test)
+		all := splits(train, test)
+		metas, records, done, total := make([]packMeta, len(all)), make([]pack.Records, len(all)), 0, 0
+		for k, d := range all {
+			metas[k], records[k] = packedForm(d)
+			total += len(records[k].IDs)
 		}
-		for _, d := range []Dataset{train, test} {
-			if d == nil {
-				continue
-			}
-			p, err := w.partOf(metaOf(d))
+		for k, from := range records {
+			p, err := w.part(metas[k])
 			if err != nil {
 				return err
 			}
-			if err := p.addAll(d, func() error {
+			p.Weigh(from.Weights)
+			record := make([]byte, p.size)
+			for i, id := range from.IDs {
+				if err = from.Payload(i, record); err == nil {
+					err = p.add(id, record)
+				}
+				if err = errors.Join(err, ctx.Err()); err != nil {
+					return fmt.Errorf("sample %d: %w", i, err)
+				}
 				done++
 				w.progress(done, total)
-				return ctx.Err()
-			}); err != nil {
-				return err
 			}
 		}
 		return nil
 	})
+}
+
+// splits returns the training set and, if there is one, the test set.
+func splits(train, test Dataset) []Dataset {
+	return slices.DeleteFunc([]Dataset{train, test}, func(d Dataset) bool { return d == nil })
+}
+
+// packedForm returns the records of d as a pack stores them, without their Meta. Their Payload is safe for concurrent use unless d is packed.
+func packedForm(d Dataset) (meta packMeta, r pack.Records) {
+	meta, n, id := packMeta{Encoding: inFloats, Info: d.Info()}, d.Len(), d.ID
+	switch d := d.(type) {
+	case *packed:
+		meta, n, id = d.packMeta, d.r.Index().Records, d.r.ID
+		record := make([]byte, d.r.RecordLen())
+		r.Payload = func(i int, dst []byte) error {
+			payload, err := d.r.Read(i, record)
+			copy(dst, payload)
+			return err
+		}
+	case *byteImages:
+		meta.Encoding, r.Payload = inBytes, func(i int, dst []byte) error {
+			copy(appendFloats(dst[:0], float32(d.labels[i]))[4:len(dst)], d.image(i))
+			return nil
+		}
+	default:
+		width := meta.Info.InputLen()
+		samples := sync.Pool{New: func() any { return new(make([]float32, meta.Info.Target+width)) }}
+		r.Payload = func(i int, dst []byte) error {
+			s := samples.Get().(*[]float32) // y, then x
+			defer samples.Put(s)
+			id, err := d.Read(i, (*s)[meta.Info.Target:], (*s)[:meta.Info.Target])
+			if err == nil && id != d.ID(i) {
+				err = fmt.Errorf("sample %d has id %d, but the index lists id %d", i, id, d.ID(i))
+			}
+			appendFloats(dst[:0], *s...)
+			return err
+		}
+	}
+	w := Weights(d)
+	for i := range n {
+		if r.IDs = append(r.IDs, id(i)); w != nil {
+			r.Weights = append(r.Weights, w.Weight(i))
+		}
+	}
+	return meta, r
 }
 
 // Verify checks the checksums and fingerprints of a packed dataset. It returns the total number of training and test samples.
@@ -119,10 +170,7 @@ func Verify(ctx context.Context, dir string, env Env) (samples int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, d := range []*packed{packedBelow(train), packedBelow(test)} {
-		if d == nil {
-			continue
-		}
+	for _, d := range mapped(splits(train, test), packedBelow) {
 		samples += d.Len()
 		err = errors.Join(err, d.verify(ctx, func(done, total int64) {
 			env.report(Progress{Doing: "checking", File: manifestOf(train).Kind, Done: done, Total: total})

@@ -165,24 +165,18 @@ func newStreamWriter(w *setWriter, text *Windows) (*streamWriter, error) {
 	s := &streamWriter{text: &stream{}}
 	tokens := text.Tokenizer.Size()
 	var err error
-	s.p, err = w.partOf(recordMeta{packMeta{tokenEncoding(tokens), Info{
+	s.p, err = w.part(packMeta{Encoding: tokenEncoding(tokens), Text: s.text, Info: Info{
 		Name: "corpus", Input: []int{text.Length}, Target: text.Length, Sequence: true, Classes: tokens,
 		Preprocess: &Preprocess{Windows: text},
-	}}, s.text})
+	}})
 	return s, err
 }
 
 // add appends tokens. s may be nil if ids is empty.
 func (s *streamWriter) add(ids []int32) error {
 	for _, id := range ids {
-		switch s.p.Encoding {
-		case inTokens8:
-			s.record = append(s.record, byte(id))
-		case inTokens16:
-			s.record = binary.LittleEndian.AppendUint16(s.record, uint16(id))
-		default:
-			s.record = binary.LittleEndian.AppendUint32(s.record, uint32(id))
-		}
+		size := s.p.size / recordTokens
+		s.record = binary.LittleEndian.AppendUint32(s.record, uint32(id))[:len(s.record)+size] // its low bytes
 		if s.text.Tokens++; s.text.Tokens%recordTokens == 0 {
 			if err := s.flush(); err != nil {
 				return err

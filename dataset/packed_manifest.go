@@ -45,10 +45,27 @@ type manifestPart struct {
 	Classes     []int    `json:"classes,omitempty"` // samples per class; empty if unknown
 }
 
+// partNames are the directories of the training set and the test set.
+var partNames = [...]string{"train", "test"}
+
+func newManifest(spec Spec) (*manifest, error) {
+	fields, err := json.Marshal(spec)
+	return &manifest{Version: manifestVersion, Kind: spec.Kind(), Spec: fields}, err
+}
+
+// add records the pack of the training set if i is 0, and otherwise that of the test set.
+func (s *manifest) add(i int, p manifestPart) {
+	if i == 0 {
+		s.Train = p
+	} else {
+		s.Test = &p
+	}
+}
+
 func decodeManifest(text []byte) (*manifest, error) {
 	s := &manifest{}
 	if err := json.Unmarshal(text, s); err != nil {
-		if at := (*json.SyntaxError)(nil); errors.As(err, &at) {
+		if at, ok := errors.AsType[*json.SyntaxError](err); ok {
 			return nil, fmt.Errorf("offset %d: %w", at.Offset, err)
 		}
 		return nil, err

@@ -19,7 +19,7 @@ import (
 
 // packed is a dataset that is read from a pack.
 type packed struct {
-	recordMeta
+	packMeta
 	r      *pack.Reader
 	at     string    // directory, for messages
 	width  int       // length of x
@@ -32,41 +32,35 @@ type packed struct {
 	remote   bool      // samples are downloaded on demand
 }
 
-// newPacked decodes and validates the metadata of a pack.
-func newPacked(r *pack.Reader) (*packed, error) {
-	d := &packed{r: r}
-	if err := json.Unmarshal(r.Index().Meta, &d.recordMeta); err != nil {
-		return nil, fmt.Errorf("meta: %w", err)
+// readMeta decodes and validates the metadata of the pack.
+func (d *packed) readMeta() error {
+	if err := json.Unmarshal(d.r.Index().Meta, &d.packMeta); err != nil {
+		return err
 	}
+	info := &d.packMeta.Info
 	n, err := d.payload()
-	if err == nil && n != r.RecordLen()-8 {
-		err = fmt.Errorf("records have %d bytes besides the id, want %d for input %v and target %d",
-			r.RecordLen()-8, n, d.packMeta.Info.Input, d.packMeta.Info.Target)
-	}
-	if err == nil {
-		err = d.Info().checkSteps(d.Info().Preprocess)
-	}
-	if err == nil && d.Text != nil {
-		err = d.Text.validate(d.packMeta.Info, r.Index().Records)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("meta: %w", err)
+		return err
 	}
-	if d.Encoding == inBytes && d.packMeta.Info.Preprocess == nil {
-		d.packMeta.Info.Preprocess = imageSteps(d.packMeta.Info.Input)
+	if have := d.r.RecordLen() - 8; have != n {
+		return fmt.Errorf("records have %d bytes besides the id, want %d for input %v and target %d", have, n, info.Input, info.Target)
 	}
-	d.tokens = maxToken
-	if p := d.packMeta.Info.Preprocess; p != nil && p.Text != nil {
+	if err := info.checkSteps(info.Preprocess); err != nil {
+		return err
+	}
+	if d.Encoding == inBytes && info.Preprocess == nil {
+		info.Preprocess = imageSteps(info.Input)
+	}
+	d.width, d.tokens = info.InputLen(), maxToken
+	if p := info.Preprocess; p != nil && p.Text != nil {
 		d.tokens = p.Text.Vocabulary()
 	} else if d.Text != nil {
-		d.tokens = d.packMeta.Info.Classes
+		d.tokens = info.Classes
 	}
-	d.width = d.packMeta.Info.InputLen()
-	d.recs.New = func() any {
-		b := make([]byte, r.RecordLen())
-		return &b
+	if d.Text != nil {
+		return d.Text.validate(*info, d.r.Index().Records)
 	}
-	return d, nil
+	return nil
 }
 
 func (d *packed) Len() int {
@@ -164,11 +158,12 @@ func (d *packed) fingerprint() ([sha256.Size]byte, error) {
 	}
 	f := newFingerprinter(name, info, d.Len())
 	if d.Text != nil {
-		f.add(fmt.Appendf(f.buf, "text of %d tokens, %d for validation\n", d.Text.Tokens, d.Text.Held))
+		fmt.Fprintf(f, "text of %d tokens, %d for validation\n", d.Text.Tokens, d.Text.Held)
 	}
+	var label [1]byte
 	err := d.r.Each(context.Background(), 0, d.r.Index().Records, func(i int, payload []byte) error {
 		if d.Text != nil {
-			f.add(append(f.buf, payload...))
+			f.raw(payload)
 			return nil
 		}
 		y, x := payload[:4*info.Target], payload[4*info.Target:]
@@ -177,32 +172,25 @@ func (d *packed) fingerprint() ([sha256.Size]byte, error) {
 			if !isClass(class, info.Classes) {
 				return fmt.Errorf("record %d: class id is %v, want an integer from 0 to %d", i, class, info.Classes-1)
 			}
-			f.raw(d.ID(i), []byte{byte(class)}, x)
+			f.record(d.ID(i), append(label[:0], byte(class)), x)
 		} else {
-			f.raw(d.ID(i), x, y)
+			f.record(d.ID(i), x, y)
 		}
 		if d.Weights() {
-			f.weight(d.Weight(i))
+			f.floats(d.r.Weights()[i : i+1])
 		}
 		return nil
 	})
-	if err != nil {
-		return [sha256.Size]byte{}, err
-	}
-	return f.sum(), nil
+	return f.sum(), err
 }
 
 // packedBelow returns the packed dataset that d is a view of, or nil.
 func packedBelow(d Dataset) *packed {
-	switch d := d.(type) {
-	case *packed:
-		return d
-	case *slice:
-		return packedBelow(d.base)
-	case *relabeled:
-		return packedBelow(d.base)
+	if v, ok := d.(interface{ viewed() *view }); ok {
+		return packedBelow(v.viewed().base)
 	}
-	return nil
+	p, _ := d.(*packed)
+	return p
 }
 
 // openSet opens a packed dataset in a directory.
@@ -224,7 +212,7 @@ func openSet(dir string) (train, test Dataset, err error) {
 
 // open opens the training set and the test set, if there is one. After an error, neither is open.
 func (s *manifest) open(part func(name string, want manifestPart) (*packed, error)) (Dataset, Dataset, error) {
-	train, err := part("train", s.Train)
+	train, err := part(partNames[0], s.Train)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -232,7 +220,7 @@ func (s *manifest) open(part func(name string, want manifestPart) (*packed, erro
 	if s.Test == nil {
 		return train, nil, nil
 	}
-	test, err := part("test", *s.Test)
+	test, err := part(partNames[1], *s.Test)
 	if err != nil {
 		return nil, nil, errors.Join(err, train.Close())
 	}
@@ -250,18 +238,14 @@ func openPart(dir string, want manifestPart) (*packed, error) {
 
 // checkPart returns the dataset of a pack if the pack has the expected digest.
 func checkPart(r *pack.Reader, at string, want manifestPart) (*packed, error) {
-	var err error
 	if r.Sum() != want.Index {
-		err = fmt.Errorf("the index checksum is %v, expected %v according to %s", r.Sum(), want.Index, manifestName)
+		return nil, errors.Join(fmt.Errorf("%s: the index checksum is %v, expected %v according to %s", at, r.Sum(), want.Index, manifestName), r.Close())
 	}
-	var d *packed
-	if err == nil {
-		d, err = newPacked(r)
+	d := &packed{r: r, at: at, digest: want.Fingerprint}
+	d.recs.New = func() any { return new(make([]byte, r.RecordLen())) }
+	if err := d.readMeta(); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: meta: %w", at, err), r.Close())
 	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w", at, err), r.Close())
-	}
-	d.at, d.digest = at, want.Fingerprint
 	if len(want.Classes) == d.Info().Classes {
 		d.counts = want.Classes
 	}

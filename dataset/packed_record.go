@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 
@@ -57,16 +56,17 @@ const maxToken = 1 << 24
 type packMeta struct {
 	Encoding encoding `json:"encoding"`
 	Info     Info     `json:"info"`
+	Text     *stream  `json:"text,omitempty"` // layout of a corpus; nil if each record is a sample
 }
 
-// payload returns the length of one record's y and x in bytes.
+// payload returns the length of one record in bytes, without its ID.
 func (m packMeta) payload() (int, error) {
-	if err := m.Info.validate(); err != nil {
+	size, err := m.Encoding.size()
+	if err := cmp.Or(m.Info.validate(), err); err != nil {
 		return 0, err
 	}
-	size, err := m.Encoding.size()
-	if err != nil {
-		return 0, err
+	if m.Text != nil {
+		return recordTokens * size, nil
 	}
 	n := 1
 	for _, d := range m.Info.Input {
@@ -109,21 +109,6 @@ func (m *packMeta) Put(record []byte, x, y []float32) error {
 		appendFloats(record[:0], x...)
 	}
 	return cmp.Or(m.Info.checkTarget(y), checkFinite("input", x))
-}
-
-// recordMeta extends packMeta with the layout of a corpus.
-type recordMeta struct {
-	packMeta
-	Text *stream `json:"text,omitempty"` // nil if each record is a sample
-}
-
-// payload returns the length of one record in bytes, without its id.
-func (m *recordMeta) payload() (int, error) {
-	if m.Text == nil {
-		return m.packMeta.payload()
-	}
-	size, err := m.Encoding.size()
-	return recordTokens * size, errors.Join(err, m.Info.validate())
 }
 
 // getFloats fills dst from little-endian float32 values.

@@ -297,15 +297,15 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 		y, x []byte
 		want string
 	}{
-		"a class too high": {packMeta{inFloats, Info{Input: []int{1}, Target: 1, Classes: 2}}, value(2), value(0), "record 0: class id is 2, want an integer from 0 to 1"},
-		"half a class":     {packMeta{inBytes, Info{Input: []int{1}, Target: 1, Classes: 2}}, value(0.5), []byte{1}, "record 0: class id is 0.5"},
-		"no target":        {packMeta{inFloats, Info{Input: []int{1}, Target: 1}}, value(nan), value(0), "record 0: target 0 is NaN, want a finite number"},
-		"no input":         {packMeta{inFloats, Info{Input: []int{2}, Target: 1}}, value(1), value(0, nan), "record 0: input 1 is NaN, want a finite number"},
-		"a word too high":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2, Preprocess: words}}, value(1), ids(1, 3), "record 0: input 1 is 3, want a token id from 0 to 2"},
-		"a negative word":  {packMeta{inTokens, Info{Input: []int{2}, Target: 1, Classes: 2}}, value(1), ids(-1, 3), "record 0: input 0 is -1, want a token id from 0 to"},
+		"a class too high": {packMeta{Encoding: inFloats, Info: Info{Input: []int{1}, Target: 1, Classes: 2}}, value(2), value(0), "record 0: class id is 2, want an integer from 0 to 1"},
+		"half a class":     {packMeta{Encoding: inBytes, Info: Info{Input: []int{1}, Target: 1, Classes: 2}}, value(0.5), []byte{1}, "record 0: class id is 0.5"},
+		"no target":        {packMeta{Encoding: inFloats, Info: Info{Input: []int{1}, Target: 1}}, value(nan), value(0), "record 0: target 0 is NaN, want a finite number"},
+		"no input":         {packMeta{Encoding: inFloats, Info: Info{Input: []int{2}, Target: 1}}, value(1), value(0, nan), "record 0: input 1 is NaN, want a finite number"},
+		"a word too high":  {packMeta{Encoding: inTokens, Info: Info{Input: []int{2}, Target: 1, Classes: 2, Preprocess: words}}, value(1), ids(1, 3), "record 0: input 1 is 3, want a token id from 0 to 2"},
+		"a negative word":  {packMeta{Encoding: inTokens, Info: Info{Input: []int{2}, Target: 1, Classes: 2}}, value(1), ids(-1, 3), "record 0: input 0 is -1, want a token id from 0 to"},
 	} {
 		dir := t.TempDir()
-		p, err := createPart(dir, recordMeta{packMeta: c.meta})
+		p, err := createPart(dir, c.meta)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -336,7 +336,7 @@ func TestPackedDataAreCheckedAgainstTheirDescription(t *testing.T) {
 	// Preprocessed input must have the length of the samples.
 	words.Text.MaxLen = 3
 	dir := t.TempDir()
-	p, err := createPart(dir, recordMeta{packMeta: packMeta{inTokens, Info{Input: []int{2}, Target: 1, Preprocess: words}}})
+	p, err := createPart(dir, packMeta{Encoding: inTokens, Info: Info{Input: []int{2}, Target: 1, Preprocess: words}})
 	if err == nil {
 		err = p.w.Add(0, append(value(1), ids(0, 0)...))
 	}

@@ -34,10 +34,8 @@ type setWriter struct {
 }
 
 // part starts the training set on the first call, and the test set on the second.
-func (w *setWriter) part(meta packMeta) (*part, error) { return w.partOf(recordMeta{packMeta: meta}) }
-
-func (w *setWriter) partOf(meta recordMeta) (*part, error) {
-	dir := filepath.Join(w.dir, []string{"train", "test"}[len(w.parts)])
+func (w *setWriter) part(meta packMeta) (*part, error) {
+	dir := filepath.Join(w.dir, partNames[len(w.parts)])
 	p, err := createPart(dir, meta)
 	if err != nil {
 		return nil, err
@@ -57,13 +55,12 @@ func (w *setWriter) least() int {
 
 // finish reads the written samples to compute the fingerprints, and writes the manifest.
 func (w *setWriter) finish() error {
-	var named []manifestPart
 	for i, p := range w.parts {
 		sum, err := p.finish()
 		if err != nil {
 			return err
 		}
-		at := filepath.Join(w.dir, []string{"train", "test"}[i])
+		at := filepath.Join(w.dir, partNames[i])
 		d, err := openPart(at, manifestPart{Index: sum})
 		if err != nil {
 			return err
@@ -77,11 +74,7 @@ func (w *setWriter) finish() error {
 		if err = errors.Join(err, d.Close()); err != nil {
 			return fmt.Errorf("%s: %w", at, err)
 		}
-		named = append(named, manifestPart{sum, print, p.counts})
-	}
-	w.manifest.Train = named[0]
-	if len(named) == 2 {
-		w.manifest.Test = &named[1]
+		w.manifest.add(i, manifestPart{sum, print, p.counts})
 	}
 	text, err := json.MarshalIndent(w.manifest, "", " ")
 	if err != nil {
@@ -101,7 +94,7 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 		return fill(final)
 	}
 	dir := filepath.Join(w.dir, "unshuffled")
-	first, err := createPart(dir, recordMeta{packMeta: meta})
+	first, err := createPart(dir, meta)
 	if err != nil {
 		return err
 	}
@@ -131,7 +124,7 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 
 // writeSet writes a packed dataset to dir atomically. If dir exists, it is kept, and the error is fs.ErrExist.
 func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error) (err error) {
-	fields, err := json.Marshal(spec)
+	m, err := newManifest(spec)
 	if err != nil {
 		return err
 	}
@@ -148,7 +141,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return err
 	}
-	w := &setWriter{dir: tmp, manifest: manifest{Version: manifestVersion, Kind: spec.Kind(), Spec: fields}}
+	w := &setWriter{dir: tmp, manifest: *m}
 	w.Log = &w.manifest.Notes
 	w.progress = func(done, total int) {
 		env.report(Progress{Doing: doing, File: spec.Kind(), Done: int64(done), Total: int64(total)})
@@ -171,7 +164,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 
 // part writes one split of a dataset as a pack.
 type part struct {
-	recordMeta
+	packMeta
 	w      *pack.Writer
 	size   int    // bytes per record, without the ID
 	n      int    // records added
@@ -225,36 +218,15 @@ func (p *part) Weigh(weights []float32) { p.w.Weigh(weights) }
 
 // finish completes the pack and returns the digest of its index.
 func (p *part) finish() (pack.Sum, error) {
-	meta, err := json.Marshal(p.recordMeta)
+	meta, err := json.Marshal(p.packMeta)
 	if err != nil {
 		return pack.Sum{}, err
 	}
 	return p.w.Finish(meta)
 }
 
-// addAll copies the records of d, and calls each after every one.
-func (p *part) addAll(d Dataset, each func() error) error {
-	encode, id, buffer := payloads(d), d.ID, make([]byte, p.size)
-	read := func(i int) ([]byte, error) { return buffer, encode(i, buffer) }
-	if from, ok := d.(*packed); ok {
-		id, buffer = from.r.ID, make([]byte, from.r.RecordLen())
-		read = func(i int) ([]byte, error) { return from.r.Read(i, buffer) }
-	}
-	for i := range recordsOf(d) {
-		payload, err := read(i)
-		if err == nil {
-			err = p.add(id(i), payload)
-		}
-		if err = errors.Join(err, each()); err != nil {
-			return fmt.Errorf("sample %d: %w", i, err)
-		}
-	}
-	p.Weigh(weightsOf(d))
-	return nil
-}
-
 // createPart starts a pack in dir, which it creates if necessary.
-func createPart(dir string, meta recordMeta) (*part, error) {
+func createPart(dir string, meta packMeta) (*part, error) {
 	n, err := meta.payload()
 	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
@@ -263,43 +235,9 @@ func createPart(dir string, meta recordMeta) (*part, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &part{recordMeta: meta, w: w, size: n}
+	p := &part{packMeta: meta, w: w, size: n}
 	if meta.Info.Target == 1 && !meta.Info.Sequence {
 		p.counts = make([]int, meta.Info.Classes)
 	}
 	return p, nil
-}
-
-// weightsOf returns the sample weights of d, or nil if it has none.
-func weightsOf(d Dataset) []float32 {
-	w := Weights(d)
-	if w == nil {
-		return nil
-	}
-	all := make([]float32, d.Len())
-	for i := range all {
-		all[i] = w.Weight(i)
-	}
-	return all
-}
-
-// recordsOf returns the number of records in the packed form of d.
-func recordsOf(d Dataset) int {
-	if d, ok := d.(*packed); ok {
-		return d.r.Index().Records
-	}
-	return d.Len()
-}
-
-// metaOf returns the metadata of the packed form of d.
-func metaOf(d Dataset) recordMeta {
-	switch d := d.(type) {
-	case *packed:
-		return d.recordMeta
-	case *byteImages:
-		return recordMeta{packMeta: packMeta{inBytes, d.info}}
-	}
-	info := d.Info()
-	info.Input = slices.Clone(info.Input)
-	return recordMeta{packMeta: packMeta{inFloats, info}}
 }

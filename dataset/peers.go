@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"github.com/dlnode/dlnode/dataset/pack"
 )
@@ -28,92 +27,48 @@ type Share struct {
 	manifest *manifest
 	text     []byte
 	parts    map[string]pack.Source // by the SHA-256 of the index
-	index    *pack.Index            // of the training set
 }
 
 // NewShare returns a Share for an open dataset. test may be nil. Unless the dataset is packed, it reads all samples to compute the
 // checksums.
 func NewShare(ctx context.Context, spec Spec, train, test Dataset) (*Share, error) {
-	fields, err := json.Marshal(spec)
+	m, err := newManifest(spec)
 	if err != nil {
 		return nil, err
 	}
-	train = baseOf(train)
-	s := &Share{
-		manifest: &manifest{Version: manifestVersion, Kind: spec.Kind(), Spec: fields},
-		parts:    map[string]pack.Source{},
-	}
-	s.manifest.describe(train)
-	if s.manifest.Train, s.index, err = s.add(ctx, train); err != nil {
-		return nil, err
-	}
-	if test != nil {
-		p, _, err := s.add(ctx, baseOf(test))
+	m.describe(baseOf(train))
+	s := &Share{manifest: m, parts: map[string]pack.Source{}}
+	for i, d := range splits(train, test) {
+		p, err := s.add(ctx, baseOf(d))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("dataset %s: %w", d.Info().Name, err)
 		}
-		s.manifest.Test = &p
+		m.add(i, p)
 	}
-	s.text, err = json.Marshal(s.manifest)
+	s.text, err = json.Marshal(m)
 	return s, err
 }
 
-func (s *Share) add(ctx context.Context, d Dataset) (manifestPart, *pack.Index, error) {
+// add serves the pack that Pack would write for d.
+func (s *Share) add(ctx context.Context, d Dataset) (manifestPart, error) {
 	if p, ok := d.(*packed); ok {
 		s.parts[p.r.Sum().String()] = p.r
-		return manifestPart{p.r.Sum(), p.digest, p.counts}, p.r.Index(), nil
+		return manifestPart{p.r.Sum(), p.digest, p.counts}, nil
 	}
-	v, err := virtual(ctx, d)
+	meta, records := packedForm(d)
+	size, err := meta.payload()
+	if err == nil {
+		records.Meta, err = json.Marshal(meta)
+	}
 	if err != nil {
-		return manifestPart{}, nil, fmt.Errorf("dataset %s: %w", d.Info().Name, err)
+		return manifestPart{}, err
+	}
+	v, err := pack.NewVirtual(ctx, pack.Layout{Payload: size}, records)
+	if err != nil {
+		return manifestPart{}, err
 	}
 	s.parts[v.Sum().String()] = v
-	return manifestPart{Index: v.Sum(), Fingerprint: d.Fingerprint()}, v.Index(), nil
-}
-
-// virtual returns the pack that Pack would write for d.
-func virtual(ctx context.Context, d Dataset) (*pack.Virtual, error) {
-	m := metaOf(d)
-	payload, err := m.payload()
-	if err != nil {
-		return nil, err
-	}
-	meta, err := json.Marshal(m)
-	if err != nil {
-		return nil, err
-	}
-	ids := make([]uint64, d.Len())
-	for i := range ids {
-		ids[i] = d.ID(i)
-	}
-	return pack.NewVirtual(ctx, pack.Layout{Payload: payload}, pack.Records{
-		IDs: ids, Weights: weightsOf(d), Payload: payloads(d), Meta: meta,
-	})
-}
-
-// payloads returns a function that encodes a sample as a record.
-func payloads(d Dataset) func(i int, dst []byte) error {
-	if d, ok := d.(*byteImages); ok {
-		return func(i int, dst []byte) error {
-			copy(appendFloats(dst[:0], float32(d.labels[i]))[4:len(dst)], d.pixels[i*d.width:(i+1)*d.width])
-			return nil
-		}
-	}
-	type sample struct{ x, y []float32 }
-	info := d.Info()
-	pool := sync.Pool{New: func() any {
-		return &sample{make([]float32, info.InputLen()), make([]float32, info.Target)}
-	}}
-	return func(i int, dst []byte) error {
-		s := pool.Get().(*sample)
-		defer pool.Put(s)
-		id, err := d.Read(i, s.x, s.y)
-		if err == nil && id != d.ID(i) {
-			err = fmt.Errorf("sample %d has id %d, but the index lists id %d", i, id, d.ID(i))
-		}
-		appendFloats(appendFloats(dst[:0], s.y...), s.x...)
-		return err
-	}
+	return manifestPart{Index: v.Sum(), Fingerprint: d.Fingerprint()}, nil
 }
 
 // String names the source in errors.

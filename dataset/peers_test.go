@@ -80,7 +80,9 @@ func sameSamples(t *testing.T, name string, want, got Dataset) {
 	if diff := cmp.Diff(want.Info(), got.Info(), cmp.Comparer(func(a, b *Preprocess) bool { return (a == nil) == (b == nil) })); diff != "" {
 		t.Errorf("%s: %s", name, diff)
 	}
-	if diff := cmp.Diff(weightsOf(want), weightsOf(got)); diff != "" {
+	_, wantRecords := packedForm(want)
+	_, gotRecords := packedForm(got)
+	if diff := cmp.Diff(wantRecords.Weights, gotRecords.Weights); diff != "" {
 		t.Errorf("%s: weights: %s", name, diff)
 	}
 	if p, ok := got.(*packed); ok {

@@ -12,26 +12,17 @@ type Prefetcher interface {
 // Prefetch starts loading the given samples, if d is a [Prefetcher]. They are held only in the operating system's page cache, so
 // the caller must limit their number.
 func Prefetch(d Dataset, which []int) {
-	p, ok := d.(Prefetcher)
-	if !ok {
-		return
-	}
-	for _, i := range which {
-		p.Prefetch(i)
+	if p, ok := d.(Prefetcher); ok {
+		for _, i := range which {
+			p.Prefetch(i)
+		}
 	}
 }
 
 // Prefetch implements Prefetcher.
-func (s *slice) Prefetch(i int) {
-	if p, ok := s.base.(Prefetcher); ok {
-		p.Prefetch(s.lo + i)
-	}
-}
-
-// Prefetch implements Prefetcher.
-func (r *relabeled) Prefetch(i int) {
-	if p, ok := r.base.(Prefetcher); ok {
-		p.Prefetch(i)
+func (v *view) Prefetch(i int) {
+	if p, ok := v.base.(Prefetcher); ok {
+		p.Prefetch(v.lo + i)
 	}
 }
 
@@ -67,11 +58,9 @@ func place(d Dataset, i int) []byte {
 		x, _ := d.sample(i)
 		return pages.BytesOf(x)
 	case *byteImages:
-		return d.pixels[i*d.width : (i+1)*d.width]
-	case *slice:
-		return place(d.base, d.lo+i)
-	case *relabeled:
-		return place(d.base, i)
+		return d.image(i)
+	case interface{ viewed() *view }:
+		return place(d.viewed().base, d.viewed().lo+i)
 	case interface{ ReadsFrom() Dataset }:
 		return place(d.ReadsFrom(), i)
 	}

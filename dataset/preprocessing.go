@@ -76,7 +76,7 @@ func (m *Preprocessing) ready() error {
 			info.Target += l.Len
 		}
 	}
-	if _, err := (packMeta{inFloats, info}).payload(); err != nil {
+	if _, err := (packMeta{Encoding: inFloats, Info: info}).payload(); err != nil {
 		return err
 	}
 	return info.checkSteps(m.Preprocess)

@@ -121,7 +121,7 @@ func (w *setWriter) write(ctx context.Context, r *source.Records, info Info, enc
 		if k > 0 && rows == nil {
 			break
 		}
-		p, err := w.part(packMeta{encodingOf(info.Preprocess), info})
+		p, err := w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
 		if err != nil {
 			return err
 		}

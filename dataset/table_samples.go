@@ -50,7 +50,9 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o 
 		noteTexts(w, r.TextStats, r.Transform.Tokenizer)
 	}
 	info := describe(r)
-	next := func() (tabular.Sink, error) { return w.part(packMeta{encodingOf(info.Preprocess), info}) }
+	next := func() (tabular.Sink, error) {
+		return w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
+	}
 	if err := r.Write(ctx, next, env.bufferBytes, w.progress); err != nil {
 		return err
 	}

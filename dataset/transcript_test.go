@@ -353,7 +353,7 @@ func (s *script) pack() {
 	for name, env := range map[string]Env{"packed data": {Packed: dir}, "a peer": {Peers: shared, KeepDir: s.TempDir(), KeepBytes: 1 << 26}} {
 		train, test := opened(s, s.spec, env) // without Dir, so that the files cannot be found
 		sameSamples(s.T, name, s.train, train)
-		if !bytes.Equal(stored(s, train).Encode(), stored(s, s.train).Encode()) || HeldOut(&relabeled{base: train}) != HeldOut(s.train) || s.splits(train, test) != s.splits(s.train, s.test) {
+		if !bytes.Equal(stored(s, train).Encode(), stored(s, s.train).Encode()) || HeldOut(&relabeled{view: view{base: train}}) != HeldOut(s.train) || s.splits(train, test) != s.splits(s.train, s.test) {
 			s.Errorf("%s: the preprocessing or the splits differ", name)
 		}
 	}
