@@ -97,12 +97,9 @@ func Prepare(ctx context.Context, spec Spec, env Env) error {
 
 // lookup returns the built-in dataset with the given name.
 func lookup(name string) (Entry, error) {
-	var known []string
-	for _, e := range List() {
-		if e.Name == name {
-			return e, nil
-		}
-		known = append(known, e.Name)
+	known := mapped(List(), func(e Entry) string { return e.Name })
+	if i := slices.Index(known, name); i >= 0 {
+		return List()[i], nil
 	}
 	return Entry{}, fmt.Errorf("dataset: unknown dataset %q, expected one of: %s", name, strings.Join(known, ", "))
 }
@@ -158,14 +155,12 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 	if err != nil {
 		return "", err
 	}
-	if info.IsDir() {
-		return e.download(ctx, env, from, e.Files...)
-	}
-	if !e.Own { // a single file is identified by its size; without a match, the error lists what is missing
-		if i := slices.IndexFunc(e.Files, func(f File) bool { return f.Size == info.Size() }); i >= 0 {
-			return e.download(ctx, env, from, e.Files[i])
+	if info.IsDir() || !e.Own {
+		wanted := e.Files // a single file is identified by its size; without a match, the error lists what is missing
+		if i := slices.IndexFunc(wanted, func(f File) bool { return f.Size == info.Size() }); i >= 0 && !info.IsDir() {
+			wanted = wanted[i : i+1]
 		}
-		return e.download(ctx, env, from, e.Files...)
+		return e.download(ctx, env, from, wanted...)
 	}
 	sum, err := e.checkArchive(ctx, env, from)
 	if err != nil {
@@ -248,15 +243,14 @@ func (e Entry) archive(ctx context.Context, env Env, path string) (string, error
 	if err != nil {
 		return "", err
 	}
-	at := filepath.Join(cache, e.Name, own.Name)
-	if !there {
-		var dir string
-		if dir, err = e.get(ctx, env); err != nil {
-			return "", err
-		}
-		at = filepath.Join(dir, e.Files[0].Name)
-	} else if err := download.Verify(own, at); err != nil {
+	if there {
+		err = download.Verify(own, filepath.Join(cache, e.Name, own.Name))
+	} else {
+		own = e.Files[0]
+		_, err = e.get(ctx, env)
+	}
+	if err != nil {
 		return "", err
 	}
-	return filepath.Abs(at) // relative paths in a spec are resolved against Env.Dir
+	return filepath.Abs(filepath.Join(cache, e.Name, own.Name)) // relative paths in a spec are resolved against Env.Dir
 }

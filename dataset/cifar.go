@@ -136,13 +136,11 @@ func (c cifar) fill(ctx context.Context, w *setWriter, files *archive.Files) err
 		}
 		for _, name := range names {
 			title, b, err := c.file(files, name)
-			if err = errors.Join(err, ctx.Err()); err == nil {
-				if id, err = c.records(p, b, id); err != nil {
-					err = fmt.Errorf("%s: %w", title, err)
-				}
-			}
-			if err != nil {
+			if err = errors.Join(err, ctx.Err()); err != nil {
 				return err
+			}
+			if id, err = c.records(p, b, id); err != nil {
+				return fmt.Errorf("%s: %w", title, err)
 			}
 		}
 	}

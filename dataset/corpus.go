@@ -92,11 +92,6 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 	}
 	tok := model.Tokenizer
 	var texts []*source.Texts
-	defer func() {
-		for _, l := range texts {
-			err = errors.Join(err, l.Close())
-		}
-	}()
 	h := sha256.New()
 	for _, path := range []string{c.Path, c.Test} {
 		if path == "" {
@@ -106,6 +101,7 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 		if err != nil {
 			return nil, nil, err
 		}
+		defer l.Close() // only read from
 		texts = append(texts, l)
 		digest, err := l.Digest(ctx)
 		if err != nil {

@@ -26,10 +26,7 @@ func (i Info) LabelParts() (all []Label) {
 		return i.Labels
 	}
 	if targets := i.Preprocess.TargetColumns(); i.Classes == 0 && len(targets) == i.Target {
-		for _, c := range targets {
-			all = append(all, Label{Name: c.Name, Len: 1})
-		}
-		return all
+		return mapped(targets, func(c Column) Label { return Label{Name: c.Name, Len: 1} })
 	}
 	return []Label{{Len: i.Target, Classes: i.Classes, ClassNames: i.ClassNames, Sequence: i.Sequence}}
 }

@@ -29,10 +29,7 @@ func Skipped(train Dataset) []string { return manifestOf(train).Skipped }
 
 // Unused returns the files and rows that were left out because they are not samples, with one line per reason.
 func Unused(train Dataset) (lines []string) {
-	for _, u := range manifestOf(train).Unused {
-		lines = append(lines, u.String())
-	}
-	return lines
+	return mapped(manifestOf(train).Unused, diag.Unused.String)
 }
 
 // SkippedText summarizes how many files or rows were skipped, and why. It returns "" if none were.

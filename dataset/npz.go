@@ -52,20 +52,24 @@ func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error
 		numbers.Classes = 0
 		z = &numbers
 	}
-	if _, err := arrays.List(env.at(z.Path)); err != nil { // fail before hashing the whole file
+	names, err := arrays.List(env.at(z.Path)) // fail before hashing the whole file
+	if err != nil {
 		return nil, nil, err
 	}
 	digest, err := cachefs.Digest(ctx, env.at(z.Path))
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeOnce(env, z, digest, func(w *setWriter) error { return z.fill(ctx, env, w) })
+	return decodeOnce(env, z, digest, func(w *setWriter) error {
+		unused := slices.DeleteFunc(names, func(name string) bool { return slices.Contains([]string{z.X, z.Y, z.XTest, z.YTest}, name) })
+		if len(unused) > 0 { // they may be the test set
+			w.Note("unused arrays: %s (to use a test set, set x_test and y_test)", diag.List(unused))
+		}
+		return z.fill(ctx, env, w)
+	})
 }
 
 func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
-	if err := z.noteUnused(env.at(z.Path), w); err != nil {
-		return err
-	}
 	id := uint64(0)
 	var info Info // of the training set
 	for _, names := range [][2]string{{z.X, z.Y}, {z.XTest, z.YTest}} {
@@ -95,22 +99,15 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 		if id > 0 || numerics.Of(env.Numerics) == numerics.Released {
 			key = 0 // the order of test samples does not matter
 		}
-		if id, err = z.part(ctx, w, info, x, y, id, key); err != nil {
+		info.Target = y.Width()
+		meta := packMeta{Encoding: inFloats, Info: info}
+		if x.Type == "u1" && z.Scale == 255 { // bytes that are divided by 255 are stored as bytes
+			meta.Encoding = inBytes
+		}
+		if err := w.shuffled(ctx, meta, key, func(p *part) error { return z.samples(ctx, w, p, x, y, id) }); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// noteUnused lists the arrays that are not read, since they may be the test set.
-func (z *NPZ) noteUnused(path string, w *setWriter) error {
-	all, err := arrays.List(path)
-	if err != nil {
-		return err
-	}
-	unused := slices.DeleteFunc(all, func(name string) bool { return slices.Contains([]string{z.X, z.Y, z.XTest, z.YTest}, name) })
-	if len(unused) > 0 {
-		w.Note("unused arrays: %s (to use a test set, set x_test and y_test)", diag.List(unused))
+		id += uint64(x.Shape[0])
 	}
 	return nil
 }
@@ -160,17 +157,6 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 		return fmt.Errorf("%s: %d targets per sample, want 1 or %d, or one for each of the %d time steps", y.Name, y.Width(), z.Classes, shape[0])
 	}
 	return nil
-}
-
-// part packs one split, shuffled with a seed. Bytes that are divided by 255 are stored as bytes.
-func (z *NPZ) part(ctx context.Context, w *setWriter, info Info, x, y *arrays.Reader, id, key uint64) (uint64, error) {
-	info.Target = y.Width()
-	meta := packMeta{Encoding: inFloats, Info: info}
-	if x.Type == "u1" && z.Scale == 255 {
-		meta.Encoding = inBytes
-	}
-	n := x.Shape[0]
-	return id + uint64(n), w.shuffled(ctx, meta, key, func(p *part) error { return z.samples(ctx, w, p, x, y, id) })
 }
 
 // samples adds the samples of two arrays to a split.

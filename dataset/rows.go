@@ -11,7 +11,8 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // Rows reads the rows of a table sequentially, for inference. It holds only a block of a large table in memory.
@@ -125,17 +126,8 @@ func (r *Rows) FindPictures(m *Preprocessing, dirs ...string) {
 	if len(images) == 0 || r.t.Len() == 0 {
 		return
 	}
-	at := ColumnNamed(r.Header, images[0].Name)
-	fields, err := r.t.Row(0, nil)
-	if at < 0 || err != nil { // reported when the rows are read
-		return
-	}
-	for _, dir := range dirs {
-		if _, err := imagefile.Find(dir, fields[at]); err == nil {
-			r.Directory = dir
-			return
-		}
-	}
+	t, at := tabular.Table{Records: source.Of(r.t)}, ColumnNamed(r.Header, images[0].Name) // a missing column is reported when the rows are read
+	r.Directory = dirs[max(0, slices.IndexFunc(dirs, func(dir string) bool { return at >= 0 && t.HasImage(dir, 0, at) }))]
 }
 
 // Notes returns the parser's notes about the part of the table that has been read.

@@ -23,11 +23,7 @@ type opener interface {
 
 // Kinds returns the kinds that [NewSpec] accepts, in display order.
 func Kinds() []string {
-	kinds := make([]string, len(all))
-	for i, make := range all {
-		kinds[i] = make().Kind()
-	}
-	return kinds
+	return mapped(all, func(make func() Spec) string { return make().Kind() })
 }
 
 // all has a constructor for each kind, which sets its defaults. To add a kind, write its type in a new file and add a line here;

@@ -134,13 +134,14 @@ func centered(u uint32) float32 { return float32(2*rng.Unit32(u)) - 1 }
 // samples generates n samples with IDs starting at first.
 func (t *teacher) samples(first uint64, n int) (*Memory, error) {
 	info := Info{Name: "synthetic", Input: t.spec.input(), Target: 1, Classes: t.spec.Classes}
-	ids := numbered(first, n)
+	ids := make([]uint64, n)
 	x := make([]float32, n*t.spec.Features)
 	y := make([]float32, n)
 	out := make([]float64, t.outs)
-	for i, id := range ids {
+	for i := range ids {
+		ids[i] = first + uint64(i)
 		row := x[i*t.spec.Features : (i+1)*t.spec.Features]
-		draw := rng.New(t.spec.Seed, rng.Data, id, drawSample, 0)
+		draw := rng.New(t.spec.Seed, rng.Data, ids[i], drawSample, 0)
 		for j := range row {
 			row[j] = centered(draw.Uint32(uint64(j)))
 		}
@@ -186,20 +187,5 @@ func (t *teacher) target(out []float64) float32 {
 	if t.spec.Classes == 0 {
 		return float32(out[0])
 	}
-	best := 0
-	for c, v := range out {
-		if v > out[best] {
-			best = c
-		}
-	}
-	return float32(best)
-}
-
-// numbered returns n consecutive IDs starting at first.
-func numbered(first uint64, n int) []uint64 {
-	ids := make([]uint64, n)
-	for i := range ids {
-		ids[i] = first + uint64(i)
-	}
-	return ids
+	return float32(slices.Index(out, slices.Max(out)))
 }
