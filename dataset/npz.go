@@ -12,9 +12,9 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/arrays"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -56,7 +56,7 @@ func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	digest, err := cachefs.Digest(ctx, env.at(z.Path))
+	digest, err := source.Digest(ctx, env.at(z.Path))
 	if err != nil {
 		return nil, nil, err
 	}

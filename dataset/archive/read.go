@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 // at returns the path of a member of a directory.
@@ -24,7 +25,7 @@ func (f *Files) Title(m Member) string {
 func (f *Files) Read(m Member, limit int64) ([]byte, error) {
 	b, err := f.read(m, limit)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Title(m), withoutPath(err))
+		return nil, fmt.Errorf("%s: %w", f.Title(m), cachefs.WithoutPath(err))
 	}
 	return b, nil
 }
@@ -77,12 +78,4 @@ func (f *Files) Open(m Member) (io.ReadCloser, error) {
 		return z.Open()
 	}
 	return os.Open(f.at(m))
-}
-
-// withoutPath strips the path from an error, since the title already includes it.
-func withoutPath(err error) error {
-	if p := (*fs.PathError)(nil); errors.As(err, &p) {
-		return p.Err
-	}
-	return err
 }

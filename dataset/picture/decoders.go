@@ -2,6 +2,7 @@ package picture
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"image"
 	"image/color"
@@ -55,15 +56,7 @@ func pngDepth(file []byte) int {
 	if len(file) <= pngColorAt {
 		return 1
 	}
-	channels := 1 // gray, or a palette
-	switch file[pngColorAt] {
-	case 2:
-		channels = 3
-	case 4:
-		channels = 2
-	case 6:
-		channels = 4
-	}
+	channels := cmp.Or(map[byte]int{2: 3, 4: 2, 6: 4}[file[pngColorAt]], 1) // by color type; 1 for gray or a palette
 	return min(max(1, int(file[pngDepthAt])), 16) * channels
 }
 
@@ -91,12 +84,16 @@ func decode(file []byte) (image.Image, orientation, error) {
 
 // Size returns the width and height of an image before EXIF rotation, and whether it is grayscale. It reads only the header.
 func Size(file []byte) (w, h int, gray bool, err error) {
-	d := decoders[formatOf(file)]
-	if d == nil {
-		return 0, 0, false, unsupportedError(file)
-	}
-	c, err := d.config(bytes.NewReader(file))
+	c, err := config(file)
 	return c.Width, c.Height, c.ColorModel == color.GrayModel || c.ColorModel == color.Gray16Model, err
+}
+
+// config decodes the header of a file.
+func config(file []byte) (image.Config, error) {
+	if d := decoders[formatOf(file)]; d != nil {
+		return d.config(bytes.NewReader(file))
+	}
+	return image.Config{}, unsupportedError(file)
 }
 
 // decode decodes a file after checking the size in its header.
@@ -131,4 +128,23 @@ func (d *decoder) decode(file []byte) (image.Image, error) {
 // at adds the offset that the decoder has reached.
 func at(r *bytes.Reader, err error) error {
 	return fmt.Errorf("before offset %d of %d: %w", r.Size()-int64(r.Len()), r.Size(), err)
+}
+
+// decodeTIFF decodes the first page of a TIFF file.
+func decodeTIFF(file []byte) (image.Image, error) {
+	img, err := tiff.Decode(bytes.NewReader(file))
+	if err != nil {
+		return nil, err
+	}
+	// The decoder inverts fax images whose photometric interpretation is BlackIsZero.
+	const group3, group4, blackIsZero = 3, 4, 1
+	tags := tagsOf("TIFF", file, "Compression", "PhotometricInterpretation")
+	if c := tags["Compression"]; (c == group3 || c == group4) && tags["PhotometricInterpretation"] == blackIsZero {
+		if fax, ok := img.(*image.Gray); ok {
+			for i := range fax.Pix {
+				fax.Pix[i] = ^fax.Pix[i]
+			}
+		}
+	}
+	return img, nil
 }

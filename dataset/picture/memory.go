@@ -1,25 +1,19 @@
 package picture
 
 import (
-	"bytes"
 	"encoding/binary"
 	"image/color"
 )
 
 // Memory estimates the bytes of memory needed to decode a file. It returns 0 if the header is invalid or unsupported.
 func Memory(file []byte) int64 {
-	format := formatOf(file)
-	d := decoders[format]
-	if d == nil {
-		return 0
-	}
-	c, err := d.config(bytes.NewReader(file))
+	c, err := config(file)
 	if err != nil || c.Width < 1 || c.Height < 1 || c.Width > MaxPixels/c.Height {
 		return 0
 	}
 	perPixel := 4.0
 	switch {
-	case format == "JPEG":
+	case formatOf(file) == "JPEG":
 		perPixel = jpegMemory(file)
 	case c.ColorModel == color.RGBA64Model || c.ColorModel == color.NRGBA64Model:
 		perPixel = 8

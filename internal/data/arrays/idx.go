@@ -89,26 +89,19 @@ func readIDXHeader(in *countingReader, maxBytes int64) (dims []int, size int64, 
 	if _, err := io.ReadFull(in, b[:4]); err != nil {
 		return nil, 0, fmt.Errorf("offset %d: %w in the IDX header", in.n, truncated(err))
 	}
-	if err := checkMagic([4]byte(b[:4])); err != nil {
-		return nil, 0, err
+	switch {
+	case b[0] != 0 || b[1] != 0:
+		return nil, 0, fmt.Errorf("offset 0: IDX magic starts with %02x %02x, want 00 00 (or 1f 8b, gzip)", b[0], b[1])
+	case b[2] != idxUbyte:
+		return nil, 0, fmt.Errorf("offset 2: IDX element type is 0x%02x, want 0x%02x (unsigned byte)", b[2], idxUbyte)
+	case b[3] < 1 || b[3] > idxMaxDims:
+		return nil, 0, fmt.Errorf("offset 3: IDX has %d dimensions, want 1 to %d", b[3], idxMaxDims)
 	}
 	sizes := b[:4*int(b[3])]
 	if _, err := io.ReadFull(in, sizes); err != nil {
 		return nil, 0, fmt.Errorf("offset %d: %w in the IDX header", in.n, truncated(err))
 	}
 	return parseDims(sizes, maxBytes)
-}
-
-func checkMagic(m [4]byte) error {
-	switch {
-	case m[0] != 0 || m[1] != 0:
-		return fmt.Errorf("offset 0: IDX magic starts with %02x %02x, want 00 00 (or 1f 8b, gzip)", m[0], m[1])
-	case m[2] != idxUbyte:
-		return fmt.Errorf("offset 2: IDX element type is 0x%02x, want 0x%02x (unsigned byte)", m[2], idxUbyte)
-	case m[3] < 1 || m[3] > idxMaxDims:
-		return fmt.Errorf("offset 3: IDX has %d dimensions, want 1 to %d", m[3], idxMaxDims)
-	}
-	return nil
 }
 
 // parseDims parses the dimensions and returns their product, which must not exceed maxBytes.

@@ -1,24 +1,28 @@
-// Package cachefs has the file operations of the dataset cache, which several processes share without locks: temporary files,
-// durable writes and content hashes.
+// Package cachefs has the file operations of the dataset cache, which several processes share without locks: bounded reads
+// and durable renames.
 package cachefs
 
 import (
-	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"syscall"
-
-	"github.com/dlnode/dlnode/dataset/archive"
 )
 
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
 func IgnoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	return err
+}
+
+// WithoutPath strips the path from an error, for a message that names the file already.
+func WithoutPath(err error) error {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		return at.Err
 	}
 	return err
 }
@@ -49,14 +53,4 @@ func SyncDir(dir string) error {
 		err = nil
 	}
 	return errors.Join(err, d.Close())
-}
-
-// Digest returns the hash of a file or directory that cache keys are derived from.
-func Digest(ctx context.Context, path string) (sum [sha256.Size]byte, err error) {
-	src, err := archive.Open(path)
-	if err != nil {
-		return sum, err
-	}
-	sum, err = src.Digest(ctx)
-	return sum, errors.Join(err, src.Close())
 }

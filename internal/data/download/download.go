@@ -103,8 +103,7 @@ func (f *downloader) run(ctx context.Context, wanted []File) error {
 // download tries each source in turn. The source that succeeds is tried first for the next file, so that a dead source times out only
 // once.
 func (f *downloader) download(ctx context.Context, file File, cached error) error {
-	missing := &UnavailableError{file: file.Name}
-	missing.add("cache", cached)
+	missing := &UnavailableError{fmt.Errorf("%s could not be downloaded from any source:\n  cache: %w", file.Name, cached)}
 	if f.Offline {
 		missing.add("go module and mirrors", ErrOffline)
 	}
@@ -149,7 +148,15 @@ func (f *downloader) takeOver(file File) {
 		most = info.Size()
 	}
 	best := ""
-	for _, path := range f.temporaries(file.Name) {
+	entries, err := os.ReadDir(f.Dir)
+	if cachefs.IgnoreMissing(err) != nil {
+		f.Log.Warn("cannot look for interrupted downloads", "error", err)
+	}
+	for _, d := range entries {
+		if !strings.HasPrefix(d.Name(), "."+file.Name+".") || !strings.HasSuffix(d.Name(), ".part") {
+			continue
+		}
+		path := filepath.Join(f.Dir, d.Name())
 		info, err := os.Stat(path)
 		if err == nil && info.Mode().IsRegular() && (files.Abandoned(path) || time.Since(info.ModTime()) > f.idle) &&
 			info.Size() >= f.keep && info.Size() > most && info.Size() < file.Size {
@@ -286,44 +293,15 @@ func Verify(f File, path string) error {
 	return nil
 }
 
-// temporaries returns the temporary files of the downloads of a file.
-func (f *downloader) temporaries(name string) []string {
-	entries, err := os.ReadDir(f.Dir)
-	if cachefs.IgnoreMissing(err) != nil {
-		f.Log.Warn("cannot look for interrupted downloads", "error", err)
-	}
-	var paths []string
-	for _, d := range entries {
-		if strings.HasPrefix(d.Name(), "."+name+".") && strings.HasSuffix(d.Name(), ".part") {
-			paths = append(paths, filepath.Join(f.Dir, d.Name()))
-		}
-	}
-	return paths
-}
-
 // ErrOffline is the reason that no source was tried in offline mode.
 var ErrOffline = errors.New("not tried: offline mode")
 
 // UnavailableError lists every source that was tried for a file and why it failed.
-type UnavailableError struct {
-	file  string
-	names []string
-	why   []error
-}
-
-func (e *UnavailableError) add(source string, err error) {
-	e.names = append(e.names, source)
-	e.why = append(e.why, err)
-}
-
-func (e *UnavailableError) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s could not be downloaded from any source:", e.file)
-	for i, name := range e.names {
-		fmt.Fprintf(&b, "\n  %s: %v", name, e.why[i])
-	}
-	return b.String()
-}
+type UnavailableError struct{ error }
 
 // Unwrap lets errors.Is find the causes.
-func (e *UnavailableError) Unwrap() []error { return e.why }
+func (e *UnavailableError) Unwrap() error { return e.error }
+
+func (e *UnavailableError) add(source string, err error) {
+	e.error = fmt.Errorf("%w\n  %s: %w", e.error, source, err)
+}

@@ -55,6 +55,8 @@ func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tre
 	if err := l.arrange(root); err != nil {
 		return nil, err
 	}
+	root.markUsed()
+	l.report(root)
 	t := &Tree{Files: files, Classes: l.classes, Notes: l.notes, Unused: append(l.unused, others.unused()...)}
 	parts := map[split.Split][]Sample{}
 	for i, m := range samples {

@@ -127,16 +127,15 @@ func (l *layout) fail(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", l.files.Path, fmt.Errorf(format, args...))
 }
 
-// arrange assigns a split and a class to each folder below root.
-func (l *layout) arrange(root *dir) error {
-	top := root
+// arrange assigns a split and a class to each folder below top.
+func (l *layout) arrange(top *dir) error {
 	for {
 		p, err := l.splits(top)
 		if err != nil {
 			return err
 		}
 		if p != nil {
-			return l.arrangeSplits(root, p)
+			return l.arrangeSplits(p)
 		}
 		next := top.only()
 		if next == nil || l.named(next.name) {
@@ -145,15 +144,14 @@ func (l *layout) arrange(root *dir) error {
 		top = next
 	}
 	if l.splitsInClasses(top) {
-		l.report(root)
 		return nil
 	}
-	return l.arrangeSplits(root, &splitDirs{train: top})
+	return l.arrangeSplits(&splitDirs{split.Train: top})
 }
 
 // arrangeSplits numbers the classes of the training split and finds them in the other splits.
-func (l *layout) arrangeSplits(root *dir, p *splitDirs) error {
-	train := p.train
+func (l *layout) arrangeSplits(p *splitDirs) error {
+	train := p[split.Train]
 	for next := train; next != nil && !l.named(next.name); next = next.only() {
 		train = next
 	}
@@ -161,7 +159,7 @@ func (l *layout) arrangeSplits(root *dir, p *splitDirs) error {
 	if l.classes == nil {
 		flat := l.flatSplits(train)
 		for _, d := range train.below {
-			if d != p.validation && d != p.test && !slices.Contains(flat, d) {
+			if d != p[split.Validation] && d != p[split.Test] && !slices.Contains(flat, d) {
 				l.classes = append(l.classes, d.name)
 			}
 		}
@@ -183,13 +181,12 @@ func (l *layout) arrangeSplits(root *dir, p *splitDirs) error {
 		l.warnAboutClasses(train)
 	}
 	for _, r := range []split.Split{split.Validation, split.Test} {
-		if d := *p.byRole(r); d != nil {
+		if d := p[r]; d != nil {
 			if err := l.arrangeHeldOut(d, r, train); err != nil {
 				return err
 			}
 		}
 	}
-	l.report(root)
 	return nil
 }
 
@@ -207,12 +204,7 @@ func (l *layout) flatSplits(train *dir) (flat []*dir) {
 
 // emptyClass returns the error for a class without samples, including how to exclude it.
 func (l *layout) emptyClass(train *dir, name string) error {
-	var others []string
-	for _, c := range l.classes {
-		if d := train.byName[c]; d != nil && d.all > 0 {
-			others = append(others, c)
-		}
-	}
+	others := slices.DeleteFunc(slices.Clone(l.classes), func(c string) bool { return train.byName[c] == nil || train.byName[c].all == 0 })
 	hint := "add files"
 	if len(others) >= 2 {
 		hint = fmt.Sprintf("to exclude this class, set classes: [%s]", diag.List(others))
@@ -231,29 +223,23 @@ func (l *layout) arrangeHeldOut(d *dir, r split.Split, train *dir) error {
 			break
 		}
 	}
-	held := make([]bool, len(l.classes))
+	lacks := slices.Clone(l.classes)
 	var strange *dir
 	for _, sub := range d.below {
 		class := l.class(sub.name)
 		switch {
 		case class >= 0 && sub.all > 0:
 			sub.assign(r, class)
-			held[class] = true
+			lacks = slices.DeleteFunc(lacks, func(c string) bool { return c == l.classes[class] })
 		case class < 0 && sub.all > 0 && strange == nil:
 			strange = sub
 		}
 	}
 	switch {
-	case !slices.Contains(held, true): // unlabeled samples, which report lists
+	case len(lacks) == len(l.classes): // unlabeled samples, which report lists
 	case strange != nil && l.chosen == nil:
 		return l.fail("%s is not a class of %s (expected one of %s)", strings.TrimSuffix(strange.path, "/"), train.path, diag.List(l.classes))
-	case slices.Contains(held, false):
-		var lacks []string
-		for i, there := range held {
-			if !there {
-				lacks = append(lacks, l.classes[i])
-			}
-		}
+	case len(lacks) > 0:
 		l.notes.Warn("%s has no %s of class %s", d.path, l.noun, diag.List(lacks))
 	}
 	return nil
@@ -264,16 +250,12 @@ func (l *layout) class(name string) int {
 	if i := slices.Index(l.classes, name); i >= 0 {
 		return i
 	}
-	found := -1
-	for i, c := range l.classes {
-		if strings.EqualFold(c, name) {
-			if found >= 0 {
-				return -1
-			}
-			found = i
-		}
+	alike := func(class string) bool { return strings.EqualFold(class, name) }
+	i := slices.IndexFunc(l.classes, alike)
+	if slices.ContainsFunc(l.classes[i+1:], alike) {
+		return -1
 	}
-	return found
+	return i
 }
 
 // splitsInClasses recognizes splits inside class folders: cat/train, cat/test, dog/train, dog/test. It reports whether all folders
@@ -315,12 +297,6 @@ func (l *layout) splitsInClasses(top *dir) bool {
 	return true
 }
 
-// report lists the samples that are not used.
-func (l *layout) report(d *dir) {
-	d.markUsed()
-	l.reportBelow(d)
-}
-
 // markUsed reports whether samples in d or below are used.
 func (d *dir) markUsed() bool {
 	for _, sub := range d.below {
@@ -329,7 +305,8 @@ func (d *dir) markUsed() bool {
 	return d.used
 }
 
-func (l *layout) reportBelow(d *dir) {
+// report lists the samples in and below d that are not used. It needs the result of markUsed.
+func (l *layout) report(d *dir) {
 	switch {
 	case d.role != split.None || d.all == 0:
 		return
@@ -343,6 +320,6 @@ func (l *layout) reportBelow(d *dir) {
 		l.unused = append(l.unused, diag.Unused{Count: d.here, What: l.noun + " outside the class folders", Example: d.first})
 	}
 	for _, sub := range d.below {
-		l.reportBelow(sub)
+		l.report(sub)
 	}
 }

@@ -7,13 +7,8 @@ import (
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
-// splitDirs are the folders of the splits. validation and test may be nil.
-type splitDirs struct{ train, validation, test *dir }
-
-// byRole returns the field for a split.
-func (p *splitDirs) byRole(r split.Split) **dir {
-	return map[split.Split]**dir{split.Train: &p.train, split.Validation: &p.validation, split.Test: &p.test}[r]
-}
+// splitDirs holds the folder of each split. Those of the validation and test sets may be nil.
+type splitDirs [split.Test + 1]*dir
 
 // candidate is a folder that is named after a split.
 type candidate struct {
@@ -49,12 +44,9 @@ func (l *layout) candidates(top *dir) (found []candidate, others int) {
 
 // hasOpposite reports whether d has a subfolder with the opposite name, such as invalid for valid. Then both are classes.
 func (d *dir) hasOpposite(name string) bool {
-	for _, other := range d.below {
-		if strings.EqualFold(other.name, "in"+name) || strings.EqualFold(other.name, "not_"+name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.below, func(other *dir) bool {
+		return strings.EqualFold(other.name, "in"+name) || strings.EqualFold(other.name, "not_"+name)
+	})
 }
 
 // splits finds the split folders directly below top. It returns nil if there are none, so that the subfolders are classes.
@@ -72,23 +64,23 @@ func (l *layout) splits(top *dir) (*splitDirs, error) {
 			}
 			continue
 		}
-		at := p.byRole(c.role)
+		at := &p[c.role]
 		switch {
 		case *at == nil:
 			*at = c.dir
-		case c.role == split.Validation && p.test == nil && !hasRole(found, split.Test): // eval next to val
-			p.test = c.dir
+		case c.role == split.Validation && p[split.Test] == nil && !hasRole(found, split.Test): // eval next to val
+			p[split.Test] = c.dir
 		case c.all > (*at).all:
 			*at = c.dir
 		}
 	}
 	switch {
-	case p.train != nil:
+	case p[split.Train] != nil:
 		return p, nil
 	case others >= 2 && flat != nil && strings.EqualFold(flat.name, "train"): // the vehicle, next to other classes
 		return nil, nil
 	case others >= 2 && !hasRole(found, split.Train): // the training classes are next to test/
-		p.train = top
+		p[split.Train] = top
 		return p, nil
 	case flat != nil && others == 0:
 		return nil, l.fail("%s contains %d %s, but no class folders (expected %[1]sCLASS/FILE)", flat.path, flat.all, l.noun)

@@ -40,7 +40,7 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 				l.SplitByTime = name
 				l.note("The rows are sorted by column %s, so the latest are held out: shuffling would leak future data into training", name)
 			}
-		} else if named := groupColumn.MatchString(plainName(name)); named || isID(name) && strings.HasSuffix(plainName(name), "id") {
+		} else if named := groupColumn.MatchString(plainName(name)); named || tabular.IsID(name) && strings.HasSuffix(plainName(name), "id") {
 			groups, err := l.distinct(ctx, i)
 			if err != nil {
 				return err
@@ -59,11 +59,6 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 		l.note("Column %s has repeated IDs, so validation and testing use IDs that are not in the training set", l.SplitByGroup)
 	}
 	return nil
-}
-
-// isID reports whether a column is named like an ID.
-func isID(name string) bool {
-	return tabular.IDColumn.MatchString(name) || tabular.IDColumn.MatchString(strings.ToLower(name))
 }
 
 // dateOrder returns the order of day and month in a column. known is false if the column has no dates, or ambiguous ones.

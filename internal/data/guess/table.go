@@ -258,7 +258,7 @@ func (l *evidence) ignore(columns []int) {
 
 // isFeature reports whether a column has numbers or categories that are not IDs.
 func (l *evidence) isFeature(i int) bool {
-	return l.hasValues(i) && !isID(l.Header[i]) && l.Header[i] != l.SplitByGroup
+	return l.hasValues(i) && !tabular.IsID(l.Header[i]) && l.Header[i] != l.SplitByGroup
 }
 
 // timeColumn matches the plain names of columns that give the time of a row, even if their values are not complete dates.
@@ -275,8 +275,8 @@ func (l *evidence) clues(targets []int) *clues {
 			c.series = c.series && s.Kind() == column.Number
 			continue
 		}
-		c.series = c.series && (s.Kind() == column.Date || timeColumn.MatchString(plainName(name)) || isID(name) && s.Kind() == column.Number)
-		if features = features || !l.used[i] && l.isFeature(i); s.Kind() == column.Text && !isID(name) {
+		c.series = c.series && (s.Kind() == column.Date || timeColumn.MatchString(plainName(name)) || tabular.IsID(name) && s.Kind() == column.Number)
+		if features = features || !l.used[i] && l.isFeature(i); s.Kind() == column.Text && !tabular.IsID(name) {
 			c.names = append(c.names, s.Others.Field)
 		}
 	}
@@ -379,7 +379,7 @@ func (l *evidence) probableTarget() int {
 		}
 	}
 	for i := len(l.Header) - 1; i >= 0; i-- {
-		if s := &l.surveys[i]; 2*s.Missing.N <= s.Rows && l.hasValues(i) && !isID(l.Header[i]) {
+		if s := &l.surveys[i]; 2*s.Missing.N <= s.Rows && l.hasValues(i) && !tabular.IsID(l.Header[i]) {
 			return i
 		}
 	}

@@ -46,14 +46,7 @@ func Read(dir string, field []byte) ([]byte, error) {
 		return nil, err
 	}
 	file, err := cachefs.ReadFile(path, MaxBytes)
-	return file, withoutName(err)
-}
-
-func withoutName(err error) error {
-	if at := (*fs.PathError)(nil); errors.As(err, &at) {
-		return at.Err
-	}
-	return err
+	return file, cachefs.WithoutPath(err)
 }
 
 // Find returns the path of the file that a table field refers to, relative to dir. The field may use Windows separators, and
@@ -84,7 +77,7 @@ func Find(dir string, field []byte) (string, error) {
 				return path, nil
 			}
 			if first == nil {
-				first = withoutName(err)
+				first = cachefs.WithoutPath(err)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,16 @@ func (a *Archive) WithFiles(ctx context.Context, use func(*archive.Files) error)
 		return err
 	}
 	return errors.Join(use(files), files.Close())
+}
+
+// Digest returns the hash of a file or directory that cache keys are derived from.
+func Digest(ctx context.Context, path string) (sum [sha256.Size]byte, err error) {
+	src, err := archive.Open(path)
+	if err != nil {
+		return sum, err
+	}
+	sum, err = src.Digest(ctx)
+	return sum, errors.Join(err, src.Close())
 }
 
 // Folder is the [Source] of the files in class folders. Each file is a record.

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -94,7 +93,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash) error {
 				return fmt.Errorf("%s: %w", path, err)
 			}
 		}
-		digest, err := cachefs.Digest(ctx, path)
+		digest, err := Digest(ctx, path)
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -72,7 +71,7 @@ func (l *Texts) Digest(ctx context.Context) (sum [sha256.Size]byte, err error) {
 	}
 	h := sha256.New()
 	for _, name := range l.files {
-		sum, err := cachefs.Digest(ctx, name)
+		sum, err := Digest(ctx, name)
 		if err != nil {
 			return sum, err
 		}

@@ -132,10 +132,8 @@ func (t *Transform) Cells(x []float32) (all []Cell) {
 // field reconstructs the field that x encodes. absent reports that a missing-value indicator is set.
 func (c *Column) field(x []float32) (value string, absent bool) {
 	if len(c.Names) > 0 {
-		for i, v := range x {
-			if v == 1 {
-				return c.Names[i], false
-			}
+		if i := slices.Index(x, 1); i >= 0 {
+			return c.Names[i], false
 		}
 		return "", false
 	}

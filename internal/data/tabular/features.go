@@ -171,8 +171,13 @@ func ShownName(name string) string {
 	return name
 }
 
-// IDColumn matches the names of index and ID columns, including those that pandas and R give to unnamed columns.
-var IDColumn = regexp.MustCompile(`^(|unnamed(: ?\d+(\.\d+)?)?|\.\.\.\d+|level_0|#|№|n[°º]|index|idx|row|(row|line|record|serial|sl|sr|s|lfd|lfd\.|lfde|lfde\.|seq)[ _.]*(id|nr|no|num|number|names?)\.?|nr\.?|no\.?|pk|_?id|.*[ _.-](id|nr\.?|no\.?|number|nummer)|.*[a-z]I[dD])$`)
+// IsID reports whether a column is named like an ID.
+func IsID(name string) bool {
+	return idColumn.MatchString(name) || idColumn.MatchString(strings.ToLower(name))
+}
+
+// idColumn matches the names of index and ID columns, including those that pandas and R give to unnamed columns.
+var idColumn = regexp.MustCompile(`^(|unnamed(: ?\d+(\.\d+)?)?|\.\.\.\d+|level_0|#|№|n[°º]|index|idx|row|(row|line|record|serial|sl|sr|s|lfd|lfd\.|lfde|lfde\.|seq)[ _.]*(id|nr|no|num|number|names?)\.?|nr\.?|no\.?|pk|_?id|.*[ _.-](id|nr\.?|no\.?|number|nummer)|.*[a-z]I[dD])$`)
 
 // uninformative returns why a column is uninformative, or "" if it may be useful.
 func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err error) {
@@ -196,9 +201,8 @@ func (r *Fitted) uninformative(ctx context.Context, at int) (why string, err err
 	case kind == column.Number && stats.N > 1 && stats.Low == stats.High && s.Others.N+s.Missing.N == 0:
 		return fmt.Sprintf("it is always %v", stats.Low), nil
 	case kind == column.Number && s.Parts(r.comma[at]).N == 0 && s.Others.N+s.Missing.N == 0:
-		named := IDColumn.MatchString(name) || IDColumn.MatchString(strings.ToLower(name))
 		counts := stats.Low >= 0 && stats.Low <= 1 && stats.High-stats.Low == float64(len(r.Train)+len(r.Test)-1)
-		named = named || counts && strings.HasSuffix(strings.ToLower(name), "id") // PASSENGERID
+		named := IsID(name) || counts && strings.HasSuffix(strings.ToLower(name), "id") // PASSENGERID
 		if !named && !counts {
 			return "", nil
 		}
@@ -251,17 +255,9 @@ func (r *Fitted) mayHaveInvalidRows(plans []featurePlan) bool {
 		s := &r.surveys[i]
 		return s.Missing.N > 0 || s.Endless.N > 0 || kind == column.Date || kind == column.Number && (s.Others.N > 0 || s.Seen(column.Point).N > 0 && s.Seen(column.Comma).N > 0 || outOfRange(s.Stats(r.comma[i])))
 	}
-	for _, p := range plans {
-		if odd(p.at, p.kind) {
-			return true
-		}
-	}
-	for _, l := range r.target.columns {
-		if odd(l.at, column.Name) || l.number != nil && odd(l.at, column.Number) {
-			return true
-		}
-	}
-	return r.SampleWeight != "" || r.Given.Targets != nil
+	return r.SampleWeight != "" || r.Given.Targets != nil ||
+		slices.ContainsFunc(plans, func(p featurePlan) bool { return odd(p.at, p.kind) }) ||
+		slices.ContainsFunc(r.target.columns, func(l labelColumn) bool { return odd(l.at, column.Name) || l.number != nil && odd(l.at, column.Number) })
 }
 
 // measure finds the classes and computes the preprocessing from the valid rows.

@@ -240,12 +240,11 @@ func (r *Fitted) columnUses() ([]use, error) {
 		set("numeric", r.Numeric, inferred), set("categorical", r.Categorical, categorical),
 		set("names", r.Names, categorical), set("pictures", r.Pictures, noInput), set("texts", r.Texts, noInput), set("ignore", r.Ignore, noInput),
 		set("sample_weight", given(r.SampleWeight), inferred))
+	field := "target"
 	if len(r.Targets) > 0 {
-		err = errors.Join(err, set("targets", r.Targets, noInput))
-	} else {
-		err = errors.Join(err, set("target", []string{r.Target}, noInput))
+		field = "targets"
 	}
-	if err != nil {
+	if err := errors.Join(err, set(field, r.TargetNames(), noInput)); err != nil {
 		return nil, err
 	}
 	if len(r.Pictures)+len(r.Texts) == 0 && r.Given.Features == nil && !slices.ContainsFunc(uses, func(u use) bool { return u != noInput }) {

@@ -101,15 +101,13 @@ func (r *Fitted) findImages(ctx context.Context) error {
 	var errs []error
 	seen := map[string]bool{InputTable: true}
 	for _, name := range r.Pictures {
-		at, err := r.Column("pictures", name)
-		if input := InputName(name); err == nil && seen[input] {
-			err = fmt.Errorf("pictures: column %s would duplicate the input name %s (rename the column)", name, input)
+		input := InputName(name)
+		if seen[input] {
+			errs = append(errs, fmt.Errorf("pictures: column %s would duplicate the input name %s (rename the column)", name, input))
 		}
-		seen[InputName(name)] = true
-		errs = append(errs, err)
-		r.images.columns = append(r.images.columns, PictureColumn{name, r.ImageSteps})
-		r.images.places = append(r.images.places, at)
+		seen[input], r.images.columns = true, append(r.images.columns, PictureColumn{name, r.ImageSteps})
 	}
+	r.images.places = r.places(r.Pictures) // columnUses has checked that they exist
 	if err := errors.Join(errs...); err != nil || len(r.Pictures) == 0 {
 		return err
 	}
@@ -140,7 +138,7 @@ func (r *Fitted) findLevels(ctx context.Context) error {
 // withImages returns the rows whose images can be decoded. It decodes them only if invalid rows are skipped and would otherwise
 // affect the statistics of other columns.
 func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan) ([]int, error) {
-	statistics := len(plans)+len(r.target.numbers()) > 0
+	statistics := len(plans) > 0 || slices.ContainsFunc(r.target.columns, func(l labelColumn) bool { return l.number != nil })
 	if len(r.Pictures) == 0 || len(rows) == 0 || !statistics || !r.Failures.Skip && r.Missing != "drop" {
 		return rows, nil
 	}

@@ -55,16 +55,6 @@ func (t *target) width() int {
 	return len(t.columns)
 }
 
-// numbers returns the preprocessing of the regression targets.
-func (t *target) numbers() (all []Column) {
-	for _, l := range t.columns {
-		if l.number != nil {
-			all = append(all, *l.number)
-		}
-	}
-	return all
-}
-
 // storedTargets returns the value of [Transform.Targets].
 func (r *Fitted) storedTargets() (all []Column) {
 	for k, l := range r.target.columns {

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -16,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/job"
 )
@@ -259,8 +259,8 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 // readFile opens a file and passes it to read. The error of opening it doesn't include the path.
 func readFile(path string, read func(io.Reader) ([]byte, error)) ([]byte, error) {
 	f, err := os.Open(path)
-	if p := (*fs.PathError)(nil); errors.As(err, &p) {
-		return nil, p.Err
+	if err != nil {
+		return nil, cachefs.WithoutPath(err)
 	}
 	defer f.Close() // only read
 	return read(f)
@@ -269,11 +269,8 @@ func readFile(path string, read func(io.Reader) ([]byte, error)) ([]byte, error)
 // readAll reads up to maxFile bytes. Its errors don't include the path.
 func readAll(r io.Reader) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if p := (*fs.PathError)(nil); errors.As(err, &p) {
-		err = p.Err
-	}
 	if err == nil && len(b) > maxFile {
 		err = fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
-	return b, err
+	return b, cachefs.WithoutPath(err)
 }

@@ -64,14 +64,19 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	return r.eachRow(path, rows, keep, encode, first)
 }
 
-// eachRow passes the rows of a table to Use. The lines from next on that belong to no row are reported as blank.
+// eachRow passes the rows of a table to Use. The lines from next on that belong to no row are reported as blank. keep holds the
+// indices of the fields to keep.
 func (r *Reader) eachRow(path string, rows *dataset.Rows, keep []int, encode dataset.RowEncoder, next int) error {
 	for n := 0; ; n++ {
 		fields, line, err := rows.Next()
 		s := Sample{File: path, Index: n, Line: line}
 		switch broken := (*dataset.BrokenRow)(nil); {
 		case err == nil:
-			s = r.row(s, slices.Clone(fields), keep, encode)
+			row := slices.Clone(fields)
+			for _, i := range keep {
+				s.Kept = append(s.Kept, row[i])
+			}
+			s.Shape, s.Decode = r.Preprocessing.Input, func(x []float32, warn func(dataset.Warning)) error { return encode(row, x, warn) }
 		case err == io.EOF:
 			return nil
 		case errors.As(err, &broken):
@@ -92,16 +97,6 @@ func (r *Reader) eachRow(path string, rows *dataset.Rows, keep []int, encode dat
 		}
 		next = max(next, line+1)
 	}
-}
-
-// row completes the sample of a row. keep holds the indices of the fields to keep.
-func (r *Reader) row(s Sample, fields []string, keep []int, encode dataset.RowEncoder) Sample {
-	for _, i := range keep {
-		s.Kept = append(s.Kept, fields[i])
-	}
-	s.Shape = r.Preprocessing.Input
-	s.Decode = func(x []float32, warn func(dataset.Warning)) error { return encode(fields, x, warn) }
-	return s
 }
 
 // imageDirs lists the candidate base directories of the image paths in a table.
