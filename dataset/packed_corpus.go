@@ -115,34 +115,25 @@ type Pass struct {
 	Number uint64 // counted from 0
 }
 
-// varying is a dataset whose samples may differ between passes.
-type varying interface {
-	Dataset
-	varies() bool
-	readIn(ctx context.Context, pass Pass, i int, x, y []float32) (id uint64, err error)
-}
-
 // Varies reports whether the training samples of d differ between passes, as the windows of a corpus do.
 func Varies(d Dataset) bool {
-	v, ok := d.(varying)
-	return ok && v.varies()
+	if s, ok := d.(*slice); ok {
+		d = s.base
+	}
+	p, ok := d.(*packed)
+	return ok && p.Text != nil
 }
 
 // ReadIn is like [ReadContext], but reads a training sample as it appears in the given pass.
 func ReadIn(ctx context.Context, d Dataset, pass Pass, i int, x, y []float32) (id uint64, err error) {
-	if v, ok := d.(varying); ok && v.varies() {
-		return v.readIn(ctx, pass, i, x, y)
+	if !Varies(d) {
+		return ReadContext(ctx, d, i, x, y)
 	}
-	return ReadContext(ctx, d, i, x, y)
+	if s, ok := d.(*slice); ok {
+		i = s.index(i)
+	}
+	return packedBelow(d).readIn(ctx, pass, i, x, y)
 }
-
-func (s *slice) varies() bool { return Varies(s.base) }
-
-func (s *slice) readIn(ctx context.Context, pass Pass, i int, x, y []float32) (uint64, error) {
-	return ReadIn(ctx, s.base, pass, s.index(i), x, y)
-}
-
-func (d *packed) varies() bool { return d.Text != nil }
 
 // readIn shifts all windows of a pass back by the same offset, which is less than their length. A pass thus sees every token once,
 // and no window reaches into the following samples, which may be the validation set. Windows at random offsets give the same

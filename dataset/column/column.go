@@ -31,19 +31,11 @@ func trim(b []byte) []byte {
 }
 
 func trimSpace(b []byte) []byte {
-	for len(b) > 0 && isASCIISpace(b[0]) {
-		b = b[1:]
-	}
-	for len(b) > 0 && isASCIISpace(b[len(b)-1]) {
-		b = b[:len(b)-1]
-	}
-	if len(b) > 0 && (b[0] >= utf8.RuneSelf || b[len(b)-1] >= utf8.RuneSelf) {
+	if b = bytes.TrimSpace(b); len(b) > 0 && (b[0] >= utf8.RuneSelf || b[len(b)-1] >= utf8.RuneSelf) {
 		return bytes.TrimFunc(b, isSpace)
 	}
 	return b
 }
-
-func isASCIISpace(c byte) bool { return c == ' ' || c-'\t' < 5 }
 
 // isSpace reports whether r is whitespace, including zero-width spaces.
 func isSpace(r rune) bool { return unicode.IsSpace(r) || r == '\u200b' || r == '\ufeff' }

@@ -124,10 +124,7 @@ func nextPart(s string) (p datePart, rest string, ok bool) {
 	}
 	if i < len(s) && strings.IndexByte("-/. ,", s[i]) >= 0 {
 		p.sign = s[i]
-		i++
-		for i < len(s) && s[i] == ' ' {
-			i++
-		}
+		return p, strings.TrimLeft(s[i+1:], " "), true
 	}
 	return p, s[i:], true
 }

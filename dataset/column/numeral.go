@@ -52,12 +52,7 @@ const maxNumeral = 64
 
 // hasDigit reports whether a field contains an ASCII digit or a non-ASCII byte, which may belong to a digit of another script.
 func hasDigit(b []byte) bool {
-	for _, c := range b {
-		if c-'0' <= 9 || c >= utf8.RuneSelf {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b, func(c byte) bool { return c-'0' <= 9 || c >= utf8.RuneSelf })
 }
 
 // exactTens has the powers of ten that float64 holds exactly.
@@ -317,12 +312,7 @@ func join(s string) (digits string, groups int) {
 }
 
 func allDigits(s string) bool {
-	for i := range len(s) {
-		if s[i]-'0' > 9 {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 }
 
 // ordinals are the suffixes of 1st, 2nd, 3rd and 4th, which are categories.

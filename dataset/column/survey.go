@@ -99,12 +99,10 @@ func (s *Survey) Add(row int, field []byte) {
 		}
 	}
 	s.Others.add(row, b)
+	s.prepare()
 	if len(s.names) >= cmp.Or(s.Limit, MaxNames) || len(b) > maxName {
 		s.Many = true
 		return
-	}
-	if s.names == nil {
-		s.names = map[string]*Tally{}
 	}
 	t := &Tally{}
 	t.add(row, b)
@@ -133,19 +131,21 @@ func (s *Survey) number(row int, b []byte, n *Numeral) {
 	s.plain.Add(n.decimal)
 }
 
+// prepare allocates the maps, which a column of plain numbers does not need.
+func (s *Survey) prepare() {
+	if s.names == nil {
+		s.names, s.units, s.codes = map[string]*Tally{}, map[string]Tally{}, map[string]bool{}
+	}
+}
+
 func (s *Survey) unit(unit string, row int, b []byte) {
+	s.prepare()
 	if len(s.codes) <= fewCodes && !s.codes[string(b)] {
-		if s.codes == nil {
-			s.codes = map[string]bool{}
-		}
 		s.codes[string(b)] = true
 	}
 	t, known := s.units[unit]
 	if !known && len(s.units) == maxUnits {
 		return // too many already
-	}
-	if s.units == nil {
-		s.units = map[string]Tally{}
 	}
 	t.add(row, b)
 	s.units[unit] = t
@@ -153,6 +153,7 @@ func (s *Survey) unit(unit string, row int, b []byte) {
 
 // Merge adds the survey of other rows of the column.
 func (s *Survey) Merge(o *Survey) {
+	s.prepare()
 	s.Rows += o.Rows
 	s.Missing.merge(&o.Missing)
 	s.Blank.merge(&o.Blank)
@@ -164,21 +165,12 @@ func (s *Survey) Merge(o *Survey) {
 	for i := range s.marks {
 		s.marks[i].merge(&o.marks[i])
 	}
-	if s.units == nil && o.units != nil {
-		s.units = map[string]Tally{}
-	}
 	for unit, t := range o.units {
 		mine := s.units[unit]
 		mine.merge(&t)
 		s.units[unit] = mine
 	}
-	if s.codes == nil && o.codes != nil {
-		s.codes = map[string]bool{}
-	}
 	maps.Copy(s.codes, o.codes)
-	if s.names == nil && o.names != nil {
-		s.names = map[string]*Tally{}
-	}
 	for name, t := range o.names {
 		if mine := s.names[name]; mine != nil {
 			mine.merge(t)

@@ -7,11 +7,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
 	"sync"
+
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
 
 // Reader provides random access to the records of a pack. It is safe for concurrent use, and does not allocate once each block
@@ -340,21 +341,9 @@ func (l *locks) end(b int) {
 
 // readFile reads a file of at most limit bytes.
 func readFile(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read from
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if info.Size() > limit {
+	text, err := cachefs.ReadFile(path, limit)
+	if int64(len(text)) > limit {
 		return nil, fmt.Errorf("%s: more than %d bytes", path, limit)
 	}
-	text := make([]byte, info.Size())
-	if _, err := io.ReadFull(f, text); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return text, nil
+	return text, err
 }

@@ -36,11 +36,6 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 	if x.Records = len(from.IDs); x.Records == 0 {
 		return nil, fmt.Errorf("zero records, want at least 1")
 	}
-	c := columns{from.IDs, from.Weights}
-	ids, weights, err := c.put(&x)
-	if err != nil {
-		return nil, err
-	}
 	v := &Virtual{index: &x, payload: from.Payload, ids: from.IDs}
 	x.Blocks = make([]Sum, (x.Records-1)/x.PerBlock+1)
 	block := make([]byte, x.blockBytes(0))
@@ -54,12 +49,11 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 		}
 		x.Blocks[b] = sha256.Sum256(part)
 	}
-	text, err := x.encode(from.Meta)
-	if err != nil {
+	c := columns{from.IDs, from.Weights}
+	if v.files, err = c.encode(&x, from.Meta); err != nil {
 		return nil, err
 	}
-	v.sum = sha256.Sum256(text)
-	v.files = map[string][]byte{IndexName: text, IDsName: ids, WeightsName: weights}
+	v.sum = sha256.Sum256(v.files[IndexName])
 	return v, nil
 }
 

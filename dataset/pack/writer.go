@@ -186,27 +186,17 @@ func (w *Writer) Finish(meta []byte) (Sum, error) {
 	if x.Records%x.PerBlock != 0 {
 		err = w.endBlock()
 	}
-	if err = errors.Join(err, w.endShard(), w.writeColumns()); err != nil {
-		return Sum{}, fmt.Errorf("pack %s: %w", w.dir, err)
+	small, invalid := w.encode(x, meta)
+	err = errors.Join(err, w.endShard(), invalid)
+	for _, name := range []string{IDsName, WeightsName, IndexName} { // the index completes the pack
+		if err == nil && small[name] != nil {
+			err = files.Replace(filepath.Join(w.dir, name), small[name])
+		}
 	}
-	text, err := x.encode(meta)
 	if err != nil {
 		return Sum{}, fmt.Errorf("pack %s: %w", w.dir, err)
 	}
-	return sha256.Sum256(text), files.Replace(filepath.Join(w.dir, IndexName), text)
-}
-
-// encode returns the text of the index with meta.
-func (x *Index) encode(meta []byte) ([]byte, error) {
-	x.Meta = meta
-	text, err := json.Marshal(x)
-	if err != nil {
-		return nil, err
-	}
-	if len(text) >= maxIndexBytes {
-		return nil, fmt.Errorf("the index has %d bytes (the limit is %d; use larger blocks)", len(text), maxIndexBytes)
-	}
-	return append(text, '\n'), nil
+	return sha256.Sum256(small[IndexName]), nil
 }
 
 // Weigh sets the record weights, which must be finite and non-negative. Call it before Finish.
@@ -218,10 +208,11 @@ type columns struct {
 	weights []float32 // nil: none
 }
 
-// put adds the columns to the index, and returns the content of the files of ids and weights,
-// nil for a file that is not needed.
-func (c *columns) put(x *Index) (ids, weights []byte, err error) {
-	x.FirstID = c.ids[0]
+// encode adds the columns and meta to the index, and returns the files other than the shards by name, with nil for one that is not
+// needed.
+func (c *columns) encode(x *Index, meta []byte) (map[string][]byte, error) {
+	var ids, weights []byte
+	x.FirstID, x.Meta = c.ids[0], meta
 	runs := true
 	for i, id := range c.ids {
 		runs = runs && id == c.ids[0]+uint64(i)
@@ -233,19 +224,23 @@ func (c *columns) put(x *Index) (ids, weights []byte, err error) {
 		}
 		x.IDs, x.FirstID = new(Sum(sha256.Sum256(ids))), 0
 		if id, twice := repeated(c.ids); twice {
-			return nil, nil, fmt.Errorf("duplicate record id %d; ids must be unique", id)
+			return nil, fmt.Errorf("duplicate record id %d; ids must be unique", id)
 		}
 	}
 	if c.weights != nil {
 		if len(c.weights) != len(c.ids) {
-			return nil, nil, fmt.Errorf("got %d weights for %d records, expected one per record", len(c.weights), len(c.ids))
+			return nil, fmt.Errorf("got %d weights for %d records, expected one per record", len(c.weights), len(c.ids))
 		}
 		for _, v := range c.weights {
 			weights = binary.LittleEndian.AppendUint32(weights, math.Float32bits(v))
 		}
 		x.Weights = new(Sum(sha256.Sum256(weights)))
 	}
-	return ids, weights, nil
+	text, err := json.Marshal(x)
+	if len(text) >= maxIndexBytes {
+		err = fmt.Errorf("the index has %d bytes (the limit is %d; use larger blocks)", len(text), maxIndexBytes)
+	}
+	return map[string][]byte{IndexName: append(text, '\n'), IDsName: ids, WeightsName: weights}, err
 }
 
 // repeated returns an id that occurs twice.
@@ -269,18 +264,6 @@ func repeated(ids []uint64) (id uint64, twice bool) {
 		}
 	}
 	return 0, false
-}
-
-// writeColumns writes the files of ids and weights, if they are needed.
-func (w *Writer) writeColumns() error {
-	ids, weights, err := w.put(&w.index)
-	if err == nil && ids != nil {
-		err = files.Replace(filepath.Join(w.dir, IDsName), ids)
-	}
-	if err == nil && weights != nil {
-		err = files.Replace(filepath.Join(w.dir, WeightsName), weights)
-	}
-	return err
 }
 
 // Close closes the current shard. The caller must remove an unfinished pack. After Finish, Close does nothing.

@@ -75,14 +75,7 @@ func (s Steps) DecodeDeep(file []byte, dst []uint16) error {
 func (s Steps) resizeDeep(pix []uint16, fromW, fromH, w, h int) []uint16 {
 	ch := s.Channels()
 	if s.Filter == "nearest" {
-		out := make([]uint16, 0, w*h*ch)
-		for y := range h {
-			for x := range w {
-				at := ((2*y+1)*fromH/(2*h)*fromW + (2*x+1)*fromW/(2*w)) * ch
-				out = append(out, pix[at:at+ch]...)
-			}
-		}
-		return out
+		return nearest(func(y int, dst []uint16) { copy(dst, pix[y*fromW*ch:]) }, fromW, fromH, ch, w, h)
 	}
 	if w != fromW {
 		pix = alongDeep(pix, fromH, fromW, ch, s.taps(fromW, w))

@@ -41,7 +41,7 @@ var filters = map[string]filter{
 // resize returns the resized pixels [h, w, ch] of an image. It resizes horizontally, rounds to bytes, then resizes vertically.
 func (s Steps) resize(src rows, w, h int) []byte {
 	if s.Filter == "nearest" {
-		return nearest(src, w, h)
+		return nearest(src.row, src.w, src.h, src.ch, w, h)
 	}
 	line := make([]byte, src.w*src.ch, src.w*src.ch+pixel.Spare)
 	narrow := make([]byte, src.h*w*src.ch, src.h*w*src.ch+pixel.Spare)
@@ -65,14 +65,14 @@ func (s Steps) resize(src rows, w, h int) []byte {
 	return s.taps(src.h, h).Rows(narrow, w*src.ch)
 }
 
-// nearest resizes by nearest neighbor. Ties go to the right.
-func nearest(src rows, w, h int) []byte {
-	out, line := make([]byte, 0, w*h*src.ch), make([]byte, src.w*src.ch)
+// nearest resizes an image [fromH, fromW, ch], whose rows row copies, by nearest neighbor. Ties go to the right.
+func nearest[T any](row func(y int, dst []T), fromW, fromH, ch, w, h int) []T {
+	out, line := make([]T, 0, w*h*ch), make([]T, fromW*ch)
 	for y := range h {
-		src.row((2*y+1)*src.h/(2*h), line)
+		row((2*y+1)*fromH/(2*h), line)
 		for x := range w {
-			at := (2*x + 1) * src.w / (2 * w) * src.ch
-			out = append(out, line[at:at+src.ch]...)
+			at := (2*x + 1) * fromW / (2 * w) * ch
+			out = append(out, line[at:at+ch]...)
 		}
 	}
 	return out

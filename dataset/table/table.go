@@ -5,6 +5,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -125,10 +126,8 @@ func (t *Table) Close() error {
 func Read(ctx context.Context, r io.Reader, name, tmp string, o Options) (*Table, error) {
 	r = archive.Interruptible(ctx, r)
 	b, err := io.ReadAll(io.LimitReader(r, kindBytes))
-	if err == nil {
-		if err = checkHead(b, o); err == nil {
-			b, err = io.ReadAll(io.MultiReader(bytes.NewReader(b), r))
-		}
+	if err = cmp.Or(err, checkHead(b, o)); err == nil {
+		b, err = io.ReadAll(io.MultiReader(bytes.NewReader(b), r))
 	}
 	if err != nil && name != "" {
 		err = fmt.Errorf("%s: %w", name, err)

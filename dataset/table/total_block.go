@@ -32,15 +32,7 @@ type numbers struct {
 const perUnit = 1e4
 
 func (c *numbers) add(v float64) {
-	if c.n == 0 {
-		c.low, c.high = v, v
-	}
-	c.n++
-	c.sum += v
-	c.low, c.high = min(c.low, v), max(c.high, v)
-	if c.step != 1 {
-		c.step = commonDivisor(c.step, uint64(min(math.Abs(v*perUnit)+0.5, 1<<62)))
-	}
+	c.merge(&numbers{n: 1, sum: v, low: v, high: v, step: uint64(min(math.Abs(v*perUnit)+0.5, 1<<62))})
 }
 
 func (c *numbers) merge(o *numbers) {
@@ -54,14 +46,9 @@ func (c *numbers) merge(o *numbers) {
 	c.n += o.n
 	c.sum += o.sum
 	c.low, c.high = min(c.low, o.low), max(c.high, o.high)
-	c.step = commonDivisor(c.step, o.step)
-}
-
-func commonDivisor(a, b uint64) uint64 {
-	for b != 0 {
-		a, b = b, a%b
+	for rest := o.step; rest != 0 && c.step != 1; { // Euclid's algorithm
+		c.step, rest = rest, c.step%rest
 	}
-	return a
 }
 
 // blockColumn is a column in a block of rows.

@@ -17,12 +17,10 @@ func fromWhitespace(text []byte) []byte {
 	var fields [][]byte
 	for whole := range bytes.Lines(text) {
 		row, _ := line(whole)
-		if fields = splitWhitespace(row, fields[:0]); !isRule(row) {
-			for _, f := range fields {
-				out.add(f)
-			}
+		if fields = fields[:0]; !isRule(row) {
+			fields = splitWhitespace(row, fields)
 		}
-		out.endRow()
+		out.addRow(fields)
 	}
 	return out.text
 }

@@ -1,11 +1,15 @@
 package tokenizer
 
-import "unicode/utf8"
+import (
+	"slices"
+	"unicode/utf8"
+)
 
 // scratch holds the buffers for encoding one text. A Tokenizer pools them, one per concurrent call.
 type scratch struct {
 	t      *Tokenizer
-	take   func(piece []byte) // receives the pieces of a text
+	take   func(piece []byte)            // receives the pieces of a text
+	split  func(text []byte, first bool) // passes a text through the stages
 	stages []stage
 	dst    []int32
 	text   []byte // valid UTF-8
@@ -32,19 +36,12 @@ const (
 
 func newScratch(t *Tokenizer) *scratch {
 	s := &scratch{t: t, stages: make([]stage, len(t.stages)), known: map[string]ids{}}
-	s.take = s.piece
-	for i := range s.stages {
-		s.stages[i].next = s.after(i)
+	s.take, s.split = s.piece, func(piece []byte, _ bool) { s.take(piece) }
+	for i, p := range slices.Backward(t.stages) {
+		s.stages[i].next = s.split
+		s.split = func(piece []byte, first bool) { p.split(&s.stages[i], piece, first) }
 	}
 	return s
-}
-
-// after returns the function that receives the pieces of stage i.
-func (s *scratch) after(i int) func(piece []byte, first bool) {
-	if i++; i == len(s.t.stages) {
-		return func(piece []byte, _ bool) { s.take(piece) }
-	}
-	return func(piece []byte, first bool) { s.t.stages[i].split(&s.stages[i], piece, first) }
 }
 
 func (s *scratch) encode(dst []int32, text string) []int32 {
@@ -68,14 +65,6 @@ func (s *scratch) normalize(text []byte, first bool) {
 		text = s.normal
 	}
 	s.t.normalized.split(text, func(part []byte, start bool) { s.split(part, first && start) }, s.add)
-}
-
-func (s *scratch) split(text []byte, first bool) {
-	if len(s.stages) == 0 {
-		s.take(text)
-	} else {
-		s.t.stages[0].split(&s.stages[0], text, first)
-	}
 }
 
 // piece appends the ids of a piece.

@@ -77,11 +77,6 @@ func newDownloader(c Config) *downloader {
 
 // run downloads the files that are missing or corrupt.
 func (f *downloader) run(ctx context.Context, wanted []File) error {
-	defer func() {
-		for _, s := range f.sources {
-			s.close()
-		}
-	}()
 	for _, file := range wanted {
 		cached := Verify(file, filepath.Join(f.Dir, file.Name))
 		if cached == nil {

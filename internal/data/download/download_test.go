@@ -647,7 +647,6 @@ type sourceOf struct {
 }
 
 func (*sourceOf) String() string { return "source" }
-func (*sourceOf) close()         {}
 
 func (s *sourceOf) open(_ context.Context, _ File, from int64) (io.ReadCloser, int64, error) {
 	at := int64(0)

@@ -24,8 +24,6 @@ type source interface {
 	// open returns the unverified contents of a file, starting at offset from, or at 0 if the source does not support offsets. Reading
 	// fails soon after ctx is canceled.
 	open(ctx context.Context, f File, from int64) (body io.ReadCloser, at int64, err error)
-	// close releases the resources kept between files.
-	close()
 }
 
 const (
@@ -58,8 +56,6 @@ func (m *moduleSource) open(ctx context.Context, f File, _ int64) (io.ReadCloser
 	in, err := os.Open(filepath.Join(m.dir, filepath.FromSlash(m.module.Dir), f.Name))
 	return in, 0, err
 }
-
-func (m *moduleSource) close() {}
 
 // download returns the directory of the module in the module cache.
 func (m *moduleSource) download(ctx context.Context) (dir string, err error) {
@@ -145,12 +141,11 @@ func newMirrorSource(base string, stall time.Duration) *mirrorSource {
 	// Files are .gz. If compression were requested, a server could declare it as their
 	// Content-Encoding, and net/http would unpack them.
 	t.DisableCompression = true
+	t.DisableKeepAlives = true // a dataset has a few large files, and no connection must outlive them
 	return &mirrorSource{strings.TrimSuffix(base, "/") + "/", httprange.Client{HTTP: &http.Client{Transport: t}, Stall: stall}}
 }
 
 func (m *mirrorSource) String() string { return m.base }
-
-func (m *mirrorSource) close() { m.client.HTTP.CloseIdleConnections() }
 
 // open implements source. If the server supports ranges but rejects this one, its file has changed since the download started, and
 // the error is corruptError.
@@ -186,5 +181,3 @@ func (l localSource) open(_ context.Context, f File, _ int64) (io.ReadCloser, in
 	in, err := os.Open(path)
 	return in, 0, err
 }
-
-func (localSource) close() {}

@@ -137,22 +137,12 @@ func EachLine(ctx context.Context, paths []string, encoding, tmp string, use fun
 			return "", fmt.Errorf("%s: not UTF-8, and %w", found.Other, charset.ErrUnknown)
 		}
 	}
-	for _, f := range texts {
-		err := f.read(func(piece []byte, _ bool) error {
-			text, err := DecodeText(piece, encoding)
-			if err != nil {
-				return fmt.Errorf("%s: %w", f.Name, err)
-			}
-			for line := range strings.Lines(text) {
-				use(line)
-			}
-			return ctx.Err()
-		})
-		if err != nil {
-			return "", err
+	return encoding, EachChunk(ctx, texts, func(p Chunk) (string, error) { return DecodeText(p.Text, encoding) }, func(_ Chunk, text string) error {
+		for line := range strings.Lines(text) {
+			use(line)
 		}
-	}
-	return encoding, nil
+		return ctx.Err()
+	})
 }
 
 // ExamineTexts pools the evidence about the encoding of files. It also returns the total size of the first n files.

@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
-	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -81,18 +80,15 @@ func (g Table) HashImages(ctx context.Context, dir string, columns []string, h h
 			return err
 		}
 	}
-	return parallel.Chunks(ctx, source.InFileOrder(slices.Concat(g.Train, g.Test)), imageRowsPerTask, func(rows []int) (sums []byte, err error) {
-		err = g.Each(ctx, rows, func(row int, fields [][]byte) error {
-			for _, at := range places {
-				sum := imagefile.Digest(g.ImageDir(dir, row), fields[at])
-				sums = append(sums, sum[:]...)
-			}
-			return nil
-		})
-		return sums, err
-	}, func(sums []byte) error {
+	return source.Map(ctx, g.Records, source.InFileOrder(slices.Concat(g.Train, g.Test)), imageRowsPerTask, func(row int, fields [][]byte) (sums []byte, _ error) {
+		for _, at := range places {
+			sum := imagefile.Digest(g.ImageDir(dir, row), fields[at])
+			sums = append(sums, sum[:]...)
+		}
+		return sums, nil
+	}, func(_ int, sums []byte, err error) error {
 		h.Write(sums)
-		return nil
+		return err
 	})
 }
 
