@@ -1,6 +1,5 @@
 package guess
 
-
 import (
 	slashpath "path"
 	"slices"
