@@ -74,7 +74,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		return nil, nil, err
 	}
 	env.Fitted = nil
-	key := func(_ source.Source, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
+	key := func(_ *source.Table, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
 	return decodeRecords(ctx, env, spec, key, func(ctx context.Context, w *setWriter, rows *source.Records) error {
 		if part != "" {
 			rows.Select(part)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"os"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/picture"
@@ -168,11 +169,14 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 }
 
 // hashImages returns a function that adds the images in the given columns to a hash, or nil if there are no such columns.
-func (c *CSV) hashImages(ctx context.Context, env Env, columns []string) func(source.Source, hash.Hash) error {
+func (c *CSV) hashImages(ctx context.Context, env Env, columns []string) func(*source.Table, hash.Hash) error {
 	if len(columns) == 0 {
 		return nil
 	}
-	return func(src source.Source, h hash.Hash) error {
+	return func(src *source.Table, h hash.Hash) error {
+		if err := os.MkdirAll(src.TempDir, 0o755); err != nil { // a large workbook needs it, and the cache may still be empty
+			return err
+		}
 		return src.With(ctx, func(r *source.Records) error {
 			return tabular.Table{Records: r}.HashImages(ctx, env.at(c.Directory), columns, h)
 		})

@@ -52,7 +52,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 
 // decodeRecords calls fill to pack the records of a spec, unless their samples are cached. If the samples of a table depend on more than
 // its files, more adds that to the cache key h.
-func decodeRecords(ctx context.Context, env Env, spec Spec, more func(src source.Source, h hash.Hash) error, fill func(context.Context, *setWriter, *source.Records) error) (train, test Dataset, err error) {
+func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Table, hash.Hash) error, fill func(context.Context, *setWriter, *source.Records) error) (train, test Dataset, err error) {
 	src, err := sourceOf(ctx, spec, env)
 	if err != nil {
 		return nil, nil, err
@@ -60,7 +60,7 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(src source
 	defer src.Close() // only read from
 	table, _ := src.(*source.Table)
 	if more != nil {
-		table.Extra = func(h hash.Hash) error { return more(src, h) }
+		table.Extra = func(h hash.Hash) error { return more(table, h) }
 	}
 	digest, err := src.Digest(ctx)
 	if err != nil {
@@ -131,7 +131,10 @@ func (w *setWriter) write(ctx context.Context, r *source.Records, info Info, enc
 			if err := encode(row, fields, x, y); err != nil {
 				return nil, err
 			}
-			return record, p.Put(record, x, y)
+			if err := p.Put(record, x, y); err != nil { // the encoder is at fault, not the record
+				return nil, fatalError{err}
+			}
+			return record, nil
 		}, func(row int, record []byte, err error) error {
 			done++
 			w.progress(done, len(r.Train)+len(r.Test))
