@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -33,7 +34,8 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 			w.write("more/so-so/1.txt", []byte("fine bad"))
 			w.write("many/bad/1.txt", []byte("one two three"))
 			w.write("many/good/1.txt", []byte("four five"))
-			alone, err := step.Fit(t.Context(), w.task(first, texts("more"), textModel(3), weights[0]), 1, nil)
+			task := w.task(first, texts("more"), textModel(3), weights[0])
+			alone, err := step.Fit(t.Context(), task, 1, nil)
 			w.must(err)
 			want := fmt.Sprintf("%x", alone.Model)
 
@@ -69,10 +71,18 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 					t.Errorf("a node that can't build the model ends with %v", err)
 				}
 			}
+			// The nodes join one after the other: two that both still have their own initial state would reject each other.
+			ownData, adopted := w.node("own-data", join, texts("more"), textModel(3), weights[1]), make(chan struct{}, 1)
+			ownData.Built = func(own *step.Task) {
+				if bytes.Equal(preprocessingOf(own.Train).Encode(), preprocessingOf(task.Train).Encode()) {
+					adopted <- struct{}{}
+				}
+			}
+			start(ownData)
+			<-adopted
 			noData := w.node("no-data", join, texts("absent"), textModel(3), weights[1])
 			noData.DataFromPeers = true
 			start(noData)
-			start(w.node("own-data", join, texts("more"), textModel(3), weights[1]))
 		})
 	}
 }
