@@ -21,7 +21,7 @@ import (
 
 // decoderVersions maps each numerics version to a version in the cache key. Increase it when a decoder's output changes
 // for the same files.
-var decoderVersions = map[int]int{numerics.Released: 2, numerics.Second: 5, 4: 6}
+var decoderVersions = map[int]int{numerics.V2: 2, numerics.V3: 5, 4: 6}
 
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset.
@@ -30,7 +30,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 	if err != nil {
 		return nil, nil, err
 	}
-	if followsLoss(spec, env.Numerics) && numerics.Of(env.Numerics) != numerics.Released {
+	if followsLoss(spec, env.Numerics) && numerics.Of(env.Numerics) != numerics.V2 {
 		fields = fmt.Append(fields, "\ntarget ", env.Target)
 		if env.Targets != nil {
 			fields = fmt.Append(fields, "\ntargets ", env.Targets)
@@ -74,7 +74,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 func followsLoss(spec Spec, version int) bool {
 	_, table := spec.(*CSV)
 	_, texts := spec.(*TextCSV)
-	return table || texts && numerics.Of(version) > numerics.Second
+	return table || texts && numerics.Of(version) > numerics.V3
 }
 
 // hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.

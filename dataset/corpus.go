@@ -156,7 +156,7 @@ func (c *Corpus) model(env Env) (*Windows, error) {
 		return &Windows{Tokenizer: tokenizer.Bytes()}, nil
 	}
 	path := env.at(c.Tokenizer)
-	if info, err := os.Stat(path); err == nil && info.IsDir() && numerics.Of(env.Numerics) > numerics.Second {
+	if info, err := os.Stat(path); err == nil && info.IsDir() && numerics.Of(env.Numerics) > numerics.V3 {
 		return OpenWindows(path, c.SequenceLength)
 	}
 	tok, err := tokenizer.Open(path)

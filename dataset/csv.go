@@ -144,9 +144,9 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
 	}
-	if numerics.Of(env.Numerics) == numerics.Released {
+	if numerics.Of(env.Numerics) == numerics.V2 {
 		if len(c.Pictures) > 0 {
-			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.Released)
+			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.V2)
 		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}

@@ -57,7 +57,7 @@ func FuzzCSV(f *testing.F) {
 		if how&16 != 0 {
 			spec.TestSplit, spec.Shuffle = 0.4, 3
 		}
-		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.Released, numerics.Newest)
+		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.V2, numerics.Newest)
 	})
 }
 
@@ -79,7 +79,7 @@ func FuzzTextCSV(f *testing.F) {
 		if how&4 != 0 {
 			spec.NumWords, spec.OOV = 3, "?"
 		}
-		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.Released, numerics.Newest)
+		fuzzed(t, spec, map[string][]byte{"x": b}, numerics.V2, numerics.Newest)
 	})
 }
 

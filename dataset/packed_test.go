@@ -380,7 +380,7 @@ func TestDecodedDataWithoutPermissionAreKept(t *testing.T) {
 func TestEveryWayOfReadingHasADecoderVersionOfItsOwn(t *testing.T) {
 	t.Parallel()
 	readers := map[int]int{}
-	for version := numerics.Released; version <= numerics.Newest; version++ {
+	for version := numerics.V2; version <= numerics.Newest; version++ {
 		decoder, ok := decoderVersions[version]
 		if _, taken := readers[decoder]; !ok || taken {
 			t.Errorf("numerics version %d has no decoder version of its own", version)

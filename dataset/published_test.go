@@ -52,7 +52,7 @@ func opened(t testing.TB, spec Spec, env Env) (train, test Dataset) {
 func TestIMDbHasTheRowsOfKeras(t *testing.T) {
 	spec := newIMDb()
 	spec.Path = realFile(t, "aclImdb_v1_labelled.tar.gz")
-	train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: numerics.Released})
+	train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: numerics.V2})
 	for _, c := range []struct {
 		d     Dataset
 		first uint64

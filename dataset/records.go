@@ -25,7 +25,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		if roles.SplitByTime != "" || roles.SplitByGroup != "" { // the rows are split after they have been sorted
 			t.TestSplit = 0
 		}
-		if other == nil && numerics.Of(env.Numerics) != numerics.Released {
+		if other == nil && numerics.Of(env.Numerics) != numerics.V2 {
 			t.Shuffle = order.orderKey(t.Shuffle)
 		}
 		src, err := t.source(env)
@@ -67,7 +67,7 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 		return nil, nil, err
 	}
 	return decodeOnce(env, spec, digest, func(w *setWriter) error {
-		if table != nil && w.numerics != numerics.Released {
+		if table != nil && w.numerics != numerics.V2 {
 			if err := table.CheckMemory(memlimit.Bytes()); err != nil {
 				return err
 			}

@@ -53,6 +53,6 @@ func (t *Table) source(env Env) (*source.Table, error) {
 func (t *Table) options(version int) reader.Options {
 	return reader.Options{
 		Delimiter: t.Delimiter, Encoding: t.Encoding, Sheet: t.Sheet, NoHeader: !t.Header,
-		Released: numerics.Of(version) == numerics.Released, Numerics: version,
+		Released: numerics.Of(version) == numerics.V2, Numerics: version,
 	}
 }

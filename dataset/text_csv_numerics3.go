@@ -16,7 +16,7 @@ import (
 // fillNumerics3 writes the texts of a table by the rules of numerics version 3, in which every label is a class. Numerics version 2
 // also compares class names exactly.
 func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Records) (err error) {
-	tb, released := tabular.Table{Records: r}, w.numerics == numerics.Released
+	tb, released := tabular.Table{Records: r}, w.numerics == numerics.V2
 	textAt, labelAt := match.Column(tb.Header, t.Text), match.Column(tb.Header, t.Label)
 	classes := t.Classes
 	places := match.Index(classes)

@@ -118,7 +118,7 @@ func (s *script) execute(c transcript.Command) error {
 		return s.eachRow(rows, func(fields []string) { s.printf("%q", fields) })
 	case "is-table": // FILE…: for a model of texts, in the newest numerics version and in version 2
 		for _, name := range c.Args {
-			s.printf("%s: %v %v", name, newTextCSV().IsIn(s.Context(), s.at(name), numerics.Newest), newTextCSV().IsIn(s.Context(), s.at(name), numerics.Released))
+			s.printf("%s: %v %v", name, newTextCSV().IsIn(s.Context(), s.at(name), numerics.Newest), newTextCSV().IsIn(s.Context(), s.at(name), numerics.V2))
 		}
 	case "decode-text": // CONTENT ENCODING
 		text, err := DecodeText([]byte(c.Args[0]), c.Args[1])

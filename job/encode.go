@@ -39,7 +39,7 @@ func (m *Maths) Canonical() []byte {
 	versioned := *m
 	versioned.Numerics = numerics.Of(m.Numerics)
 	doc := encode(reflect.ValueOf(&versioned).Elem(), true)
-	if m.Numerics == numerics.Released { // its canonical form has no such field
+	if m.Numerics == numerics.V2 { // its canonical form has no such field
 		at := slices.IndexFunc(doc.Content, func(n *yaml.Node) bool { return n.Value == "numerics" })
 		doc.Content = slices.Delete(doc.Content, at, at+2)
 	}
@@ -48,9 +48,9 @@ func (m *Maths) Canonical() []byte {
 
 // NumericsOf returns the numerics version of a canonical form, even one that [Restore] cannot parse.
 func NumericsOf(canonical []byte) int {
-	m := struct{ Numerics int }{numerics.Released}
+	m := struct{ Numerics int }{numerics.V2}
 	if json.Unmarshal(canonical, &m) != nil {
-		return numerics.Released
+		return numerics.V2
 	}
 	return m.Numerics
 }

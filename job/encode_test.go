@@ -151,7 +151,7 @@ early_stopping: ~
 // Another canonical form would change the fingerprint of every existing run.
 func TestCanonicalFormIsTheRecordedOne(t *testing.T) {
 	j := parse(t, small)
-	j.Resume(numerics.Released)
+	j.Resume(numerics.V2)
 	golden(t, "small.json", append(j.Canonical(), '\n'))
 }
 
@@ -160,15 +160,15 @@ func TestARunKeepsItsNumericsVersion(t *testing.T) {
 	if j.Numerics != numerics.Newest || NumericsOf(j.Canonical()) != numerics.Newest {
 		t.Errorf("a new job has version %d, and %d in %s", j.Numerics, NumericsOf(j.Canonical()), j.Canonical())
 	}
-	j.Resume(numerics.Released)
+	j.Resume(numerics.V2)
 	back, err := testRegistry().Restore(j.Canonical())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if back.Numerics != numerics.Released || !bytes.Equal(back.Canonical(), j.Canonical()) {
+	if back.Numerics != numerics.V2 || !bytes.Equal(back.Canonical(), j.Canonical()) {
 		t.Errorf("%s is restored with version %d", j.Canonical(), back.Numerics)
 	}
-	if pinned := parse(t, small+"numerics: 3\n"); pinned.CanResume(numerics.Released) {
+	if pinned := parse(t, small+"numerics: 3\n"); pinned.CanResume(numerics.V2) {
 		t.Error("a version in the job file is not kept")
 	}
 	if j := (&Job{}); NumericsOf(j.Canonical()) != numerics.Newest {
@@ -179,7 +179,7 @@ func TestARunKeepsItsNumericsVersion(t *testing.T) {
 // Releases of version 2 read 010 as eight, and their runs must be resumable.
 func TestARunKeepsItsReadingOfLeadingZeros(t *testing.T) {
 	seeds := func(j *Job) (all []uint64) {
-		for _, version := range []int{numerics.Newest, numerics.Released, numerics.Newest} {
+		for _, version := range []int{numerics.Newest, numerics.V2, numerics.Newest} {
 			j.Resume(version)
 			all = append(all, j.Seed)
 		}

@@ -9,11 +9,11 @@ import (
 // withOctal parses a file with leading zeros a second time, as numerics version 2 does: 010 is eight. It returns that job if
 // the file asks for version 2. Otherwise it returns j, which records both interpretations for [Job.Resume].
 func (r Registry) withOctal(j *Job, root *yaml.Node, exempt func(field string) bool) *Job {
-	released, _, err := r.read(j.source.file, root, numerics.Released, exempt, true)
+	released, _, err := r.read(j.source.file, root, numerics.V2, exempt, true)
 	if err != nil {
 		return j // no version 2 run can have started from this file
 	}
-	if numerics.Of(j.Numerics) == numerics.Released {
+	if numerics.Of(j.Numerics) == numerics.V2 {
 		return released
 	}
 	decimal := j.Maths

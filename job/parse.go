@@ -38,7 +38,7 @@ func (r Registry) Restore(canonical []byte) (*Maths, error) {
 		return nil, err
 	}
 	withoutNull(root, "data")
-	j, err := r.parseTree(file, root, numerics.Released, func(field string) bool { return within(field, "data") || within(field, "weights") })
+	j, err := r.parseTree(file, root, numerics.V2, func(field string) bool { return within(field, "data") || within(field, "weights") })
 	if err != nil {
 		return nil, err
 	}

@@ -191,7 +191,7 @@ type attentionArgs struct {
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
 	cost := kernel.ProductCost(a.queries.rows(w), a.keys.rows(w)/w.n, a.Heads*(a.Dim+a.ValueDim))
-	divide(w, w.scratch.Finely(cost), w.n*a.Groups, a, y, nil, do)
+	divide(w, w.scratch.Dynamic(cost), w.n*a.Groups, a, y, nil, do)
 }
 
 func (a *attention) forward(w *Workspace, x qkv) []float32 {

@@ -12,7 +12,7 @@ func TestOutputsOfPaddingByVersion(t *testing.T) {
 	t.Parallel()
 	words, inner := NewEmbedding(4, 2), NewGRU(1)
 	words.MaskZero, inner.ReturnSequences = true, true
-	for version, wantZero := range map[int]bool{numerics.Released: false, numerics.Newest: true, 0: true} {
+	for version, wantZero := range map[int]bool{numerics.V2: false, numerics.Newest: true, 0: true} {
 		m, err := Build(Spec{Layers: []LayerSpec{words, NewBidirectional(inner), NewFlatten()}, Loss: meanSquared, Numerics: version}, []int{3}, Target{Len: 6})
 		if err != nil {
 			t.Fatal(err)

@@ -271,7 +271,7 @@ func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []fl
 		c.convInput = c.recompute(w, rows(c.x, c.first, end, in), c.frozen)
 		d := c.division(w, n)
 		if !c.inner {
-			d = w.scratch.Finely(kernel.PassCost(n * out))
+			d = w.scratch.Dynamic(kernel.PassCost(n * out))
 		}
 		divide(w, d, n, c, nil, dy, convBack.samples)
 		if !c.frozen {

@@ -64,7 +64,7 @@ func TestAWildcardAdaptsNoConvolutionInOlderRuns(t *testing.T) {
 		Layers: []LayerSpec{NewConv2D(2, Pair{1, 1}, "relu"), NewFlatten(), NewDense(1, "linear")},
 		Loss:   meanSquared, Lora: &Lora{Rank: 1, Layers: []string{"*"}},
 	}
-	for version, want := range map[int]int{numerics.Second: 1, numerics.Newest: 2} {
+	for version, want := range map[int]int{numerics.V3: 1, numerics.Newest: 2} {
 		spec.Numerics = version
 		if got := len(mustBuild(t, spec, []int{2, 2, 1}, Target{Len: 1}).adapted); got != want {
 			t.Errorf("numerics %d: %d adapters, want %d", version, got, want)

@@ -24,7 +24,7 @@ func TestWinogradLayersAgreeWithTheDirectForm(t *testing.T) {
 		const n = 7
 		spec, shape := Spec{Layers: append(layers, NewFlatten(), NewDense(2, "linear")), Loss: meanSquared}, []int{10, 13, 16}
 		m := mustBuild(t, spec, shape, Target{Len: 2})
-		spec.Numerics = numerics.Second
+		spec.Numerics = numerics.V3
 		params, b := someFloats(7, m.NumParams()), &Batch{N: n, X: someFloats(8, n*m.InputLen()), Y: someFloats(9, 2*n), IDs: make([]uint64, n)}
 		kernel.Scale(params, params, 0.2)
 		got, want := trained(m, params, b), trained(mustBuild(t, spec, shape, Target{Len: 2}), params, b)

@@ -154,7 +154,7 @@ func (f *function) forward(w *Workspace, x []float32) []float32 {
 	for i, t := range f.tensors {
 		f.weights[i] = t.of(w.params)
 	}
-	divide(w, w.scratch.Finely(kernel.Cost(w.n)*max(kernel.PassCost(f.out), kernel.Cost(f.FLOPs))), w.n, f, f.y, x, func(f *function, p part) {
+	divide(w, w.scratch.Dynamic(kernel.Cost(w.n)*max(kernel.PassCost(f.out), kernel.Cost(f.FLOPs))), w.n, f, f.y, x, func(f *function, p part) {
 		for i := p.lo; i < p.hi; i++ {
 			y := row(p.dst, i, f.out)
 			clear(y)

@@ -149,7 +149,7 @@ func (a *affine) inBands(w *Workspace, rows int, dy []float32) {
 		w.finalFrom(end)
 	}
 	for hi > 0 {
-		d := w.scratch.Finely(kernel.ProductCost(hi, 1, rows))
+		d := w.scratch.Dynamic(kernel.ProductCost(hi, 1, rows))
 		lo := max(0, (hi-1)/a.band+1-d.Parts()) * a.band
 		if n := d.Parts()*a.band + 2*a.units; len(w.band) < n {
 			w.band = make([]float32, n)

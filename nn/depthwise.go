@@ -196,7 +196,7 @@ func (d depthwise) bind(mem *arena, maxBatch int) op {
 func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	d.x, d.y = x, w.output(w.n*d.out())
 	d.after.begin(w)
-	divide(w, w.scratch.Finely(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, d.y, x, func(d *depthwise, p part) {
+	divide(w, w.scratch.Dynamic(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, d.y, x, func(d *depthwise, p part) {
 		in, out := d.in(), d.out()
 		W, bias, band := d.kernel.of(p.w.params), d.bias.orNil(p.w.params), out
 		if d.any() {
@@ -224,7 +224,7 @@ func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 	for first := 0; first < w.n; first += some {
 		end := min(first+some, w.n)
 		b := depthwiseBack{d, d.recompute(w, rows(d.x, first, end, in), d.frozen), first}
-		divide(w, w.scratch.Finely(kernel.Cost(end-first)*d.shape.Cost()), end-first, b, dx, dy, depthwiseBack.samples)
+		divide(w, w.scratch.Dynamic(kernel.Cost(end-first)*d.shape.Cost()), end-first, b, dx, dy, depthwiseBack.samples)
 		for i := first; i < end && !d.frozen; i++ {
 			d.shape.WeightGrad(&w.scratch, row(b.read, i-first, in), row(dy, i, out), d.kernel.of(w.grads), i > 0)
 		}

@@ -113,7 +113,7 @@ func (d *dropout) stream(w *Workspace, i int) rng.Stream {
 // about element j. A dropped NaN stays NaN, so that it is not hidden.
 func (d *dropout) drop(w *Workspace, dst, x []float32) {
 	const random = 4 // passes that the random numbers cost
-	divide(w, w.scratch.Finely(random*kernel.PassCost(len(x))), w.n, d, dst, x, func(d *dropout, p part) {
+	divide(w, w.scratch.Dynamic(random*kernel.PassCost(len(x))), w.n, d, dst, x, func(d *dropout, p part) {
 		width := d.width / d.time.steps
 		for i := p.lo; i < p.hi; i++ {
 			steps, _ := d.time.stored(p.w, i)

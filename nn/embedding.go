@@ -163,7 +163,7 @@ func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 		w.clear(grads)
 	}
 	const columns = 64 // columns per part; fewer would not be worth a call
-	divide(w, w.scratch.Finely(kernel.PassCost(len(dy))).Coarse(), (e.d+columns-1)/columns, e, grads, dy, func(e *embedding, p part) {
+	divide(w, w.scratch.Dynamic(kernel.PassCost(len(dy))).Coarse(), (e.d+columns-1)/columns, e, grads, dy, func(e *embedding, p part) {
 		lo, hi := p.lo*columns, min(p.hi*columns, e.d)
 		for i, v := range e.x {
 			e.prefetch(p.dst, i, lo, hi)

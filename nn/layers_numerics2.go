@@ -7,6 +7,6 @@ import (
 
 // numerics2 reports whether the model follows numerics version 2. That version computes gelu in float64, and its bidirectional
 // layers repeat the previous output at padded timesteps instead of returning 0.
-func (b *builder) numerics2() bool { return numerics.Of(b.numerics) <= numerics.Released }
+func (b *builder) numerics2() bool { return numerics.Of(b.numerics) <= numerics.V2 }
 
 var geluNumerics2 = byInput(kernel.GELU, kernel.GELUGrad)

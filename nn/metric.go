@@ -188,7 +188,7 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 	if o.Scales != nil && len(o.Scales) != h.target.Len {
 		return fmt.Errorf("got %d target scales for labels of length %d", len(o.Scales), h.target.Len)
 	}
-	h.scales, h.keras = slices.Clone(o.Scales), numerics.Of(b.numerics) <= numerics.Second
+	h.scales, h.keras = slices.Clone(o.Scales), numerics.Of(b.numerics) <= numerics.V3
 	if h.twoClasses() || h.lossKind.labels == probabilities {
 		h.decision = o.Decision
 	}

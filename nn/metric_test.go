@@ -90,7 +90,7 @@ func TestMetricsOfNumerics3AreThoseOfKeras(t *testing.T) {
 		t.Run(c.Name, func(t *testing.T) {
 			n := len(c.P) / c.Width
 			for name, want := range c.Values {
-				m, err := metricModelOf(numerics.Second, c.Loss, c.Width, name)
+				m, err := metricModelOf(numerics.V3, c.Loss, c.Width, name)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -105,7 +105,7 @@ func TestMetricsOfNumerics3AreThoseOfKeras(t *testing.T) {
 				}
 			}
 			if c.Table != nil {
-				m, err := metricModelOf(numerics.Second, c.Loss, c.Width, confusion)
+				m, err := metricModelOf(numerics.V3, c.Loss, c.Width, confusion)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -134,7 +134,7 @@ func TestMetricsDoNotDependOnTheOrderOfSamples(t *testing.T) {
 			if name == perplexity { // whose numbers are not whole
 				continue
 			}
-			m, err := metricModelOf(numerics.Second, c.Loss, c.Width, name)
+			m, err := metricModelOf(numerics.V3, c.Loss, c.Width, name)
 			if err != nil {
 				t.Fatal(err)
 			}

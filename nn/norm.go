@@ -182,7 +182,7 @@ func (l *layerNorm) forward(w *Workspace, x []float32) []float32 {
 		shifts[j] = float64(v)
 	}
 	y := w.output(len(x))
-	divide(w, w.scratch.Finely(l.cost(len(x))), len(x)/l.c, l, y, x, func(l *layerNorm, p part) {
+	divide(w, w.scratch.Dynamic(l.cost(len(x))), len(x)/l.c, l, y, x, func(l *layerNorm, p part) {
 		for i := p.lo; i < p.hi; i++ {
 			v := row(p.src, i, l.c)
 			mean, variance := l.moments(v)
@@ -226,7 +226,7 @@ func (l *layerNorm) backward(w *Workspace, dy []float32) []float32 {
 		if !l.frozen {
 			kernel.RowGradColumns(&w.scratch, l.sum[:l.c], l.sum[l.c:], dy, l.x, l.at[:n], l.inv[:n])
 		}
-		divide(w, kernel.Among(threads), n, l, dy, nil, func(l *layerNorm, p part) {
+		divide(w, kernel.Static(threads), n, l, dy, nil, func(l *layerNorm, p part) {
 			unused := p.s.WideRoom(len(l.sum))
 			clear(unused)
 			l.rowGradients(p.dst, p.lo, p.hi, unused)

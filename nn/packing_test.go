@@ -49,7 +49,7 @@ func TestPackingChangesNoResult(t *testing.T) {
 	} {
 		spec := maskedSpec(c.layers...)
 		packed := mustBuild(t, spec, []int{words}, Target{Len: 2})
-		spec.Numerics = numerics.Second
+		spec.Numerics = numerics.V3
 		padded := mustBuild(t, spec, []int{words}, Target{Len: 2})
 		params, b := someFloats(7, packed.NumParams()), paddedBatch(11)
 		kernel.Scale(params, params, 0.3)

@@ -35,7 +35,7 @@ func divide[O any](w *Workspace, d kernel.Division, n int, o O, dst, src []float
 
 // pass is divide for a cheap element-wise operation.
 func pass[O any](w *Workspace, n int, o O, dst, src []float32, do func(O, part)) {
-	divide(w, w.scratch.Finely(kernel.PassCost(max(len(dst), len(src)))), n, o, dst, src, do)
+	divide(w, w.scratch.Dynamic(kernel.PassCost(max(len(dst), len(src)))), n, o, dst, src, do)
 }
 
 // bySamples returns the division of n samples with the given cost each. If there are too few samples, each matrix product is
@@ -46,7 +46,7 @@ func (w *Workspace) bySamples(n int, each kernel.Cost) kernel.Division {
 	if n < min(enough, w.scratch.Threads(cost)) {
 		return kernel.Division{}
 	}
-	return w.scratch.Finely(cost)
+	return w.scratch.Dynamic(cost)
 }
 
 // rows returns the part's items of x [n, width].
@@ -95,7 +95,7 @@ func (w *Workspace) apply(f func(dst, x []float32), dst, x []float32) {
 		f      func(dst, x []float32)
 		dst, x []float32
 	}
-	kernel.ShareLines(&w.scratch, w.scratch.Finely(kernel.PassCost(len(x))), len(x), call{f, dst, x}, func(c call, _ *kernel.Scratch, lo, hi int) {
+	kernel.ShareLines(&w.scratch, w.scratch.Dynamic(kernel.PassCost(len(x))), len(x), call{f, dst, x}, func(c call, _ *kernel.Scratch, lo, hi int) {
 		c.f(c.dst[lo:hi], c.x[lo:hi])
 	})
 }
@@ -106,7 +106,7 @@ func (w *Workspace) apply2(f func(dst, x, y []float32), dst, x, y []float32) {
 		f         func(dst, x, y []float32)
 		dst, x, y []float32
 	}
-	kernel.ShareLines(&w.scratch, w.scratch.Finely(kernel.PassCost(len(x))), len(x), call{f, dst, x, y}, func(c call, _ *kernel.Scratch, lo, hi int) {
+	kernel.ShareLines(&w.scratch, w.scratch.Dynamic(kernel.PassCost(len(x))), len(x), call{f, dst, x, y}, func(c call, _ *kernel.Scratch, lo, hi int) {
 		c.f(c.dst[lo:hi], c.x[lo:hi], c.y[lo:hi])
 	})
 }

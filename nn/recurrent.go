@@ -250,7 +250,7 @@ func (r *recurrent) vector(w *Workspace, x []float32, s, i, width int) []float32
 // timestep, so it needs several samples. With too few, the products of each timestep are parallelized instead.
 func (r *recurrent) division(w *Workspace, steps int) kernel.Division {
 	const least = 4
-	return kernel.Among(min(w.n/least, w.scratch.Threads(kernel.ProductCost(r.at(w, r.t, 0)/r.t, steps, r.kernel.Len+r.recur.Len))))
+	return kernel.Static(min(w.n/least, w.scratch.Threads(kernel.ProductCost(r.at(w, r.t, 0)/r.t, steps, r.kernel.Len+r.recur.Len))))
 }
 
 // rows cuts rows lo to hi out of x [rows, width].

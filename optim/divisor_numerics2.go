@@ -11,7 +11,7 @@ type divisor struct {
 
 // divisorOf returns the divisor of a numerics version.
 func divisorOf(version int, epsilon float64) divisor {
-	return divisor{float32(epsilon), version > numerics.Released}
+	return divisor{float32(epsilon), version > numerics.V2}
 }
 
 func (d divisor) of(square float32) float32 {

@@ -70,7 +70,7 @@ func NewWorkloads() ([]*Workload, error) {
 
 func newWorkload(describe ...func(*job.Job)) (*Workload, error) {
 	j := job.Default()
-	j.Numerics = numerics.Released // that of the recorded final states
+	j.Numerics = numerics.V2 // that of the recorded final states
 	for _, d := range describe {
 		d(j)
 	}

@@ -144,7 +144,7 @@ func TestAMomentIsTheSameInParquetAndCSV(t *testing.T) {
 }
 
 func TestNumerics3KeepsItsParquetValues(t *testing.T) {
-	tb, got := read(t, fixture(t, "typed.parquet"), Options{Numerics: numerics.Second})
+	tb, got := read(t, fixture(t, "typed.parquet"), Options{Numerics: numerics.V3})
 	if _, broken := tb.Broken(); broken != 1 { // its binary fields are not text
 		t.Errorf("%d malformed rows, want 1", broken)
 	}

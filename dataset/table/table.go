@@ -34,7 +34,7 @@ type Options struct {
 }
 
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
-func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.Second }
+func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.V3 }
 
 // Note reports how a file was interpreted, for the user to check. Warning marks a probable mistake, and Skipped counts the rows that
 // were skipped for the reason in Text.

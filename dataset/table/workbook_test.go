@@ -120,7 +120,7 @@ func TestCellsAreReadByTypeAndNumberFormat(t *testing.T) {
 
 func TestNumerics3KeepsItsCellValues(t *testing.T) {
 	text := rewritten(t, fixture(t, "typed.xlsx"), `<c r="C1" t="inlineStr"><is><t>last</t></is></c>`, "")
-	_, got := read(t, text, Options{Numerics: numerics.Second})
+	_, got := read(t, text, Options{Numerics: numerics.V3})
 	want := []string{"2023-06-23", "45100", "45100", "2023-06-23", "45100", "08:30:00", "1900-01-01 01:00:00", "1900-01-12", "1.5", "1.1", "TRUE"}
 	if diff := cmp.Diff(want, byColumn(got)["value"]); diff != "" {
 		t.Error(diff)

@@ -333,7 +333,7 @@ func (g Conv) Flip(s *Scratch, dst, w []float32) {
 	}
 	g = g.checked("Conv.Flip", g.H*g.W*g.C, len(w), g.OH*g.OW*g.F)
 	_, f := g.part()
-	ShareLines(s, Among(s.Threads(PassCost(len(w)))), f, flip{g, dst, w}, func(g flip, _ *Scratch, lo, hi int) { g.flip(g.dst, g.w, lo, hi) })
+	ShareLines(s, Static(s.Threads(PassCost(len(w)))), f, flip{g, dst, w}, func(g flip, _ *Scratch, lo, hi int) { g.flip(g.dst, g.w, lo, hi) })
 }
 
 // flip flips filters lo to hi of each group.

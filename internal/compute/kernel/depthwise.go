@@ -72,7 +72,7 @@ func (g Depthwise) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) 
 	dy, to := s.split(0, dy, g.M), s.split(1, dw, g.M)
 	for m := range g.M {
 		f.x, f.w, f.y = x, part(to, m, g.M), part(dy, m, g.M)
-		ShareLines(s, Among(s.Threads(g.Cost())), g.C, strips{l, f}, strips.weightGrad)
+		ShareLines(s, Static(s.Threads(g.Cost())), g.C, strips{l, f}, strips.weightGrad)
 	}
 	s.merge(dw, to, g.M)
 }

@@ -19,7 +19,7 @@ type rowProduct struct {
 func (s *Scratch) gemv(p rowProduct) {
 	const read = 16 // an element from memory costs as much as this many multiply-adds
 	threads := s.Threads(read * ProductCost(1, p.n, p.k))
-	Share(s, Among(threads), (p.n+maxCols-1)/maxCols, p, func(p rowProduct, s *Scratch, lo, hi int) {
+	Share(s, Static(threads), (p.n+maxCols-1)/maxCols, p, func(p rowProduct, s *Scratch, lo, hi int) {
 		lo, hi = lo*maxCols, min(hi*maxCols, p.n)
 		p.n, p.b.x, p.c, p.end = hi-lo, p.b.from(0, lo), p.c[lo:hi], p.end.columns(lo, hi)
 		switch {

@@ -35,7 +35,7 @@ type columnSums struct {
 
 func (c columnSums) add(s *Scratch, what string) {
 	checkRows(what, len(c.x), len(c.mean))
-	ShareLines(s, Among(s.Threads(PassCost(len(c.x)))), len(c.mean), c, columnSums.columns)
+	ShareLines(s, Static(s.Threads(PassCost(len(c.x)))), len(c.mean), c, columnSums.columns)
 }
 
 func (c columnSums) columns(_ *Scratch, first, end int) {

@@ -37,12 +37,12 @@ type Division struct {
 	each    int // parts for each thread
 }
 
-// Finely splits work into several parts per thread, so that the others can steal work from a late or slow thread.
-func (s *Scratch) Finely(cost Cost) Division { return Division{s.Threads(cost), 4} }
+// Dynamic splits work into several parts per thread, so that the others can steal work from a late or slow thread.
+func (s *Scratch) Dynamic(cost Cost) Division { return Division{s.Threads(cost), 4} }
 
-// Among divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
+// Static divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
 // weights.
-func Among(threads int) Division { return Division{threads, 1} }
+func Static(threads int) Division { return Division{threads, 1} }
 
 // Divides reports whether a loop over n items has several parts.
 func (d Division) Divides(n int) bool { return d.threads > 1 && n > 1 }
@@ -56,7 +56,7 @@ func (d Division) Parts() int {
 }
 
 // Coarse returns the division with one part for each thread.
-func (d Division) Coarse() Division { return Among(d.threads) }
+func (d Division) Coarse() Division { return Static(d.threads) }
 
 // Share calls do for ranges that make up [0, n), and returns when all calls have returned. If the loop is not divided, there is
 // one call, with s, and the kernels in it may share their work.

@@ -72,7 +72,7 @@ func RowGradColumns(s *Scratch, plain, along []float64, dy, x []float32, mean, i
 	same("RowGradColumns: x", len(x), len(dy))
 	same("RowGradColumns: along", len(along), len(plain))
 	same("RowGradColumns: inv", len(inv), len(mean))
-	ShareLines(s, Among(s.Threads(2*PassCost(len(x)))), len(plain), sums{plain, along, mean, inv, dy, x}, func(c sums, _ *Scratch, first, end int) {
+	ShareLines(s, Static(s.Threads(2*PassCost(len(x)))), len(plain), sums{plain, along, mean, inv, dy, x}, func(c sums, _ *Scratch, first, end int) {
 		n, some := len(c.plain), rowsOfCall(end-first)
 		for i := 0; i < len(c.mean); i += some {
 			rows := min(some, len(c.mean)-i)

@@ -47,7 +47,7 @@ func SumRows(dst, x []float32, accumulate bool) {
 // SumRows is the function [SumRows]. Threads share the columns.
 func (s *Scratch) SumRows(dst, x []float32, accumulate bool) {
 	checkRows("SumRows", len(x), len(dst))
-	ShareLines(s, Among(s.Threads(PassCost(len(x))/4)), len(dst), rowSum{dst, x, accumulate}, rowSum.columns)
+	ShareLines(s, Static(s.Threads(PassCost(len(x))/4)), len(dst), rowSum{dst, x, accumulate}, rowSum.columns)
 }
 
 // rowSum has the arguments of SumRows.

@@ -90,7 +90,7 @@ func (g filterPass) run(s *Scratch, do func(g filterPass, between []float32, at,
 		filterPass
 		do func(filterPass, []float32, int, int)
 	}
-	ShareLines(s, s.Finely(PassCost(len(g.u))), g.C*g.F, loop{g, do}, func(l loop, s *Scratch, lo, hi int) {
+	ShareLines(s, s.Dynamic(PassCost(len(g.u))), g.C*g.F, loop{g, do}, func(l loop, s *Scratch, lo, hi int) {
 		const some = 240 // which keeps between in the L1 cache
 		for ; lo < hi; lo += some {
 			l.do(l.filterPass, grow(&s.tiles.between, 18*some), lo, min(some, hi-lo))
@@ -132,7 +132,7 @@ func (g Winograd) convolve(s *Scratch, from tiledImages, into transform, u []flo
 	}
 	g.eachBlock(s, from, to, func(v, m tileBlock) {
 		v.fill(s, into)
-		Share(s, s.Finely(v.productCost(m)), points, products{v, m, u}, func(p products, s *Scratch, lo, hi int) {
+		Share(s, s.Dynamic(v.productCost(m)), points, products{v, m, u}, func(p products, s *Scratch, lo, hi int) {
 			for i := lo; i < hi; i++ {
 				GemmNN(s, p.v.count(), p.m.c, p.v.c, p.v.point(i), p.u[i*apart(p.v.c*p.m.c):], p.m.point(i), false)
 			}
@@ -153,7 +153,7 @@ func (g Winograd) WeightGrad(s *Scratch, x, dy, du []float32, accumulate bool) {
 	g.eachBlock(s, in, out, func(v, m tileBlock) {
 		v.fill(s, inputKernel.run)
 		m.fill(s, outputGradKernel.run)
-		Share(s, s.Finely(v.productCost(m)), points, products{v, m, du, accumulate || v.lo > 0}, func(p products, s *Scratch, lo, hi int) {
+		Share(s, s.Dynamic(v.productCost(m)), points, products{v, m, du, accumulate || v.lo > 0}, func(p products, s *Scratch, lo, hi int) {
 			for i := lo; i < hi; i++ {
 				GemmTN(s, p.v.c, p.m.c, p.v.count(), p.v.point(i), p.m.point(i), p.du[i*apart(p.v.c*p.m.c):], p.accumulate)
 			}

@@ -80,7 +80,7 @@ type blockPass struct {
 
 // fill computes the block from its images.
 func (b tileBlock) fill(s *Scratch, f transform) {
-	Share(s, s.Finely(PassCost(len(b.points))), b.hi-b.lo, blockPass{b, f}, func(p blockPass, s *Scratch, lo, hi int) {
+	Share(s, s.Dynamic(PassCost(len(b.points))), b.hi-b.lo, blockPass{b, f}, func(p blockPass, s *Scratch, lo, hi int) {
 		for i := lo; i < hi; i++ {
 			r := p.row(s, p.lo+i)
 			r.fill(s, p.f)
@@ -108,7 +108,7 @@ func (r *tileRow) fill(s *Scratch, f transform) {
 
 // drain computes the images from the block. Where tiles overlap, f adds to the previous tile, so their rows are computed in order.
 func (b tileBlock) drain(s *Scratch, f transform) {
-	d := s.Finely(PassCost(len(b.points)))
+	d := s.Dynamic(PassCost(len(b.points)))
 	if b.side > tileSide {
 		d = Division{}
 	}

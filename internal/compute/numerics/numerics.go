@@ -3,15 +3,15 @@
 package numerics
 
 const (
-	// Released is the version of the first release, d352bc2.
-	Released = 2
+	// V2 is the version of the first release, d352bc2.
+	V2 = 2
 	// Newest is the version of new runs. Increase it with any change that alters the samples or the resulting bits of some job, and
 	// keep the old behavior for older versions.
 	Newest = 4
-	// Second is the version of the second release, 0421556.
-	Second = 3
+	// V3 is the version of the second release, 0421556.
+	V3 = 3
 	// NewestReading is the last version that changed how folders and image files are read.
-	NewestReading = Second
+	NewestReading = V3
 )
 
 // Of resolves a version of 0 to the newest.

@@ -2,7 +2,7 @@
 // loops of the running tasks.
 //
 // A task is long: it computes microbatches. A loop is short: a matrix product, or a pass over a vector. Each task submits its
-// loops one at a time through a [Seat]:
+// loops one at a time through a [Submitter]:
 //
 //	thread 0   task 0 ──┬─ loop ─┬──┬─ loop ─┬──────┬─ loop ─┬──┤
 //	thread 1   task 1 ──────────────────┤           ├─ part ─┤
@@ -28,7 +28,7 @@ type Config struct {
 	Threads   int         // at least 1, including the caller's
 	CPUs      int         // how many threads can run at the same time; 0: as many as this process has, by affinity and cgroup quota
 	LeastCost kernel.Cost // minimum cost of a thread's share of a loop; 0: the default
-	Sleepy    bool        // threads never poll, as if there were too few CPUs
+	NoSpin    bool        // threads never poll, as if there were too few CPUs
 }
 
 const (
@@ -46,13 +46,13 @@ type Team struct {
 	mayPoll bool // each thread has a CPU
 	least   kernel.Cost
 
-	tasks  *loop   // its parts are the tasks
-	seats  []*Seat // of the tasks, and last that of ParallelFor
-	guest  sync.Mutex
-	wg     sync.WaitGroup
-	linger atomic.Bool // see Linger
-	spread atomic.Bool // the last call of Tasks had several tasks, or a large loop
-	closed atomic.Bool
+	tasks      *loop        // its parts are the tasks
+	submitters []*Submitter // of the tasks, and last that of ParallelFor
+	guest      sync.Mutex
+	wg         sync.WaitGroup
+	linger     atomic.Bool // see Linger
+	spread     atomic.Bool // the last call of Tasks had several tasks, or a large loop
+	closed     atomic.Bool
 
 	_      linePad
 	posted atomic.Uint64 // counts the events that idle threads wait for
@@ -77,14 +77,14 @@ type thread struct {
 func New(c Config) *Team {
 	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
 	t := &Team{
-		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.Sleepy,
+		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.NoSpin,
 		least: cmp.Or(c.LeastCost, defaultMinCost), tasks: newLoop(c.Threads),
 	}
 	for i := range c.Threads {
 		t.threads = append(t.threads, &thread{index: i, spinner: spinner{threads: c.Threads}, wake: make(chan struct{}, 1)})
 	}
 	for range c.Threads + 1 {
-		t.seats = append(t.seats, &Seat{team: t, spinner: spinner{threads: c.Threads}, loop: newLoop(t.cpus)})
+		t.submitters = append(t.submitters, &Submitter{team: t, spinner: spinner{threads: c.Threads}, loop: newLoop(t.cpus)})
 	}
 	for _, h := range t.threads[1:] {
 		t.wg.Go(func() { t.serve(h, t.closed.Load) })
@@ -116,8 +116,8 @@ func update(flag *atomic.Bool, to bool) {
 	}
 }
 
-// Seat returns the seat of task i.
-func (t *Team) Seat(i int) *Seat { return t.seats[i] }
+// Submitter returns the submitter of task i.
+func (t *Team) Submitter(i int) *Submitter { return t.submitters[i] }
 
 // Tasks calls do(0) to do(n-1), each on a thread of its own, and returns when all have returned. n is at most the number of threads.
 // A task must not wait for another one to begin: a thread that is done takes over from one that is late. Only one goroutine may call
@@ -143,7 +143,7 @@ func (t *Team) Tasks(n int, do func(i int)) {
 	t.tasks.close(&caller.spinner, t.mayPoll)
 }
 
-// ParallelFor is [Seat.ParallelFor] for goroutines without a seat. While one of them runs a loop, the others work alone.
+// ParallelFor is [Submitter.ParallelFor] for goroutines without a submitter. While one of them runs a loop, the others work alone.
 func (t *Team) ParallelFor(n int, do func(i int)) {
 	if !t.guest.TryLock() {
 		for i := range n {
@@ -152,7 +152,7 @@ func (t *Team) ParallelFor(n int, do func(i int)) {
 		return
 	}
 	defer t.guest.Unlock()
-	t.seats[len(t.threads)].ParallelFor(n, do)
+	t.submitters[len(t.threads)].ParallelFor(n, do)
 }
 
 // serve runs a thread's work loop until done.
@@ -175,8 +175,8 @@ func (t *Team) work(h *thread) (found bool) {
 	if t.tasks.work(&h.scratch, h.index) {
 		return true
 	}
-	for i := range t.seats { // each thread begins with another seat
-		l := t.seats[(h.index+i)%len(t.seats)].loop
+	for i := range t.submitters { // each thread begins with another submitter
+		l := t.submitters[(h.index+i)%len(t.submitters)].loop
 		found = l.work(&h.scratch, h.index) || found
 	}
 	return found

@@ -36,7 +36,7 @@ func TestEveryPartIsComputedOnce(t *testing.T) {
 			var ran atomic.Int32
 			team.Linger(tasks%2 == 0)
 			team.Tasks(tasks, func(i int) {
-				checkLoops(t, team.Seat(i).ParallelFor)
+				checkLoops(t, team.Submitter(i).ParallelFor)
 				ran.Add(1)
 			})
 			if int(ran.Load()) != tasks {
@@ -76,19 +76,19 @@ func TestThreadsWhoseTasksHaveEndedHelp(t *testing.T) {
 	for last := range threads {
 		asked := meet(threads)
 		team.Tasks(threads, func(i int) {
-			seat := team.Seat(i)
-			if got := seat.Threads(large); got != 1 {
+			submitter := team.Submitter(i)
+			if got := submitter.Threads(large); got != 1 {
 				t.Errorf("%d threads for a loop while all have tasks", got)
 			}
 			if asked(); i != last {
 				return
 			}
-			for seat.Threads(large) < threads {
+			for submitter.Threads(large) < threads {
 				runtime.Gosched()
 			}
 			var scratches sync.Map
 			arrive := meet(threads)
-			seat.Run(new(kernel.Scratch), threads, threads, func(s *kernel.Scratch, _ int) {
+			submitter.Run(new(kernel.Scratch), threads, threads, func(s *kernel.Scratch, _ int) {
 				if _, used := scratches.LoadOrStore(s, true); used {
 					t.Error("two threads have the same scratch memory")
 				}
@@ -103,13 +103,13 @@ func TestALoopGetsNoMoreThreadsThanCPUsOrWork(t *testing.T) {
 	defer team.Close()
 	team.Linger(true)
 	for i, c := range []struct{ shares, want int }{{largeLoop - 1, 1}, {largeLoop, largeLoop}, {1000, 32}, {3, 3}, {1, 1}} {
-		if got := team.Seat(0).Threads(kernel.Cost(c.shares) * defaultMinCost); got != c.want {
+		if got := team.Submitter(0).Threads(kernel.Cost(c.shares) * defaultMinCost); got != c.want {
 			t.Errorf("loop %d, of %d shares, gets %d threads, want %d", i, c.shares, got, c.want)
 		}
 	}
 	crowded := New(Config{Threads: 64, CPUs: 2})
 	defer crowded.Close()
-	if got := crowded.Seat(0).Threads(1000 * defaultMinCost); got != 2 {
+	if got := crowded.Submitter(0).Threads(1000 * defaultMinCost); got != 2 {
 		t.Errorf("a loop gets %d threads on 2 CPUs", got)
 	}
 }

@@ -36,7 +36,7 @@ func Continue(ctx context.Context, p *Predictor, prompt []int32, sampling Sampli
 		threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
 		defer threads.Close()
 		threads.Linger(true)
-		g.decoder.ShareWith(threads.Seat(0))
+		g.decoder.ShareWith(threads.Submitter(0))
 		ends := p.text.Ends()
 		for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
 			id, err := g.next(ctx)

@@ -34,7 +34,7 @@ const bitsFile = "../../../train/testdata/bits.txt"
 func testTask(t testing.TB, f testjobs.File) *Task {
 	t.Helper()
 	j := must(job.Parse(f.Name, f.Text))(t)
-	j.Resume(numerics.Released) // unless the job names a later version
+	j.Resume(numerics.V2) // unless the job names a later version
 	return must(openTask(t, j))(t)
 }
 

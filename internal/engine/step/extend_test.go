@@ -50,9 +50,9 @@ func TestARunResumesWithADifferentEnd(t *testing.T) {
 		{numerics.Newest, true, end{14, 3}, end{14, 1}},
 		{numerics.Newest, false, end{3, 0}, end{5, 0}},
 		{numerics.Newest, false, end{5, 2}, end{6, 2}},
-		{numerics.Released, true, end{5, 9}, end{8, 9}},
-		{numerics.Released, true, end{14, 1}, end{14, 3}},
-		{numerics.Released, false, end{3, 0}, end{5, 0}},
+		{numerics.V2, true, end{5, 9}, end{8, 9}},
+		{numerics.V2, true, end{14, 1}, end{14, 3}},
+		{numerics.V2, false, end{3, 0}, end{5, 0}},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
@@ -71,7 +71,7 @@ func TestARunResumesWithADifferentEnd(t *testing.T) {
 					if snap.Epoch <= want[len(want)-1].Epoch && past.End != want[len(want)-1].Epoch {
 						t.Errorf("version %d: %v; the run ends after epoch %d", snap.Transition, err, want[len(want)-1].Epoch)
 					}
-				case errors.Is(err, ErrLastLost) && c.version == numerics.Released:
+				case errors.Is(err, ErrLastLost) && c.version == numerics.V2:
 				case err != nil:
 					t.Errorf("version %d: %v", snap.Transition, err)
 				case Digest(is, s) != checkpoint.Digest(want[s.Transition]):
@@ -94,7 +94,7 @@ func TestAnotherJobIsNoEarlierRun(t *testing.T) {
 	for name, change := range map[string]func(*job.Job){
 		"seed":        func(j *job.Job) { j.Seed++ },
 		"batch":       func(j *job.Job) { j.Batch.Global /= 2 },
-		"numerics":    func(j *job.Job) { j.Numerics = numerics.Released },
+		"numerics":    func(j *job.Job) { j.Numerics = numerics.V2 },
 		"no stopping": func(j *job.Job) { j.EarlyStopping = nil },
 	} {
 		j := *is.Job

@@ -13,7 +13,7 @@ import (
 // weights exactly as the continued run would.
 func TestAForkInheritsTheOptimizerState(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{numerics.Newest, numerics.Released} {
+	for _, version := range []int{numerics.Newest, numerics.V2} {
 		j, train, test, err := testjobs.Small()
 		if err != nil {
 			t.Fatal(err)
@@ -30,13 +30,13 @@ func TestAForkInheritsTheOptimizerState(t *testing.T) {
 				moved = max(moved, math.Abs(float64(w.Data[k]-states[10].Model[i].Data[k])))
 			}
 		}
-		if same := off < 1e-4*moved; same != (version != numerics.Released) {
+		if same := off < 1e-4*moved; same != (version != numerics.V2) {
 			t.Errorf("numerics %d: after ten steps a weight of the fork is %v off, of a movement of %v", version, off, moved)
 		}
 
 		// A fork of a fork continues the step count, and the initial state alone gives the same run.
 		again := must(Fork(j, train, test, on[10]))(t)
-		if want := map[bool]uint64{true: 20}[version != numerics.Released]; again.start.Inherited != want {
+		if want := map[bool]uint64{true: 20}[version != numerics.V2]; again.start.Inherited != want {
 			t.Errorf("numerics %d: a fork of a fork inherits %d steps, want %d", version, again.start.Inherited, want)
 		}
 		resumed, err := Fork(j, train, test, again.ForkStart())

@@ -63,7 +63,7 @@ func (c fitCase) task(t *testing.T) *Task {
 		t.Fatal(err)
 	}
 	j := job.Default()
-	j.Numerics = numerics.Second // whose metrics are those of Keras
+	j.Numerics = numerics.V3 // whose metrics are those of Keras
 	hidden, end := nn.NewDense(5, "tanh"), nn.NewDense(3, "softmax")
 	hidden.KernelRegularizer = c.Regularizer
 	if c.Loss == "binary_crossentropy" {

@@ -49,7 +49,7 @@ func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: len(e.wor
 func newPool(e *Engine, c team.Config) *Pool {
 	p := &Pool{engine: e, team: team.New(c), started: make(chan func(), 1), reserved: make([]atomic.Int64, len(e.workers))}
 	for i, w := range e.workers {
-		w.takeSeat(p.team.Seat(i))
+		w.setSubmitter(p.team.Submitter(i))
 		w.prefetch = newPrefetcher(e.task)
 		w.prefetch.buffer.work, w.prefetch.hasCPU = &w.work, p.team.HasSpareCPU()
 		p.wg.Go(w.prefetch.run)

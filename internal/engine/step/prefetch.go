@@ -86,9 +86,9 @@ func (p *prefetcher) await(cancelled <-chan struct{}, mb microbatch) bool {
 	return p.buffer.loaded == mb
 }
 
-// awaitWithHelp is like await, but lets idle threads help with the request through the worker's seat.
-func (p *prefetcher) awaitWithHelp(seat *team.Seat, cancelled <-chan struct{}, mb microbatch) bool {
-	p.buffer.helpers.Store(seat)
+// awaitWithHelp is like await, but lets idle threads help with the request through the worker's submitter.
+func (p *prefetcher) awaitWithHelp(submitter *team.Submitter, cancelled <-chan struct{}, mb microbatch) bool {
+	p.buffer.helpers.Store(submitter)
 	defer p.buffer.helpers.Store(nil)
 	return p.await(cancelled, mb)
 }

@@ -50,9 +50,9 @@ type samples struct {
 	work    *atomic.Uint64   // incremented with each sample; may be nil
 	ctx     context.Context  // cancels loading
 
-	// helpers is the worker's seat while the worker loads or waits for these samples, and so runs no parallel loops itself; otherwise nil.
-	helpers    atomic.Pointer[team.Seat]
-	scratch    kernel.Scratch // for loops at that seat
+	// helpers is the worker's submitter while the worker loads or waits for these samples, and so runs no parallel loops itself; otherwise nil.
+	helpers    atomic.Pointer[team.Submitter]
+	scratch    kernel.Scratch // for loops at that submitter
 	shareAfter time.Duration  // the constant shareAfter, except in tests
 }
 
@@ -131,15 +131,15 @@ const shareAfter = 100 * time.Microsecond
 func (s *samples) loadAll(mb microbatch) error {
 	var start time.Time
 	for j := range s.batch.N {
-		switch seat := s.helpers.Load(); {
-		case seat == nil:
+		switch submitter := s.helpers.Load(); {
+		case submitter == nil:
 		case s.frozen != nil:
-			s.frozen.ShareWith(seat)
-		case seat.Free() == 1:
+			s.frozen.ShareWith(submitter)
+		case submitter.Free() == 1:
 		case start.IsZero():
 			start = time.Now()
 		case time.Since(start) >= s.shareAfter:
-			return s.loadShared(seat, mb, j)
+			return s.loadShared(submitter, mb, j)
 		}
 		if err := s.loadOne(mb, j, s.raw); err != nil {
 			return err
@@ -152,11 +152,11 @@ func (s *samples) loadAll(mb microbatch) error {
 }
 
 // loadShared loads the samples from index first on, with the help of idle threads. If several fail, it returns the error of the first.
-func (s *samples) loadShared(seat *team.Seat, mb microbatch, first int) error {
+func (s *samples) loadShared(submitter *team.Submitter, mb microbatch, first int) error {
 	errs := make([]error, s.batch.N-first)
 	var end atomic.Int64 // samples after a failed one are skipped
 	end.Store(int64(len(errs)))
-	seat.Run(&s.scratch, min(len(errs), seat.Free()), len(errs), func(thread *kernel.Scratch, j int) {
+	submitter.Run(&s.scratch, min(len(errs), submitter.Free()), len(errs), func(thread *kernel.Scratch, j int) {
 		if int64(j) > end.Load() {
 			return
 		}

@@ -186,7 +186,7 @@ func TestErrorsOfOneTargetAreInItsUnitsInEveryVersion(t *testing.T) {
 	c := sklearnCase{Name: "units", Loss: "huber", Units: 1, X: []float32{1, 2}, Y: []float32{4, 5}, Center: []float64{7}, Scale: []float64{10}}
 	c.Values = map[string]report.Number{"mean_absolute_error": 30, "mean_squared_error": 900}
 	newest := c.task(t)
-	for version := numerics.Released; version <= numerics.Newest; version++ {
+	for version := numerics.V2; version <= numerics.Newest; version++ {
 		task := must(newest.WithNumerics(version))(t)
 		e := must(task.Evaluate(t.Context(), newest.start.params, task.Train))(t)
 		if got := e.Scalars[1:]; !slices.Equal(got, []float64{30, 900}) {

@@ -29,7 +29,7 @@ const minSharedBytes = 4 << 20
 // sharedTensors returns the frozen tensors that the checkpoint of s shares with the stored initial state. The final one shares none, so
 // that other programs can read it. Nor do those of older numerics versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
-	if t.from == nil || s.Transition == 0 || s.Next == Done || numerics.Of(t.Job.Numerics) <= numerics.Second {
+	if t.from == nil || s.Transition == 0 || s.Next == Done || numerics.Of(t.Job.Numerics) <= numerics.V3 {
 		return nil
 	}
 	names, size := map[string]bool{}, int64(0)

@@ -87,7 +87,7 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 			task := testTask(t, f)
 			fit := func(threads int, others kernel.Team) [32]byte {
 				e := NewEngine(task, min(threads, task.Plan.MaxMicrobatches()))
-				r := soloOn(newPool(e, team.Config{Threads: threads, CPUs: threads, LeastCost: 1, Sleepy: threads > 2}), task.Start())
+				r := soloOn(newPool(e, team.Config{Threads: threads, CPUs: threads, LeastCost: 1, NoSpin: threads > 2}), task.Start())
 				defer r.Close()
 				for _, w := range e.workers {
 					w.current.shareAfter, w.prefetch.buffer.shareAfter = 0, 0
@@ -115,11 +115,11 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 
 func TestThreadsThatShareLoadingReportTheFirstBrokenSample(t *testing.T) {
 	task := layerTask(t, []job.Section{nn.NewFlatten(), nn.NewDense(3, "softmax")})
-	threads := team.New(team.Config{Threads: 3, CPUs: 3, Sleepy: true})
+	threads := team.New(team.Config{Threads: 3, CPUs: 3, NoSpin: true})
 	defer threads.Close()
 	s, mb := newSamples(task), microbatch{Update, 0, 0}
 	s.shareAfter = 0
-	s.helpers.Store(threads.Seat(0))
+	s.helpers.Store(threads.Submitter(0))
 	s.plan(mb)
 	s.data = brokenSamples{s.data, s.indices[2:]}
 	for range 20 {

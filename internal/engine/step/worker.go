@@ -15,29 +15,29 @@ import (
 
 // worker computes one unit of work at a time and adds it to the engine's sums.
 type worker struct {
-	task     *Task
-	engine   *Engine
-	index    int // in Engine.workers
-	ws       *nn.Workspace
-	current  *samples       // the microbatch being computed
-	prefetch *prefetcher    // of the next one; nil without a Pool
-	seat     *team.Seat     // through which idle threads help; nil without a Pool
-	scratch  kernel.Scratch // for its loops outside the model
-	grads    []float32      // gradient of the current microbatch, except for parts delivered in bands
-	sparse   []sparseTable  // the tables in grads of which only some rows were written
-	windows  []exact.Window // memory for roundSparse
-	unsummed int            // blocks of grads below this one are not in the engine's sum yet
-	excess   int            // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
-	costs    costMemory
-	hash     sampleHash
-	count    uint64                  // samples of the attempt so far
-	idSum    uint64                  // of their ids
-	scalars  map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
-	ctx      context.Context         // of the computation; the model checks it between layers
-	attempt  *Attempt
-	checking bool           // computing only for a digest: nothing is added to the sums
-	virtual  *virtualMemory // nil without sync
-	parallel ParallelFor    // runs on the idle threads
+	task      *Task
+	engine    *Engine
+	index     int // in Engine.workers
+	ws        *nn.Workspace
+	current   *samples        // the microbatch being computed
+	prefetch  *prefetcher     // of the next one; nil without a Pool
+	submitter *team.Submitter // through which idle threads help; nil without a Pool
+	scratch   kernel.Scratch  // for its loops outside the model
+	grads     []float32       // gradient of the current microbatch, except for parts delivered in bands
+	sparse    []sparseTable   // the tables in grads of which only some rows were written
+	windows   []exact.Window  // memory for roundSparse
+	unsummed  int             // blocks of grads below this one are not in the engine's sum yet
+	excess    int             // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
+	costs     costMemory
+	hash      sampleHash
+	count     uint64                  // samples of the attempt so far
+	idSum     uint64                  // of their ids
+	scalars   map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
+	ctx       context.Context         // of the computation; the model checks it between layers
+	attempt   *Attempt
+	checking  bool           // computing only for a digest: nothing is added to the sums
+	virtual   *virtualMemory // nil without sync
+	parallel  ParallelFor    // runs on the idle threads
 
 	gradReady   func(lo int, g []float32)         // the backward pass calls it with each part of the gradient that is final
 	sparseReady func(table nn.Tensor, rows []int) // or this one, with the rows of an embedding table
@@ -71,9 +71,9 @@ func newWorker(e *Engine, index int) *worker {
 	return w
 }
 
-// takeSeat lets the idle threads of a team help the worker.
-func (w *worker) takeSeat(s *team.Seat) {
-	w.seat, w.parallel = s, s.ParallelFor
+// setSubmitter lets the idle threads of a team help the worker.
+func (w *worker) setSubmitter(s *team.Submitter) {
+	w.submitter, w.parallel = s, s.ParallelFor
 	w.ws.ShareWith(s)
 	w.scratch.ShareWith(s)
 	w.current.helpers.Store(s)
@@ -96,7 +96,7 @@ func (w *worker) load(mb microbatch) (err error) {
 	switch {
 	case w.prefetch == nil:
 		err = w.current.load(mb)
-	case w.prefetch.awaitWithHelp(w.seat, w.ctx.Done(), mb):
+	case w.prefetch.awaitWithHelp(w.submitter, w.ctx.Done(), mb):
 		w.current, w.prefetch.buffer = w.prefetch.buffer, w.current
 		w.current.helpers.Store(w.prefetch.buffer.helpers.Swap(nil))
 	default:
@@ -190,7 +190,7 @@ func (w *worker) round(lo int, g []float32) {
 	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
 		w.unsummed--
 	}
-	kernel.Share(&w.scratch, w.scratch.Finely(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
+	kernel.Share(&w.scratch, w.scratch.Dynamic(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
 }
 
 // rounding holds the arguments of worker.round.

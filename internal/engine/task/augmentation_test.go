@@ -28,7 +28,7 @@ func TestCvalStaysInTheRangeOfPixels(t *testing.T) {
 		{"inside", 0.5, "constant", 0, pixels, numerics.Newest, 0.5, ""},
 		{"not used", 128, "nearest", 0, pixels, numerics.Newest, 128, ""},
 		{"no pixels", 128, "constant", 0, dataset.Info{}, numerics.Newest, 128, ""},
-		{"released", 128, "constant", 0, pixels, numerics.Released, 128, ""},
+		{"released", 128, "constant", 0, pixels, numerics.V2, 128, ""},
 	} {
 		spec := augment.Default()
 		spec.Cval, spec.FillMode, spec.Cutout = c.cval, c.mode, c.cutout

@@ -103,7 +103,7 @@ func labelledOutputs(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 // checkRegression returns an error if a regression loss would learn class ids that are not the numbers which the classes are named
 // after. Two classes with other names, such as no and yes, are learned as 0 and 1.
 func checkRegression(j *job.Job, loss string, classes []string) error {
-	if !nn.Regression(loss) || numerics.Of(j.Numerics) <= numerics.Second {
+	if !nn.Regression(loss) || numerics.Of(j.Numerics) <= numerics.V3 {
 		return nil
 	}
 	for id, name := range classes {

@@ -27,7 +27,7 @@ func TestARegressionLossDoesNotLearnClassIDsInPlaceOfNumbers(t *testing.T) {
 		if _, err := labelled(j, data); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("classes %s: got %v, want %q", names, err, want)
 		}
-		j.Numerics = numerics.Second
+		j.Numerics = numerics.V3
 		if _, err := labelled(j, data); err != nil {
 			t.Errorf("classes %s with numerics 3: %v", names, err)
 		}

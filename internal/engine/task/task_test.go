@@ -63,7 +63,7 @@ func TestAVocabularyLargerThanTheEmbeddingIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		rows, numerics int
 		want           string
-	}{{4, 0, ""}, {3, 0, "token ids go up to 3 (set input_dim: 4"}, {3, numerics.Released, ""}} {
+	}{{4, 0, ""}, {3, 0, "token ids go up to 3 (set input_dim: 4"}, {3, numerics.V2, ""}} {
 		j := job.Default()
 		j.Loss, j.Numerics = "sparse_categorical_crossentropy", c.numerics
 		j.Model = []job.Section{nn.NewEmbedding(c.rows, 1), &nn.Flatten{}, nn.NewDense(2, "softmax")}

@@ -16,7 +16,7 @@ func Small() (j *job.Job, train, test dataset.Dataset, err error) {
 		return nil, nil, nil, err
 	}
 	j = job.Default()
-	j.Numerics = numerics.Released // the version of the recorded final states
+	j.Numerics = numerics.V2 // the version of the recorded final states
 	j.Seed, j.Loss, j.Metrics, j.Data = 7, "sparse_categorical_crossentropy", []string{"accuracy"}, spec
 	j.Model = []job.Section{nn.NewDense(16, "relu"), nn.NewDropout(0.2), nn.NewDense(3, "softmax")}
 	j.Optimizer, _ = optim.NewSpec("adam")

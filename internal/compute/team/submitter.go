@@ -2,8 +2,8 @@ package team
 
 import "github.com/dlnode/dlnode/internal/compute/kernel"
 
-// Seat is the handle through which a task submits its parallel loops, one at a time. It implements [kernel.Team].
-type Seat struct {
+// Submitter is the handle through which a task submits its parallel loops, one at a time. It implements [kernel.Team].
+type Submitter struct {
 	team    *Team
 	loop    *loop
 	spinner spinner // for the end of a loop
@@ -14,7 +14,7 @@ type Seat struct {
 //
 // Small loops run in parallel only between large ones, whose operands are spread over the threads' caches anyway. A network
 // without any large loop stays on one thread: moving its weights between caches would take longer than a second thread saves.
-func (s *Seat) Threads(cost kernel.Cost) int {
+func (s *Submitter) Threads(cost kernel.Cost) int {
 	const remembered = 1024 // loops
 	t := s.team
 	switch {
@@ -32,7 +32,7 @@ func (s *Seat) Threads(cost kernel.Cost) int {
 }
 
 // Free returns how many threads a loop may have now, the caller included. The tasks that run get equal shares of the CPUs.
-func (s *Seat) Free() int {
+func (s *Submitter) Free() int {
 	busy := s.team.busyThreads()
 	return (s.team.cpus + busy - 1) / busy
 }
@@ -44,7 +44,7 @@ func (t *Team) helps() bool { return t.awake() > t.busyThreads() }
 func (t *Team) busyThreads() int { return max(1, int(t.busy.Load())) }
 
 // Run implements [kernel.Team]. threads is at most what Free can return.
-func (s *Seat) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Scratch, part int)) {
+func (s *Submitter) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Scratch, part int)) {
 	t := s.team
 	s.loop.open(threads, parts, do)
 	t.post(min(t.cpus, threads*t.busyThreads()))
@@ -54,7 +54,7 @@ func (s *Seat) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Sc
 
 // ParallelFor calls do(0) to do(n-1), each once, on the caller's thread and on idle threads. It returns when all calls have
 // returned. Each call should take tens of microseconds or more.
-func (s *Seat) ParallelFor(n int, do func(i int)) {
+func (s *Submitter) ParallelFor(n int, do func(i int)) {
 	const few = 8 // calls, which are shared only by threads that are awake and have a part of the network in their caches
 	t, threads := s.team, min(n, s.Free())
 	if threads < 2 || n <= few && !(t.spread.Load() && t.helps()) {
