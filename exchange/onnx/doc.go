@@ -1,6 +1,6 @@
 // Package onnx exports models to ONNX files and imports ONNX files as trainable jobs.
 //
-//	checkpoint ─► Export ─► graph of operators ─► file          layers.go has a function for each kind of layer
+//	checkpoint ─► Export ─► graph of operators ─► file          layers.go has a case for each kind of layer
 //	file ─► Import ─► layers and weights ─► job file            import_operators.go has one for each operator
 //
 // # Memory layout

@@ -177,16 +177,12 @@ type site struct {
 // nodes converts the graph of a model, given the values of its inputs. It returns the value of each node.
 func (e *exporter) nodes(nodes []nn.Node, values []*value) ([]*value, error) {
 	for _, n := range nodes[len(values):] {
-		convert, ok := conversions[n.Layer.Kind()]
-		if !ok {
-			return nil, fmt.Errorf("layer %s: %s can't be exported", n.Name, n.Layer.Kind())
-		}
 		at := site{tensors: n.Name, output: n.Shape}
 		for _, i := range n.Inputs {
 			at.in = append(at.in, values[i])
 		}
 		e.scope = n.Name
-		v, err := convert(e, n.Layer, at)
+		v, err := e.convert(n.Layer, at)
 		if err != nil {
 			return nil, fmt.Errorf("layer %s: %w", n.Name, err)
 		}

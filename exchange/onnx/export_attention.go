@@ -11,7 +11,7 @@ import (
 )
 
 // projection multiplies with the axes of a timestep merged.
-func (e *exporter) projection(l *nn.Projection, at site) (*value, error) {
+func (e *exporter) projection(l *nn.Projection, at site) *value {
 	in, units := at.in[0], volume(l.OutputShape)
 	x, features := e.asLast(in), volume(in.shape[1:])
 	if len(in.shape) > 2 {
@@ -25,7 +25,7 @@ func (e *exporter) projection(l *nn.Projection, at site) (*value, error) {
 	if len(at.output) > 2 {
 		x = e.reshape(x, at.output...)
 	}
-	return &value{shape: at.output, last: x, mask: in.mask}, nil
+	return &value{shape: at.output, last: x, mask: in.mask}
 }
 
 // dotProductAttention computes with the heads as the leading axis:
@@ -33,15 +33,12 @@ func (e *exporter) projection(l *nn.Projection, at site) (*value, error) {
 //	q [batch, heads, queries, dim]   k [batch, groups, dim, keys]   v [batch, groups, keys, dim]
 //
 // Heads that share keys are adjacent, so stacking the queries of a group gives one matrix product per group.
-func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) (*value, error) {
+func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) *value {
 	query, keys, values := at.in[0], at.in[1], at.in[2]
 	steps, heads, dim := query.shape[0], query.shape[1], query.shape[2]
 	seen, groups, valueDim := values.shape[0], values.shape[1], values.shape[2]
-	transposed := func(x string, order ...int) string {
-		return e.node("Transpose", []string{x}, integers("perm", order...))
-	}
-	q := e.on("Mul", transposed(e.asLast(query), 0, 2, 1, 3), e.scalar(float32(1/math.Sqrt(float64(dim)))))
-	k, v := transposed(e.asLast(keys), 0, 2, 3, 1), transposed(e.asLast(values), 0, 2, 1, 3)
+	q := e.on("Mul", e.transpose(e.asLast(query), 0, 2, 1, 3), e.scalar(float32(1/math.Sqrt(float64(dim)))))
+	k, v := e.transpose(e.asLast(keys), 0, 2, 3, 1), e.transpose(e.asLast(values), 0, 2, 1, 3)
 	together := func(x string, width int) string { // the heads of a group
 		if groups == heads {
 			return x
@@ -56,7 +53,7 @@ func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) (*val
 	}
 	p := e.attentionWeights(apart(e.on("MatMul", together(q, dim), k), seen), l.UseCausalMask, steps, seen, cmp.Or(values.mask, keys.mask))
 	y := apart(e.on("MatMul", together(p, seen), v), valueDim)
-	return &value{shape: at.output, last: transposed(y, 0, 2, 1, 3), mask: query.mask}, nil
+	return &value{shape: at.output, last: e.transpose(y, 0, 2, 1, 3), mask: query.mask}
 }
 
 // attentionWeights applies the masks and softmax to the scores. Masked keys get weight 0, even if all keys of a query are masked.
@@ -92,7 +89,7 @@ func (e *exporter) attentionWeights(scores string, causal bool, queries, keys in
 
 // rotaryEmbedding computes x·cos + swapped·sin for x [batch, steps, heads, dim], where swapped has the two halves of each vector exchanged
 // and sin includes the sign. Layers with the same settings share the tables.
-func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) (*value, error) {
+func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) *value {
 	x, steps, dim := e.asLast(at.in[0]), at.output[0], at.output[2]
 	turns, half := make([]float32, steps*dim), dim/2
 	kernel.RotaryScaling(l.Scaling).Table(turns, dim, l.MaxWavelength)
@@ -116,5 +113,5 @@ func (e *exporter) rotaryEmbedding(l *nn.RotaryEmbedding, at site) (*value, erro
 	}
 	swapped := e.node("Gather", []string{x, e.ints(other...)}, integer("axis", 3))
 	y := e.on("Add", e.on("Mul", x, table("cos", cos)), e.on("Mul", swapped, table("sin", sin)))
-	return &value{shape: at.output, last: y, mask: at.in[0].mask}, nil
+	return &value{shape: at.output, last: y, mask: at.in[0].mask}
 }

@@ -12,17 +12,20 @@ import (
 // windowSpec describes a sliding window over the spatial axes: two for images, one for sequences.
 type windowSpec struct {
 	size, strides []int
-	dilation      []int // nil or 0 means 1
+	dilation      []int // 0 means 1
 	padding       string
 }
 
-// rate returns the dilation rate along an axis.
-func (f *windowSpec) rate(axis int) int {
-	if f.dilation == nil {
-		return 1
-	}
-	return max(f.dilation[axis], 1)
+func window1D(size, strides, dilation int, padding string) windowSpec {
+	return windowSpec{[]int{size}, []int{strides}, []int{dilation}, padding}
 }
+
+func window2D(size, strides, dilation nn.Pair, padding string) windowSpec {
+	return windowSpec{size[:], strides[:], dilation[:], padding}
+}
+
+// rate returns the dilation rate along an axis.
+func (f *windowSpec) rate(axis int) int { return max(f.dilation[axis], 1) }
 
 // samePadding returns Keras's "same" padding for an axis of a length and a window of an extent.
 func samePadding(length, extent, stride int) (before, after int) {
@@ -47,16 +50,6 @@ func (f *windowSpec) attributes(shape []int) []*attribute {
 	return attributes
 }
 
-func (e *exporter) conv1D(l *nn.Conv1D, at site) (*value, error) {
-	f := windowSpec{[]int{l.KernelSize}, []int{l.Strides}, []int{l.DilationRate}, l.Padding}
-	return e.convolution(f, l.Groups, l.Activation, at), nil
-}
-
-func (e *exporter) conv2D(l *nn.Conv2D, at site) (*value, error) {
-	f := windowSpec{l.KernelSize[:], l.Strides[:], l.DilationRate[:], l.Padding}
-	return e.convolution(f, l.Groups, l.Activation, at), nil
-}
-
 func (e *exporter) convolution(f windowSpec, groups int, activation string, at site) *value {
 	kernel, _ := e.tensor(at, "kernel")
 	attributes := f.attributes(at.in[0].shape)
@@ -67,20 +60,10 @@ func (e *exporter) convolution(f windowSpec, groups int, activation string, at s
 	return e.activate(&value{shape: at.output, first: x}, activation)
 }
 
-func (e *exporter) depthwiseConv2D(l *nn.DepthwiseConv2D, at site) (*value, error) {
-	f := windowSpec{l.KernelSize[:], l.Strides[:], l.DilationRate[:], l.Padding}
+func (e *exporter) depthwiseConv2D(l *nn.DepthwiseConv2D, at site) *value {
+	f := window2D(l.KernelSize, l.Strides, l.DilationRate, l.Padding)
 	x := e.depthwise(f, at, "kernel", e.constantOf(at, "bias"))
-	return e.activate(&value{shape: at.output, first: x}, l.Activation), nil
-}
-
-func (e *exporter) separableConv1D(l *nn.SeparableConv1D, at site) (*value, error) {
-	f := windowSpec{[]int{l.KernelSize}, []int{l.Strides}, []int{l.DilationRate}, l.Padding}
-	return e.separable(f, l.Activation, at), nil
-}
-
-func (e *exporter) separableConv2D(l *nn.SeparableConv2D, at site) (*value, error) {
-	f := windowSpec{l.KernelSize[:], l.Strides[:], l.DilationRate[:], l.Padding}
-	return e.separable(f, l.Activation, at), nil
+	return e.activate(&value{shape: at.output, first: x}, l.Activation)
 }
 
 func (e *exporter) separable(f windowSpec, activation string, at site) *value {
@@ -102,9 +85,9 @@ func (e *exporter) depthwise(f windowSpec, at site, what, bias string) string {
 
 // conv2DTranspose converts a layer whose kernel is [height, width, filters, channels]; ONNX expects [channels, filters, height,
 // width].
-func (e *exporter) conv2DTranspose(l *nn.Conv2DTranspose, at site) (*value, error) {
+func (e *exporter) conv2DTranspose(l *nn.Conv2DTranspose, at site) *value {
 	in, pads, more := at.in[0], make([]int, 4), make([]int, 2)
-	f := windowSpec{l.KernelSize[:], l.Strides[:], l.DilationRate[:], l.Padding}
+	f := window2D(l.KernelSize, l.Strides, l.DilationRate, l.Padding)
 	for i := range 2 {
 		all := (in.shape[i]-1)*l.Strides[i] + (l.KernelSize[i]-1)*f.rate(i) + 1
 		cut := max(0, all-at.output[i])
@@ -114,7 +97,7 @@ func (e *exporter) conv2DTranspose(l *nn.Conv2DTranspose, at site) (*value, erro
 	x := e.node("ConvTranspose", present(e.asFirst(in), e.filters(kernel), e.constantOf(at, "bias")),
 		integers("kernel_shape", l.KernelSize[:]...), integers("strides", l.Strides[:]...), integers("dilations", f.rate(0), f.rate(1)),
 		integers("pads", pads...), integers("output_padding", more...))
-	return e.activate(&value{shape: at.output, first: x}, l.Activation), nil
+	return e.activate(&value{shape: at.output, first: x}, l.Activation)
 }
 
 // filters adds a kernel [height, width, channels, filters] in ONNX's layout, [filters, channels, height, width], and returns its
@@ -125,29 +108,12 @@ func (e *exporter) filters(k checkpoint.Tensor) string {
 	return e.floats(k.Name, append([]int{f, c}, window...), ndarray.Permute(k.Data, []int{volume(window), c, f}, 2, 1, 0))
 }
 
-func (e *exporter) maxPooling1D(l *nn.MaxPooling1D, at site) (*value, error) {
-	return e.pooling("MaxPool", poolWindow1D(l.Pooling1D), at), nil
-}
-
-func (e *exporter) averagePooling1D(l *nn.AveragePooling1D, at site) (*value, error) {
-	return e.pooling("AveragePool", poolWindow1D(l.Pooling1D), at), nil
-}
-
-func (e *exporter) maxPooling2D(l *nn.MaxPooling2D, at site) (*value, error) {
-	return e.pooling("MaxPool", poolWindow2D(l.Pooling), at), nil
-}
-
-func (e *exporter) averagePooling2D(l *nn.AveragePooling2D, at site) (*value, error) {
-	return e.pooling("AveragePool", poolWindow2D(l.Pooling), at), nil
-}
-
 func poolWindow1D(p nn.Pooling1D) windowSpec {
-	return windowSpec{[]int{p.PoolSize}, []int{cmp.Or(p.Strides, p.PoolSize)}, nil, p.Padding}
+	return window1D(p.PoolSize, cmp.Or(p.Strides, p.PoolSize), 1, p.Padding)
 }
 
 func poolWindow2D(p nn.Pooling) windowSpec {
-	strides := cmp.Or(p.Strides, p.PoolSize)
-	return windowSpec{p.PoolSize[:], strides[:], nil, p.Padding}
+	return window2D(p.PoolSize, cmp.Or(p.Strides, p.PoolSize), nn.Pair{1, 1}, p.Padding)
 }
 
 // pooling appends a pooling operator. Padding is excluded from averages, which is the default of AveragePool.
@@ -155,20 +121,18 @@ func (e *exporter) pooling(op string, f windowSpec, at site) *value {
 	return &value{shape: at.output, first: e.node(op, []string{e.asFirst(at.in[0])}, f.attributes(at.in[0].shape)...)}
 }
 
-// globalPooling returns the conversion of a global pooling layer.
-func globalPooling[L nn.LayerSpec](op string) func(*exporter, L, site) (*value, error) {
-	return func(e *exporter, _ L, at site) (*value, error) {
-		return &value{shape: at.output, last: e.node("Flatten", []string{e.on(op, e.asFirst(at.in[0]))}, integer("axis", 1))}, nil
-	}
+// globalPooling appends a global pooling operator.
+func (e *exporter) globalPooling(op string, at site) *value {
+	return &value{shape: at.output, last: e.node("Flatten", []string{e.on(op, e.asFirst(at.in[0]))}, integer("axis", 1))}
 }
 
 // maskedAverage is the mean over the steps that are not padding.
-func (e *exporter) maskedAverage(l *nn.GlobalAveragePooling1D, at site) (*value, error) {
+func (e *exporter) maskedAverage(at site) *value {
 	in := at.in[0]
 	if in.mask == nil {
-		return globalPooling[*nn.GlobalAveragePooling1D]("GlobalAveragePool")(e, l, at)
+		return e.globalPooling("GlobalAveragePool", at)
 	}
 	steps := e.where(e.asLast(in), e.on("Unsqueeze", in.mask.steps, e.ints(2)))
 	sum := e.node("ReduceSum", []string{steps, e.ints(1)}, integer("keepdims", 0))
-	return &value{shape: at.output, last: e.on("Div", sum, e.cast(e.on("Max", in.mask.lengths, e.ints(1)), floatType))}, nil
+	return &value{shape: at.output, last: e.on("Div", sum, e.cast(e.on("Max", in.mask.lengths, e.ints(1)), floatType))}
 }

@@ -90,6 +90,16 @@ func (g *graph) cast(x string, to onnxpb.TensorProto_DataType) string {
 	return g.node("Cast", []string{x}, integer("to", int(to)))
 }
 
+// transpose reorders the axes of a value.
+func (g *graph) transpose(x string, axes ...int) string {
+	return g.node("Transpose", []string{x}, integers("perm", axes...))
+}
+
+// permute reorders the axes of each sample of a batch. They are counted from 1.
+func (g *graph) permute(x string, axes []int) string {
+	return g.transpose(x, append([]int{0}, axes...)...)
+}
+
 // reshape reshapes each sample of a batch.
 func (g *graph) reshape(x string, sample ...int) string {
 	return g.on("Reshape", x, g.ints(append([]int{-1}, sample...)...))

@@ -2,6 +2,7 @@ package onnx
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
@@ -9,18 +10,19 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-func (e *exporter) positionEmbedding(_ *nn.PositionEmbedding, at site) (*value, error) {
+// positionEmbedding adds the layer's position table, without its first skip rows.
+func (e *exporter) positionEmbedding(at site, skip int) *value {
 	table, _ := e.tensor(at, "embeddings")
-	return e.addPositions(at, table.Data), nil
+	return e.addPositions(at, table.Data[skip*at.output[1]:])
 }
 
-func (e *exporter) sinePositionEncoding(l *nn.SinePositionEncoding, at site) (*value, error) {
+func (e *exporter) sinePositionEncoding(l *nn.SinePositionEncoding, at site) *value {
 	table := make([]float32, at.output[0]*at.output[1])
 	kernel.SineTable(table, at.output[1], l.MaxWavelength)
-	return e.addPositions(at, table), nil
+	return e.addPositions(at, table)
 }
 
-func (e *exporter) tokenAndPositionEmbedding(l *nn.TokenAndPositionEmbedding, at site) (*value, error) {
+func (e *exporter) tokenAndPositionEmbedding(l *nn.TokenAndPositionEmbedding, at site) *value {
 	token, position := at, at
 	token.tensors += "/token_embedding"
 	position.tensors += "/position_embedding"
@@ -32,20 +34,33 @@ func (e *exporter) tokenAndPositionEmbedding(l *nn.TokenAndPositionEmbedding, at
 		segments = e.on("Gather", e.constantOf(token, "segment_embeddings"), e.on("Div", ids, size))
 		token.in = []*value{{shape: at.in[0].shape, ids: e.on("Mod", ids, size)}}
 	}
-	v, err := e.embedding(tokens, token)
-	if err != nil {
-		return nil, err
-	}
+	v := e.embedding(tokens, token)
 	if segments != "" {
 		v.last = e.on("Add", v.last, segments)
 	}
 	position.in = []*value{v}
-	table, _ := e.tensor(position, "embeddings")
-	return e.addPositions(position, table.Data[l.PositionOffset*l.EmbeddingDim:]), nil
+	return e.positionEmbedding(position, l.PositionOffset)
+}
+
+// patchPositionEmbedding pads the patches with a timestep of zeros and adds a constant: the layer's output for an input of zeros.
+func (e *exporter) patchPositionEmbedding(l *nn.PatchPositionEmbedding, at site) (*value, error) {
+	in, alone := at.in[0], nn.NewPatchPositionEmbedding()
+	alone.GridSize = l.GridSize
+	m, err := build(nn.Spec{Layers: []nn.LayerSpec{alone, nn.NewFlatten()}}, in.shape)
+	if err != nil {
+		return nil, err
+	}
+	token, _ := e.tensor(at, "class_token")
+	table, _ := e.tensor(at, "position_embedding")
+	zeros := &nn.Batch{N: 1, X: make([]float32, m.InputLen())}
+	added := m.NewPredictionWorkspace(1).Forward(slices.Concat(token.Data, table.Data), zeros, nn.Key{}, false)
+	patches := e.reshape(e.asLast(in), at.output[0]-1, at.output[1])
+	at.in = []*value{{shape: at.output, last: e.on("Pad", patches, e.ints(0, 1, 0, 0, 0, 0))}}
+	return e.addPositions(at, added), nil
 }
 
 // tokenPooling selects the first or last unmasked timestep, or the maximum of the unmasked timesteps.
-func (e *exporter) tokenPooling(l *nn.TokenPooling, at site) (*value, error) {
+func (e *exporter) tokenPooling(l *nn.TokenPooling, at site) *value {
 	in := at.in[0]
 	x, m := e.asLast(in), in.mask
 	switch {
@@ -64,7 +79,7 @@ func (e *exporter) tokenPooling(l *nn.TokenPooling, at site) (*value, error) {
 	if m != nil {
 		x = e.where(x, e.on("Min", m.lengths, e.ints(1)))
 	}
-	return &value{shape: at.output, last: x}, nil
+	return &value{shape: at.output, last: x}
 }
 
 // addPositions adds the first rows of a position table to each sequence.
@@ -75,12 +90,12 @@ func (e *exporter) addPositions(at site, table []float32) *value {
 }
 
 // reversed computes x·tableᵀ with the table of an embedding layer (tied weights).
-func (e *exporter) reversed(l *nn.Shared, at site) (*value, error) {
+func (e *exporter) reversed(l *nn.Shared, at site) *value {
 	at.tensors = at.tensors[:strings.LastIndexByte(at.tensors, '/')+1] + l.Layer
 	if _, ok := e.tensor(at, "embeddings"); !ok {
 		at.tensors += "/token_embedding"
 	}
 	in := at.in[0]
-	table := e.node("Transpose", []string{e.constantOf(at, "embeddings")}, integers("perm", 1, 0))
-	return &value{shape: at.output, last: e.on("MatMul", e.asLast(in), table), mask: in.mask}, nil
+	table := e.transpose(e.constantOf(at, "embeddings"), 1, 0)
+	return &value{shape: at.output, last: e.on("MatMul", e.asLast(in), table), mask: in.mask}
 }

@@ -18,7 +18,7 @@ type mask struct {
 	order   string // [batch, time, 1], int64: step indices, padding last; "" until a layer needs it
 }
 
-func (e *exporter) embedding(l *nn.Embedding, at site) (*value, error) {
+func (e *exporter) embedding(l *nn.Embedding, at site) *value {
 	ids := e.asIDs(at.in[0])
 	out := &value{shape: at.output, last: e.on("Gather", e.constantOf(at, "embeddings"), ids)}
 	if l.MaskZero {
@@ -26,16 +26,10 @@ func (e *exporter) embedding(l *nn.Embedding, at site) (*value, error) {
 		if l.PaddingID != 0 {
 			distance = e.on("Abs", e.on("Sub", ids, e.ints(l.PaddingID)))
 		}
-		out.mask = e.maskOf(e.on("Min", distance, e.ints(1)), at.output[0])
+		steps := e.on("Min", distance, e.ints(1))
+		out.mask = &mask{steps: steps, time: at.output[0], lengths: e.on("ReduceSum", steps, e.ints(1))}
 	}
-	return out, nil
-}
-
-// maskOf returns the mask for a tensor of ones and zeros.
-func (g *graph) maskOf(steps string, time int) *mask {
-	m := &mask{steps: steps, time: time}
-	m.lengths = g.on("ReduceSum", steps, g.ints(1))
-	return m
+	return out
 }
 
 // orderOf returns mask.order.
@@ -68,12 +62,12 @@ type cell struct {
 	attributes    []*attribute
 }
 
-func (e *exporter) lstm(l *nn.LSTM, at site) (*value, error) {
-	return e.run(e.lstmCell(l, at), at.in[0], false), nil
-}
-
-func (e *exporter) gru(l *nn.GRU, at site) (*value, error) {
-	return e.run(e.gruCell(l, at), at.in[0], false), nil
+// cellOf converts an LSTM or a GRU.
+func (e *exporter) cellOf(l nn.LayerSpec, at site) cell {
+	if lstm, ok := l.(*nn.LSTM); ok {
+		return e.lstmCell(lstm, at)
+	}
+	return e.gruCell(l.(*nn.GRU), at)
 }
 
 // lstmCell converts an LSTM. The gate order is i, f, g, o in dlnode and i, o, f, g in ONNX.
@@ -128,7 +122,7 @@ func (e *exporter) run(c cell, in *value, reverse bool) *value {
 	if reverse {
 		attributes = append(attributes, str("direction", "reverse"))
 	}
-	x = e.node("Transpose", []string{x}, integers("perm", 1, 0, 2))
+	x = e.transpose(x, 1, 0, 2)
 	y := e.nodeOf(2, c.op, present(append([]string{x}, append(c.inputs, lengths)...)...), attributes...)
 	if !c.sequences {
 		last := e.on("Squeeze", y[1], e.ints(0))
@@ -137,7 +131,7 @@ func (e *exporter) run(c cell, in *value, reverse bool) *value {
 		}
 		return &value{shape: []int{c.units}, last: last}
 	}
-	all := e.node("Transpose", []string{e.on("Squeeze", y[0], e.ints(1))}, integers("perm", 1, 0, 2))
+	all := e.transpose(e.on("Squeeze", y[0], e.ints(1)), 1, 0, 2)
 	if m != nil {
 		all = e.scatter(all, m, reverse)
 		if c.zeroAtPadding {
@@ -168,25 +162,19 @@ func (g *graph) scatter(y string, m *mask, reverse bool) string {
 	return g.where(g.at(y, g.on("Unsqueeze", index, last)), g.on("Unsqueeze", some, last))
 }
 
-func (e *exporter) bidirectional(l *nn.Bidirectional, at site) (*value, error) {
+func (e *exporter) bidirectional(l *nn.Bidirectional, at site) *value {
 	var branches []*value
 	for i, way := range []string{"/forward_", "/backward_"} {
 		one := at
 		one.tensors = e.layerPath(at.tensors + way)
-		var c cell
-		switch inner := l.Layer.(type) {
-		case *nn.LSTM:
-			c = e.lstmCell(inner, one)
-		case *nn.GRU:
-			c = e.gruCell(inner, one)
-		}
+		c := e.cellOf(l.Layer, one)
 		c.zeroAtPadding = e.zeroAtPadding
 		branches = append(branches, e.run(c, at.in[0], i == 1))
 	}
 	if l.MergeMode == "sum" {
-		return e.join("Sum", branches, at.output), nil
+		return e.join("Sum", branches, at.output)
 	}
-	return e.concatenate(branches, at.output), nil
+	return e.concatenate(branches, at.output)
 }
 
 // layerPath returns the layer path of the first tensor whose name starts with prefix.

@@ -22,12 +22,49 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata/graphs.txt")
 
+// everyLayer has each kind of layer at least once, in models that still lack their last layers.
+var everyLayer = []struct {
+	input  []int
+	layers string
+}{
+	{[]int{8, 8, 3}, `rescaling: {scale: 2}, normalization: {mean: 1, variance: 2}, zero_padding2d: {padding: 1}, cropping2d: {cropping: 1},
+		conv2d: {filters: 4, kernel_size: 3, padding: same, dilation_rate: 2}, batch_normalization, prelu, depthwise_conv2d: {kernel_size: 2},
+		separable_conv2d: {filters: 4, kernel_size: 2}, max_pooling2d, up_sampling2d, average_pooling2d: {pool_size: 3, strides: 1},
+		conv2d_transpose: {filters: 4, kernel_size: 3, strides: 2}, spatial_dropout2d: {rate: 0.1}, leaky_relu: {name: a},
+		global_max_pooling2d: {name: b}, global_average_pooling2d: {inputs: [a], name: c}, add: {inputs: [b, c], name: d},
+		subtract: {inputs: [d, b], name: e}, multiply: {inputs: [e, b], name: f}, average: {inputs: [f, b], name: g},
+		maximum: {inputs: [g, b], name: h}, concat: {inputs: [h, b]}, repeat_vector: {n: 2}, permute: {dims: [2, 1]}, global_max_pooling1d`},
+	{[]int{12}, `embedding: {input_dim: 9, output_dim: 4}, position_embedding: {sequence_length: 12}, sine_position_encoding, zero_padding1d: {padding: 1},
+		cropping1d: {cropping: 1}, conv1d: {filters: 4, kernel_size: 2, dilation_rate: 2}, separable_conv1d: {filters: 4, kernel_size: 2},
+		max_pooling1d, up_sampling1d, average_pooling1d, lstm: {units: 2, return_sequences: true}, gru: {units: 2, return_sequences: true},
+		bidirectional: {layer: {lstm: {units: 2, return_sequences: true}}}, dropout: {rate: 0.1}, gelu, global_average_pooling1d`},
+	{[]int{5}, `token_and_position_embedding: {vocabulary_size: 9, sequence_length: 8, embedding_dim: 4, position_offset: 2, mask_zero: true, name: a},
+		transformer_decoder: {intermediate_dim: 8, num_heads: 2, rotary: 10000, normalization: rms_normalization}, shared: {layer: a, reverse: true},
+		token_pooling: {mode: last}`},
+	{[]int{2, 2, 4}, `patch_position_embedding, layer_normalization, layer_scale, reshape: {target_shape: [4, 5]}, flatten`},
+}
+
 // Layers and activations are added to package nn. Those that ONNX has no operators for need a function that says so.
 func TestEveryLayerHasAConversion(t *testing.T) {
+	exported := []string{"block", "multi_head_attention", "residual", "transformer_decoder", "transformer_encoder"} // as their parts
+	for _, c := range everyLayer {
+		snap := snapshotOf(t, "data: {synthetic: {samples: 9}}\nloss: mse\nmodel: ["+c.layers+", dense: {units: 1}]", c.input, nil)
+		mustExport(t, snap, Options{Input: c.input})
+		spec, _, err := network(snap, c.input)
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes, _, err := spec.Graph(c.input)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes[1:] {
+			exported = append(exported, n.Layer.Kind())
+		}
+	}
 	for _, kind := range nn.LayerKinds() {
-		composed := slices.Contains([]string{"block", "multi_head_attention", "residual", "transformer_decoder", "transformer_encoder"}, kind)
-		if conversions[kind] == nil && !composed {
-			t.Errorf("layer %s: add a line to conversions in layers.go, and run bench/onnx", kind)
+		if !slices.Contains(exported, kind) {
+			t.Errorf("layer %s: add it to everyLayer and to convert in layers.go, and run bench/onnx", kind)
 		}
 	}
 	for _, function := range nn.Activations() {

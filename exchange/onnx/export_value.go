@@ -22,11 +22,7 @@ func (g *graph) asLast(v *value) string {
 	switch {
 	case v.last != "":
 	case v.first != "":
-		order := []int{0}
-		for i := range v.shape[1:] {
-			order = append(order, i+2)
-		}
-		v.last = g.node("Transpose", []string{v.first}, integers("perm", append(order, 1)...))
+		v.last = g.permute(v.first, toBack(len(v.shape)))
 	default:
 		v.last = g.cast(v.ids, onnxpb.TensorProto_FLOAT)
 	}
@@ -39,11 +35,7 @@ func (g *graph) asFirst(v *value) string {
 		return g.asLast(v)
 	}
 	if v.first == "" {
-		order := []int{0, len(v.shape)}
-		for i := range v.shape[1:] {
-			order = append(order, i+1)
-		}
-		v.first = g.node("Transpose", []string{g.asLast(v)}, integers("perm", order...))
+		v.first = g.permute(g.asLast(v), toFront(len(v.shape)))
 	}
 	return v.first
 }

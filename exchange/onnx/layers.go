@@ -1,131 +1,184 @@
 package onnx
 
 import (
+	"fmt"
+
 	"github.com/dlnode/dlnode/nn"
 )
 
-// conversion appends the operators of a layer.
-type conversion func(e *exporter, l nn.LayerSpec, at site) (*value, error)
+// convert appends the operators of a primitive layer, see [nn.Spec.Graph], and returns its output.
+func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
+	in := at.in[0]
+	switch l := layer.(type) {
+	case *nn.Dense:
+		v = e.dense(l, at)
+	case *nn.Shared:
+		v = e.reversed(l, at)
+	case *nn.Dropout, *nn.SpatialDropout2D: // the identity during inference
+		v = in
 
-// conversions maps each kind of primitive layer to its conversion: see [nn.Spec.Graph].
-var conversions = map[string]conversion{
-	"activation":                   of((*exporter).activation),
-	"add":                          of(joining[*nn.Add]("Sum")),
-	"average":                      of(joining[*nn.Average]("Mean")),
-	"average_pooling1d":            of((*exporter).averagePooling1D),
-	"average_pooling2d":            of((*exporter).averagePooling2D),
-	"batch_normalization":          of((*exporter).batchNormalization),
-	"bidirectional":                of((*exporter).bidirectional),
-	"concat":                       of((*exporter).concat),
-	"conv1d":                       of((*exporter).conv1D),
-	"conv2d":                       of((*exporter).conv2D),
-	"conv2d_transpose":             of((*exporter).conv2DTranspose),
-	"cropping1d":                   of((*exporter).cropping1D),
-	"cropping2d":                   of((*exporter).cropping2D),
-	"dense":                        of((*exporter).dense),
-	"depthwise_conv2d":             of((*exporter).depthwiseConv2D),
-	"dot_product_attention":        of((*exporter).dotProductAttention),
-	"dropout":                      of(same[*nn.Dropout]),
-	"embedding":                    of((*exporter).embedding),
-	"flatten":                      of((*exporter).flatten),
-	"global_average_pooling1d":     of((*exporter).maskedAverage),
-	"global_average_pooling2d":     of(globalPooling[*nn.GlobalAveragePooling2D]("GlobalAveragePool")),
-	"global_max_pooling1d":         of(globalPooling[*nn.GlobalMaxPooling1D]("GlobalMaxPool")),
-	"global_max_pooling2d":         of(globalPooling[*nn.GlobalMaxPooling2D]("GlobalMaxPool")),
-	"gru":                          of((*exporter).gru),
-	"layer_normalization":          of((*exporter).layerNormalization),
-	"layer_scale":                  of((*exporter).layerScale),
-	"leaky_relu":                   of((*exporter).leakyReLU),
-	"lstm":                         of((*exporter).lstm),
-	"max_pooling1d":                of((*exporter).maxPooling1D),
-	"max_pooling2d":                of((*exporter).maxPooling2D),
-	"maximum":                      of(joining[*nn.Maximum]("Max")),
-	"multiply":                     of(joining[*nn.Multiply]("Mul")),
-	"normalization":                of((*exporter).normalization),
-	"patch_position_embedding":     of((*exporter).patchPositionEmbedding),
-	"permute":                      of((*exporter).permute),
-	"position_embedding":           of((*exporter).positionEmbedding),
-	"prelu":                        of((*exporter).prelu),
-	"projection":                   of((*exporter).projection),
-	"repeat_vector":                of((*exporter).repeatVector),
-	"rescaling":                    of((*exporter).rescaling),
-	"reshape":                      of((*exporter).reshaped),
-	"rms_normalization":            of((*exporter).rmsNormalization),
-	"rotary_embedding":             of((*exporter).rotaryEmbedding),
-	"separable_conv1d":             of((*exporter).separableConv1D),
-	"separable_conv2d":             of((*exporter).separableConv2D),
-	"shared":                       of((*exporter).reversed),
-	"sine_position_encoding":       of((*exporter).sinePositionEncoding),
-	"spatial_dropout2d":            of(same[*nn.SpatialDropout2D]),
-	"subtract":                     of(joining[*nn.Subtract]("Sub")),
-	"token_and_position_embedding": of((*exporter).tokenAndPositionEmbedding),
-	"token_pooling":                of((*exporter).tokenPooling),
-	"up_sampling1d":                of((*exporter).upSampling1D),
-	"up_sampling2d":                of((*exporter).upSampling2D),
-	"zero_padding1d":               of((*exporter).zeroPadding1D),
-	"zero_padding2d":               of((*exporter).zeroPadding2D),
+	// Activations and normalizations.
+	case *nn.Activation:
+		v = e.activate(in, l.Function)
+	case *nn.LeakyReLU:
+		v = e.each(in, func(x string) string { return e.node("LeakyRelu", []string{x}, number("alpha", l.NegativeSlope)) })
+	case *nn.PReLU:
+		v = e.withTensor("PRelu", at, "alpha")
+	case *nn.LayerScale:
+		v = e.withTensor("Mul", at, "gamma")
+	case *nn.Rescaling:
+		v = e.columnwise(in, "Mul", l.Scale, "Add", l.Offset)
+	case *nn.Normalization:
+		v = e.normalization(l, at)
+	case *nn.BatchNormalization:
+		v = e.batchNormalization(l, at)
+	case *nn.LayerNormalization:
+		v = e.layerNormalization(l, at)
+	case *nn.RMSNormalization:
+		v = e.rmsNormalization(l, at)
+
+	// Merges.
+	case *nn.Add:
+		v = e.join("Sum", at.in, at.output)
+	case *nn.Subtract:
+		v = e.join("Sub", at.in, at.output)
+	case *nn.Multiply:
+		v = e.join("Mul", at.in, at.output)
+	case *nn.Average:
+		v = e.join("Mean", at.in, at.output)
+	case *nn.Maximum:
+		v = e.join("Max", at.in, at.output)
+	case *nn.Concat:
+		v = e.concatenate(at.in, at.output)
+
+	// Shapes.
+	case *nn.Flatten:
+		v = e.flat(in)
+	case *nn.Reshape:
+		v = &value{shape: at.output, last: e.reshape(e.asLast(in), at.output...)}
+	case *nn.Permute:
+		v = &value{shape: at.output, last: e.permute(e.asLast(in), l.Dims)}
+	case *nn.RepeatVector:
+		v = e.repeatVector(l, at)
+	case *nn.ZeroPadding1D:
+		v = e.zeroPadded(at, l.Padding)
+	case *nn.ZeroPadding2D:
+		v = e.zeroPadded(at, l.Padding[:]...)
+	case *nn.Cropping1D:
+		v = e.cut(at, l.Cropping)
+	case *nn.Cropping2D:
+		v = e.cut(at, l.Cropping[:]...)
+	case *nn.UpSampling1D:
+		v = e.upsampled(at, "nearest", l.Size)
+	case *nn.UpSampling2D:
+		v = e.upsampled(at, l.Interpolation, l.Size[:]...)
+
+	// Convolutions and pooling.
+	case *nn.Conv1D:
+		v = e.convolution(window1D(l.KernelSize, l.Strides, l.DilationRate, l.Padding), l.Groups, l.Activation, at)
+	case *nn.Conv2D:
+		v = e.convolution(window2D(l.KernelSize, l.Strides, l.DilationRate, l.Padding), l.Groups, l.Activation, at)
+	case *nn.SeparableConv1D:
+		v = e.separable(window1D(l.KernelSize, l.Strides, l.DilationRate, l.Padding), l.Activation, at)
+	case *nn.SeparableConv2D:
+		v = e.separable(window2D(l.KernelSize, l.Strides, l.DilationRate, l.Padding), l.Activation, at)
+	case *nn.DepthwiseConv2D:
+		v = e.depthwiseConv2D(l, at)
+	case *nn.Conv2DTranspose:
+		v = e.conv2DTranspose(l, at)
+	case *nn.MaxPooling1D:
+		v = e.pooling("MaxPool", poolWindow1D(l.Pooling1D), at)
+	case *nn.MaxPooling2D:
+		v = e.pooling("MaxPool", poolWindow2D(l.Pooling), at)
+	case *nn.AveragePooling1D:
+		v = e.pooling("AveragePool", poolWindow1D(l.Pooling1D), at)
+	case *nn.AveragePooling2D:
+		v = e.pooling("AveragePool", poolWindow2D(l.Pooling), at)
+	case *nn.GlobalMaxPooling1D, *nn.GlobalMaxPooling2D:
+		v = e.globalPooling("GlobalMaxPool", at)
+	case *nn.GlobalAveragePooling1D:
+		v = e.maskedAverage(at)
+	case *nn.GlobalAveragePooling2D:
+		v = e.globalPooling("GlobalAveragePool", at)
+
+	// Sequences.
+	case *nn.Embedding:
+		v = e.embedding(l, at)
+	case *nn.LSTM, *nn.GRU:
+		v = e.run(e.cellOf(l, at), in, false)
+	case *nn.Bidirectional:
+		v = e.bidirectional(l, at)
+	case *nn.PositionEmbedding:
+		v = e.positionEmbedding(at, 0)
+	case *nn.SinePositionEncoding:
+		v = e.sinePositionEncoding(l, at)
+	case *nn.TokenAndPositionEmbedding:
+		v = e.tokenAndPositionEmbedding(l, at)
+	case *nn.PatchPositionEmbedding:
+		v, err = e.patchPositionEmbedding(l, at)
+	case *nn.RotaryEmbedding:
+		v = e.rotaryEmbedding(l, at)
+	case *nn.Projection:
+		v = e.projection(l, at)
+	case *nn.DotProductAttention:
+		v = e.dotProductAttention(l, at)
+	case *nn.TokenPooling:
+		v = e.tokenPooling(l, at)
+
+	default:
+		err = fmt.Errorf("%s can't be exported", l.Kind())
+	}
+	return v, err
 }
 
-// of adapts a function for one layer type to a conversion.
-func of[L nn.LayerSpec](f func(e *exporter, l L, at site) (*value, error)) conversion {
-	return func(e *exporter, l nn.LayerSpec, at site) (*value, error) { return f(e, l.(L), at) }
+// withTensor applies an elementwise operator to the input and a tensor of the layer.
+func (e *exporter) withTensor(op string, at site, what string) *value {
+	in := at.in[0]
+	return &value{shape: in.shape, last: e.on(op, e.asLast(in), e.constantOf(at, what)), mask: in.mask}
 }
 
-// same converts a layer that is the identity during inference.
-func same[L nn.LayerSpec](_ *exporter, _ L, at site) (*value, error) { return at.in[0], nil }
-
-func (e *exporter) activation(l *nn.Activation, at site) (*value, error) {
-	return e.activate(at.in[0], l.Function), nil
-}
-
-func (e *exporter) flatten(_ *nn.Flatten, at site) (*value, error) { return e.flat(at.in[0]), nil }
-
-func (e *exporter) reshaped(_ *nn.Reshape, at site) (*value, error) {
-	return &value{shape: at.output, last: e.reshape(e.asLast(at.in[0]), at.output...)}, nil
-}
-
-func (e *exporter) dense(l *nn.Dense, at site) (*value, error) {
+func (e *exporter) dense(l *nn.Dense, at site) *value {
 	in, kernel, bias := at.in[0], e.constantOf(at, "kernel"), e.constantOf(at, "bias")
 	if len(in.shape) == 1 {
-		return e.activate(&value{shape: at.output, last: e.node("Gemm", present(e.asLast(in), kernel, bias))}, l.Activation), nil
+		return e.activate(&value{shape: at.output, last: e.node("Gemm", present(e.asLast(in), kernel, bias))}, l.Activation)
 	}
 	x := e.on("MatMul", e.asLast(in), kernel)
 	if bias != "" {
 		x = e.on("Add", x, bias)
 	}
-	return e.activate(&value{shape: at.output, last: x, mask: in.mask}, l.Activation), nil
+	return e.activate(&value{shape: at.output, last: x, mask: in.mask}, l.Activation)
 }
 
-func (e *exporter) batchNormalization(l *nn.BatchNormalization, at site) (*value, error) {
+func (e *exporter) batchNormalization(l *nn.BatchNormalization, at site) *value {
 	in := at.in[0]
 	c := in.shape[len(in.shape)-1]
 	x := e.node("BatchNormalization", []string{e.asFirst(in), e.vectorOf(at, "gamma", c, 1), e.vectorOf(at, "beta", c, 0),
 		e.constantOf(at, "moving_mean"), e.constantOf(at, "moving_variance")}, number("epsilon", l.Epsilon))
 	if len(in.shape) == 1 {
-		return &value{shape: in.shape, last: x}, nil
+		return &value{shape: in.shape, last: x}
 	}
-	return &value{shape: in.shape, first: x}, nil
+	return &value{shape: in.shape, first: x}
 }
 
-func (e *exporter) layerNormalization(l *nn.LayerNormalization, at site) (*value, error) {
+func (e *exporter) layerNormalization(l *nn.LayerNormalization, at site) *value {
 	in := at.in[0]
 	x, gamma, beta := e.asLast(in), e.vectorOf(at, "gamma", in.shape[len(in.shape)-1], 1), e.constantOf(at, "beta")
 	out := &value{shape: in.shape, mask: in.mask}
 	if e.opset >= 17 {
 		out.last = e.node("LayerNormalization", present(x, gamma, beta), integer("axis", -1), number("epsilon", l.Epsilon))
-		return out, nil
+		return out
 	}
 	d := e.on("Sub", x, e.mean(x))
 	out.last = e.on("Mul", e.divideByRMS(d, l.Epsilon), gamma)
 	if beta != "" {
 		out.last = e.on("Add", out.last, beta)
 	}
-	return out, nil
+	return out
 }
 
-func (e *exporter) rmsNormalization(l *nn.RMSNormalization, at site) (*value, error) {
+func (e *exporter) rmsNormalization(l *nn.RMSNormalization, at site) *value {
 	in := at.in[0]
-	return &value{shape: in.shape, last: e.on("Mul", e.divideByRMS(e.asLast(in), l.Epsilon), e.constantOf(at, "scale")), mask: in.mask}, nil
+	return &value{shape: in.shape, last: e.on("Mul", e.divideByRMS(e.asLast(in), l.Epsilon), e.constantOf(at, "scale")), mask: in.mask}
 }
 
 // divideByRMS divides x by its root mean square along the last axis.
@@ -139,11 +192,6 @@ func (e *exporter) mean(x string) string {
 		return e.on("ReduceMean", x, e.ints(-1))
 	}
 	return e.node("ReduceMean", []string{x}, integers("axes", -1))
-}
-
-// joining returns the conversion of an elementwise merge layer.
-func joining[L nn.LayerSpec](op string) func(*exporter, L, site) (*value, error) {
-	return func(e *exporter, _ L, at site) (*value, error) { return e.join(op, at.in, at.output), nil }
 }
 
 func (e *exporter) join(op string, values []*value, shape []int) *value {
@@ -167,8 +215,4 @@ func (e *exporter) concatenate(values []*value, shape []int) *value {
 	return e.joined(values, shape, func(names []string, axis int) string {
 		return e.node("Concat", names, integer("axis", axis))
 	})
-}
-
-func (e *exporter) concat(_ *nn.Concat, at site) (*value, error) {
-	return e.concatenate(at.in, at.output), nil
 }
