@@ -263,7 +263,7 @@ func (r *importer) node(p *onnxpb.NodeProto) error {
 	if out == nil && err == nil {
 		out, err = operators[p.OpType](r, n)
 	}
-	if err != nil {
+	if err := cmp.Or(n.err, err); err != nil {
 		return err
 	}
 	for _, a := range p.Attribute {

@@ -89,9 +89,9 @@ func (r *importer) withConstant(n *node) (x *term, c []float32, err error) {
 	if x, err = n.samples(1 - i); err != nil {
 		return nil, nil, err
 	}
-	c, shape, err := n.constant(i)
-	if err != nil || len(c) == 1 {
-		return r.settled(x), c, err
+	c, shape := n.constant(i)
+	if n.err != nil || len(c) == 1 {
+		return r.settled(x), c, n.err
 	}
 	if x.order == viewed {
 		x = r.arranged(x, orderFor(shape[len(shape)-1] > 1))

@@ -57,16 +57,8 @@ func (r *importer) windows(n *node, x *term, size []int, outside border) (f wind
 	if len(size) != axes {
 		return f, fmt.Errorf("input shape %v does not match a kernel with %d dimensions", x.dims(), len(size))
 	}
-	if f.strides, err = n.sizes("strides", axes, 1); err != nil {
-		return f, err
-	}
-	if f.dilation, err = n.sizes("dilations", axes, 1); err != nil {
-		return f, err
-	}
-	pads, err := n.sizes("pads", 2*axes, 0)
-	if err != nil {
-		return f, err
-	}
+	f.strides, f.dilation = n.sizes("strides", axes, 1), n.sizes("dilations", axes, 1)
+	pads := n.sizes("pads", 2*axes, 0)
 	usual := f.same()
 	switch auto := n.str("auto_pad", "NOTSET"); auto {
 	case "NOTSET", "":
@@ -155,10 +147,7 @@ func (r *importer) zeroPadded(x *term, n *node, pads []int) *term {
 }
 
 func (r *importer) conv(n *node, x *term) (*term, error) {
-	w, shape, err := n.constant(1)
-	if err != nil {
-		return nil, err
-	}
+	w, shape := n.constant(1)
 	if len(shape) != 3 && len(shape) != 4 || len(w) == 0 {
 		return nil, fmt.Errorf("weights must have shape [filters, channels, height, width] or [filters, channels, steps], got %v", shape)
 	}
@@ -246,12 +235,8 @@ func (r *importer) averagePool(n *node, x *term) (*term, error) {
 	return r.pooling(&nn.AveragePooling2D{Pooling: f.pooling()}, n, f), nil
 }
 
-func (r *importer) pool(n *node, x *term, outside border) (f window, err error) {
-	size, err := n.sizes("kernel_shape", len(x.dims())-1, 1)
-	if err != nil {
-		return f, err
-	}
-	f, err = r.windows(n, x, size, outside)
+func (r *importer) pool(n *node, x *term, outside border) (window, error) {
+	f, err := r.windows(n, x, n.sizes("kernel_shape", len(x.dims())-1, 1), outside)
 	if err == nil && slices.Max(f.dilation) > 1 {
 		err = fmt.Errorf("dilated pooling is not supported, got dilations %v", f.dilation)
 	}
@@ -304,10 +289,7 @@ func pointOf(x *term) order {
 
 // reduced imports a reduction over all spatial axes as global pooling.
 func (r *importer) reduced(n *node, x *term, how [2]func() nn.LayerSpec) (*term, error) {
-	axes, err := n.axes(1, 1+len(x.dims()))
-	if err != nil {
-		return nil, err
-	}
+	axes := n.axes(1, 1+len(x.dims()))
 	keep := n.integer("keepdims", 1) != 0
 	n.integer("noop_with_empty_axes", 0)
 	rank := len(x.dims())
@@ -335,18 +317,14 @@ func orderFor(spatial bool) order {
 }
 
 // pad imports the zero padding of images or sequences.
-func (r *importer) pad(n *node, x *term) (_ *term, err error) {
+func (r *importer) pad(n *node, x *term) (*term, error) {
 	var pads []int
 	if a := n.attribute("pads"); a != nil {
 		pads = toInts(a.Ints)
-	} else if pads, err = n.list(1); err != nil {
-		return nil, err
+	} else {
+		pads = n.list(1)
 	}
-	value, err := n.scalar(2, "value", 0)
-	if err != nil {
-		return nil, err
-	}
-	mode := n.str("mode", "constant")
+	value, mode := n.scalar(2, "value", 0), n.str("mode", "constant")
 	if mode != "constant" || value != 0 || n.has(3) {
 		return nil, fmt.Errorf("unsupported mode %s with value %v: only zero padding of the spatial axes is supported", mode, value)
 	}

@@ -170,10 +170,7 @@ func sliced(_ *node, in []array) (array, error) {
 		return array{}, errors.New("starts and ends must be inputs")
 	}
 	x, starts, ends := in[0], in[1].data, in[2].data
-	axes, steps := make([]int, len(starts)), slices.Repeat([]int{1}, len(starts))
-	for i := range axes {
-		axes[i] = i
-	}
+	axes, steps := span(0, len(starts)-1), slices.Repeat([]int{1}, len(starts))
 	if len(in) > 3 {
 		axes = in[3].data
 	}

@@ -1,10 +1,6 @@
 package onnx
 
-import (
-	"slices"
-
-	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
-)
+import "slices"
 
 // A file does not record which input axis holds the channels. It is inferred from the first operator that distinguishes the axes.
 
@@ -41,7 +37,10 @@ func (r *importer) layoutOf(input string, rank int) layout {
 		case "AveragePool", "BatchNormalization", "Conv", "ConvTranspose", "GlobalAveragePool", "GlobalMaxPool", "MaxPool", "Resize":
 			return front
 		case "Transpose":
-			return before(n)
+			if slices.Equal(inspect(n).attribute("perm").GetInts(), []int64{0, 2, 3, 1}) {
+				return front
+			}
+			return back
 		case "MatMul":
 			return back
 		case "Concat":
@@ -59,14 +58,4 @@ func (r *importer) layoutOf(input string, rank int) layout {
 		}
 	}
 	return unknownLayout
-}
-
-// before returns the layout of the input of a Transpose node.
-func before(n *onnxpb.NodeProto) layout {
-	for _, a := range n.Attribute {
-		if a.Name == "perm" && slices.Equal(a.Ints, []int64{0, 2, 3, 1}) {
-			return front
-		}
-	}
-	return back
 }

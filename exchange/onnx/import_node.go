@@ -1,20 +1,27 @@
 package onnx
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // node is a node being converted. It records which attributes were read, since an unread one may change the operator's meaning.
+//
+// The methods that read sizes and constants return no error. They record the first one, which takes precedence over the result of the
+// conversion, and return their default or nil.
 type node struct {
 	*onnxpb.NodeProto
 	r    *importer
 	read map[string]bool
+	err  error
 }
+
+// fail records an error, unless there already is one.
+func (n *node) fail(err error) { n.err = cmp.Or(n.err, err) }
 
 // inspect returns a node for reading attributes before the conversion.
 func inspect(p *onnxpb.NodeProto) *node { return &node{NodeProto: p, read: map[string]bool{}} }
@@ -54,15 +61,15 @@ func (n *node) str(name, fallback string) string {
 const maxWindow = 1 << 12
 
 // sizes returns an attribute with count integers between least and maxWindow. The default is least.
-func (n *node) sizes(name string, count, least int) ([]int, error) {
-	a := n.attribute(name)
-	if a == nil {
-		return slices.Repeat([]int{least}, count), nil
+func (n *node) sizes(name string, count, least int) []int {
+	switch a := n.attribute(name); {
+	case a == nil:
+	case len(a.Ints) != count || slices.Min(a.Ints) < int64(least) || slices.Max(a.Ints) > maxWindow:
+		n.fail(fmt.Errorf("%s is %v, expected %d integers between %d and %d", name, a.Ints, count, least, maxWindow))
+	default:
+		return toInts(a.Ints)
 	}
-	if len(a.Ints) != count || slices.Min(a.Ints) < int64(least) || slices.Max(a.Ints) > maxWindow {
-		return nil, fmt.Errorf("%s is %v, expected %d integers between %d and %d", name, a.Ints, count, least, maxWindow)
-	}
-	return toInts(a.Ints), nil
+	return slices.Repeat([]int{least}, count)
 }
 
 func toInts(list []int64) []int {
@@ -71,14 +78,6 @@ func toInts(list []int64) []int {
 		out[i] = int(v)
 	}
 	return out
-}
-
-func (n *node) pair(name string) (nn.Pair, error) {
-	v, err := n.sizes(name, 2, 1)
-	if err != nil {
-		return nn.Pair{}, err
-	}
-	return nn.Pair(v), nil
 }
 
 // has reports whether input i is present.
@@ -127,26 +126,39 @@ func (n *node) isLast() bool {
 // isConstant reports whether an input is a constant.
 func (n *node) isConstant(i int) bool { return n.has(i) && n.r.terms[n.Input[i]].constant != nil }
 
-// constant returns the elements and the shape of a constant input.
-func (n *node) constant(i int) ([]float32, []int, error) {
+// readConstant returns the result of read for input i, which must be a constant. It reads nothing once the node has failed.
+func readConstant[T any](n *node, i int, read func(*onnxpb.TensorProto) ([]T, error)) []T {
 	t, err := n.term(i)
+	if err == nil && t.constant == nil {
+		err = fmt.Errorf("input %d must be a constant", i)
+	}
+	if n.fail(err); n.err != nil {
+		return nil
+	}
+	v, err := read(t.constant)
 	if err != nil {
-		return nil, nil, err
+		n.fail(fmt.Errorf("constant %q: %w", n.Input[i], err))
+		return nil
 	}
-	if t.constant == nil {
-		return nil, nil, fmt.Errorf("input %d must be a constant", i)
+	return v
+}
+
+// constant returns the elements and the shape of a constant input.
+func (n *node) constant(i int) ([]float32, []int) {
+	v := readConstant(n, i, func(c *onnxpb.TensorProto) ([]float32, error) {
+		v, err := c.Floats(n.r.files)
+		if err == nil {
+			err = n.r.count(c, len(v))
+		}
+		if err == nil && isInteger(c) && slices.Contains(v, batchSize) {
+			err = errBatchSize
+		}
+		return v, err
+	})
+	if n.err != nil {
+		return nil, nil
 	}
-	v, err := t.constant.Floats(n.r.files)
-	if err == nil {
-		err = n.r.count(t.constant, len(v))
-	}
-	if err == nil && isInteger(t.constant) && slices.Contains(v, batchSize) {
-		err = errBatchSize
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("constant %q: %w", n.Input[i], err)
-	}
-	return v, toInts(t.constant.Dims), nil
+	return v, toInts(n.r.terms[n.Input[i]].constant.Dims)
 }
 
 var errBatchSize = errors.New("the model computes with the batch size, but each sample must be independent of its batch")
@@ -173,70 +185,56 @@ func (r *importer) count(c *onnxpb.TensorProto, n int) error {
 	return nil
 }
 
-// vector returns a constant input with exactly length elements.
+// vector returns a constant input with exactly length elements, or the error that the node has recorded.
 func (n *node) vector(i, length int) ([]float32, error) {
-	v, _, err := n.constant(i)
-	if err == nil && len(v) != length {
-		err = fmt.Errorf("constant %q has %d elements, expected %d", n.Input[i], len(v), length)
+	v, _ := n.constant(i)
+	if n.err == nil && len(v) != length {
+		n.fail(fmt.Errorf("constant %q has %d elements, expected %d", n.Input[i], len(v), length))
 	}
-	return v, err
+	return v, n.err
 }
 
 // scalar returns a parameter that newer opsets pass as optional input i, and older ones as an attribute.
-func (n *node) scalar(i int, attribute string, fallback float32) (float32, error) {
+func (n *node) scalar(i int, attribute string, fallback float32) float32 {
 	value := n.number(attribute, fallback)
-	if !n.has(i) {
-		return value, nil
+	if n.has(i) {
+		if v, err := n.vector(i, 1); err == nil {
+			return v[0]
+		}
 	}
-	v, err := n.vector(i, 1)
-	if err != nil {
-		return 0, err
-	}
-	return v[0], nil
+	return value
 }
 
 // list returns an input that is a short integer constant.
-func (n *node) list(i int) ([]int, error) {
-	t, err := n.term(i)
-	switch {
-	case err != nil:
-		return nil, err
-	case t.constant == nil:
-		return nil, fmt.Errorf("input %d must be a constant", i)
-	}
-	v, err := t.constant.Ints(n.r.files)
-	if err == nil && len(v) > maxAxes {
-		err = errors.New("the list is too long")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("constant %q: %w", n.Input[i], err)
-	}
-	return toInts(v), nil
+func (n *node) list(i int) []int {
+	return toInts(readConstant(n, i, func(c *onnxpb.TensorProto) ([]int64, error) {
+		v, err := c.Ints(n.r.files)
+		if err == nil && len(v) > maxAxes {
+			err = errors.New("the list is too long")
+		}
+		return v, err
+	}))
 }
 
 // maxAxes limits the length of lists of axes and sizes.
 const maxAxes = 64
 
 // axes returns the sorted, non-negative axes in the attribute "axes" or the given input, or nil if there are none.
-func (n *node) axes(input, rank int) ([]int, error) {
-	var list []int
+func (n *node) axes(input, rank int) (list []int) {
 	if a := n.attribute("axes"); a != nil {
 		list = toInts(a.Ints)
 	} else if n.has(input) {
-		var err error
-		if list, err = n.list(input); err != nil {
-			return nil, err
-		}
+		list = n.list(input)
 	}
-	out := slices.Clone(list)
-	for i, axis := range out {
+	for i, axis := range list {
 		if axis < 0 {
-			out[i] += rank
+			list[i] += rank
 		}
-		if out[i] < 0 || out[i] >= rank {
-			return nil, fmt.Errorf("axis %d is out of range", axis)
+		if list[i] < 0 || list[i] >= rank {
+			n.fail(fmt.Errorf("axis %d is out of range", axis))
+			return nil
 		}
 	}
-	slices.Sort(out)
-	return out, nil
+	slices.Sort(list)
+	return list
 }

@@ -30,9 +30,14 @@ func (r *importer) normalized(n *node, x *term, l nn.LayerSpec, tensors ...strin
 	if axis := n.integer("axis", -1); axis != -1 && axis != len(dims) {
 		return nil, fmt.Errorf("unsupported normalization of shape %v from axis %d: only the last axis is supported", dims, axis)
 	}
+	return r.withVectors(n, x, l, dims[len(dims)-1], tensors...)
+}
+
+// withVectors appends a layer that keeps the shape of x. Its tensors are the node's further inputs, which have length elements each.
+func (r *importer) withVectors(n *node, x *term, l nn.LayerSpec, length int, tensors ...string) (*term, error) {
 	out := r.as(l, nameOf(n), x.order, x.shape, x)
 	for i, what := range tensors {
-		v, err := n.vector(1+i, dims[len(dims)-1])
+		v, err := n.vector(1+i, length)
 		if err != nil {
 			return nil, err
 		}
@@ -43,9 +48,9 @@ func (r *importer) normalized(n *node, x *term, l nn.LayerSpec, tensors ...strin
 
 // prelu imports PRelu. Its slopes are broadcast against the ONNX shape of a sample; a dimension of 1 means a shared axis.
 func (r *importer) prelu(n *node, x *term) (*term, error) {
-	slopes, shape, err := n.constant(1)
-	if err != nil {
-		return nil, err
+	slopes, shape := n.constant(1)
+	if n.err != nil {
+		return nil, n.err
 	}
 	dims := x.dims()
 	for len(shape) > len(dims) && shape[0] == 1 { // the batch

@@ -1,7 +1,6 @@
 package onnx
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -153,11 +152,8 @@ func (r *importer) gelu(n *node) (*term, error) {
 
 // clip imports Clip as relu or relu6.
 func (r *importer) clip(n *node, x *term) (*term, error) {
-	low, lowErr := n.scalar(1, "min", -math.MaxFloat32)
-	high, highErr := n.scalar(2, "max", math.MaxFloat32)
-	switch err := cmp.Or(lowErr, highErr); {
-	case err != nil:
-		return nil, err
+	low, high := n.scalar(1, "min", -math.MaxFloat32), n.scalar(2, "max", math.MaxFloat32)
+	switch {
 	case low == 0 && high == 6:
 		return r.apply("relu6", x), nil
 	case low == 0 && high >= math.MaxFloat32:
@@ -209,7 +205,7 @@ func (r *importer) cast(n *node) (*term, error) {
 	case x.constant == nil || isInteger(x.constant) != toFloat:
 		return x, nil
 	}
-	v, shape, err := n.constant(0)
+	v, shape := n.constant(0)
 	out := floatConstant(v, shape...)
 	if !toFloat {
 		out = intConstant(make([]int64, len(v)), shape...)
@@ -218,7 +214,7 @@ func (r *importer) cast(n *node) (*term, error) {
 		}
 	}
 	r.counted[out.constant] = true // its source is already counted
-	return out, err
+	return out, nil
 }
 
 func (r *importer) constant(n *node) (*term, error) {
@@ -248,11 +244,12 @@ func floatConstant(data []float32, shape ...int) *term {
 // dropout imports Dropout. Only models that were exported in training mode have a nonzero rate.
 func (r *importer) dropout(n *node, x *term) (*term, error) {
 	n.attribute("seed")
-	rate, err := n.scalar(1, "ratio", 0)
-	if err != nil || rate == 0 {
-		return x, err
+	rate := n.scalar(1, "ratio", 0)
+	if rate == 0 {
+		return x, nil
 	}
-	if x, err = n.values(0); err != nil {
+	x, err := n.values(0)
+	if err != nil {
 		return nil, err
 	}
 	return r.signPreserving(nn.NewDropout(float64(rate)), moduleOf(n.Name), x.order, x.shape, x), nil
@@ -270,10 +267,7 @@ func (r *importer) gemm(n *node) (*term, error) {
 	if n.integer("transA", 0) != 0 {
 		return nil, errors.New("transA is not supported")
 	}
-	w, shape, err := n.constant(1)
-	if err != nil {
-		return nil, err
-	}
+	w, shape := n.constant(1)
 	if len(shape) == 2 && transB {
 		w, shape = ndarray.Permute(w, shape, 1, 0), []int{shape[1], shape[0]}
 	}
@@ -282,15 +276,12 @@ func (r *importer) gemm(n *node) (*term, error) {
 	if err != nil || !n.has(2) {
 		return out, err
 	}
-	bias, _, err := n.constant(2)
-	if err == nil && len(bias) == 1 {
+	bias, _ := n.constant(2)
+	if len(bias) == 1 {
 		bias = slices.Repeat(bias, shape[1])
 	}
-	if err == nil && len(bias) != shape[1] {
-		err = fmt.Errorf("the bias has %d elements, expected %d", len(bias), shape[1])
-	}
-	if err != nil {
-		return nil, err
+	if len(bias) != shape[1] {
+		return nil, fmt.Errorf("the bias has %d elements, expected %d", len(bias), shape[1])
 	}
 	r.addBias(out, scaled(bias, beta))
 	return out, nil
@@ -308,10 +299,7 @@ func scaled(x []float32, factor float32) []float32 {
 }
 
 func (r *importer) matMul(n *node) (*term, error) {
-	w, shape, err := n.constant(1)
-	if err != nil {
-		return nil, err
-	}
+	w, shape := n.constant(1)
 	return r.dense(n, w, shape)
 }
 
@@ -355,15 +343,7 @@ func (r *importer) batchNormalization(n *node, x *term) (*term, error) {
 	}
 	l := nn.NewBatchNormalization()
 	l.Epsilon, l.Momentum = shortest(n.number("epsilon", 1e-5)), shortest(n.number("momentum", 0.9))
-	out := r.as(l, nameOf(n), x.order, x.shape, x)
-	for i, what := range []string{"gamma", "beta", "moving_mean", "moving_variance"} {
-		v, err := n.vector(i+1, x.dims()[0])
-		if err != nil {
-			return nil, err
-		}
-		r.weight(out.layer, what, x.reorder(v, 1), len(v))
-	}
-	return out, nil
+	return r.withVectors(n, x, l, x.dims()[0], "gamma", "beta", "moving_mean", "moving_variance")
 }
 
 // shortest returns the shortest decimal that rounds to the same float32: 0.1, not 0.10000000149011612.

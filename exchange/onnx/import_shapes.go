@@ -50,10 +50,7 @@ func (r *importer) embedding(n *node, axis int) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	table, shape, err := n.constant(0)
-	if err != nil {
-		return nil, err
-	}
+	table, shape := n.constant(0)
 	if axis != 0 || len(shape) != 2 || len(table) == 0 || !ids.data || ids.order != plain {
 		return nil, fmt.Errorf("unsupported lookup along axis %d of a constant of shape %v: the model's input must select the rows of a matrix", axis, shape)
 	}
@@ -102,10 +99,7 @@ func (r *importer) concat(n *node) (*term, error) {
 func (n *node) factorList() (*term, error) {
 	var list []float32
 	for i := range n.Input {
-		v, _, err := n.constant(i)
-		if err != nil {
-			return nil, err
-		}
+		v, _ := n.constant(i)
 		if list = append(list, v...); len(list) > maxAxes {
 			return nil, errors.New("the list is too long")
 		}
@@ -152,9 +146,7 @@ func (r *importer) reshape(n *node) (*term, error) {
 	}
 	to := toInts(n.attribute("shape").GetInts())
 	if len(to) == 0 {
-		if to, err = n.list(1); err != nil {
-			return nil, err
-		}
+		to = n.list(1)
 	}
 	if x.constant != nil {
 		from, size, err := x.constant.Shape()
@@ -221,7 +213,7 @@ func (r *importer) reshaped(x *term, shape []int) *term {
 // squeeze removes axes of size 1. The batch axis remains.
 func (r *importer) squeeze(n *node) (*term, error) {
 	return r.changeUnitAxes(n, func(shape []int) (left []int, err error) {
-		axes, err := n.axes(1, len(shape))
+		axes := n.axes(1, len(shape))
 		for i, d := range shape {
 			switch listed := slices.Contains(axes, i); {
 			case d == batchSize && n.isLast():
@@ -232,21 +224,18 @@ func (r *importer) squeeze(n *node) (*term, error) {
 				left = append(left, d)
 			}
 		}
-		return left, err
+		return left, nil
 	})
 }
 
 // unsqueeze inserts axes of size 1.
 func (r *importer) unsqueeze(n *node) (*term, error) {
 	return r.changeUnitAxes(n, func(shape []int) ([]int, error) {
-		axes, err := n.axes(1, maxAxes) // only to count them: they refer to the rank of the output
-		if err == nil {
-			axes, err = n.axes(1, len(shape)+len(axes))
-		}
-		for _, axis := range axes {
+		count := len(n.axes(1, maxAxes)) // the axes refer to the rank of the output
+		for _, axis := range n.axes(1, len(shape)+count) {
 			shape = slices.Insert(shape, min(axis, len(shape)), 1)
 		}
-		return shape, err
+		return shape, nil
 	})
 }
 
@@ -270,11 +259,8 @@ func (r *importer) changeUnitAxes(n *node, f func(shape []int) ([]int, error)) (
 
 // transposedWeights transposes a constant weight matrix.
 func (r *importer) transposedWeights(n *node) (*term, error) {
-	w, shape, err := n.constant(0)
-	if err == nil {
-		err = n.checkMatrixTranspose(shape)
-	}
-	if err != nil {
+	w, shape := n.constant(0)
+	if err := n.checkMatrixTranspose(shape); err != nil {
 		return nil, err
 	}
 	t := floatConstant(ndarray.Permute(w, shape, 1, 0), shape[1], shape[0])

@@ -52,10 +52,7 @@ func (n *node) borders(x *term) ([]nn.Border, error) {
 	var lists [4][]int
 	for i := range lists {
 		if n.has(i + 1) {
-			var err error
-			if lists[i], err = n.list(i + 1); err != nil {
-				return nil, err
-			}
+			lists[i] = n.list(i + 1)
 		}
 	}
 	starts, ends, axes, steps := lists[0], lists[1], lists[2], lists[3]

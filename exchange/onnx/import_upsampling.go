@@ -11,22 +11,13 @@ import (
 
 // convTranspose imports a transposed convolution. Keras pads differently, so a cropping layer may follow.
 func (r *importer) convTranspose(n *node, x *term) (*term, error) {
-	w, shape, err := n.constant(1)
-	if err != nil {
-		return nil, err
-	}
+	w, shape := n.constant(1)
 	n.attribute("kernel_shape") // implied by the weights
 	if len(shape) != 4 || len(x.shape) != 3 || len(w) == 0 || shape[0] != x.shape[2] || n.integer("group", 1) != 1 {
 		return nil, fmt.Errorf("unsupported input shape %v with weights of shape %v: expected images, and ungrouped weights for all their channels", x.dims(), shape)
 	}
 	l := nn.NewConv2DTranspose(shape[1], nn.Pair(shape[2:]), "linear")
-	l.UseBias = false
-	if l.Strides, err = n.pair("strides"); err != nil {
-		return nil, err
-	}
-	if l.DilationRate, err = n.pair("dilations"); err != nil {
-		return nil, err
-	}
+	l.Strides, l.DilationRate, l.UseBias = nn.Pair(n.sizes("strides", 2, 1)), nn.Pair(n.sizes("dilations", 2, 1)), false
 	out, cropping, err := n.transposedPadding(l, x.shape)
 	if err != nil {
 		return nil, err
@@ -45,14 +36,7 @@ func (r *importer) convTranspose(n *node, x *term) (*term, error) {
 
 // transposedPadding sets the padding of a transposed convolution. It returns the output height and width, and what the node crops.
 func (n *node) transposedPadding(l *nn.Conv2DTranspose, in []int) (out []int, cut nn.Borders, err error) {
-	pads, err := n.sizes("pads", 4, 0)
-	if err != nil {
-		return nil, cut, err
-	}
-	more, err := n.sizes("output_padding", 2, 0)
-	if err != nil {
-		return nil, cut, err
-	}
+	pads, more := n.sizes("pads", 4, 0), n.sizes("output_padding", 2, 0)
 	if auto := n.str("auto_pad", "NOTSET"); auto != "NOTSET" && auto != "VALID" && auto != "" {
 		return nil, cut, fmt.Errorf("auto_pad %q is not supported; use explicit pads", auto)
 	}
@@ -120,10 +104,7 @@ func (n *node) factors(x *term) ([]int, error) {
 	got := []float32(nil)
 	switch {
 	case n.has(3):
-		sizes, err := n.list(3)
-		if err != nil {
-			return nil, err
-		}
+		sizes := n.list(3)
 		if len(sizes) != len(x.shape)+1 {
 			return nil, fmt.Errorf("invalid sizes %v for input shape %v", sizes, x.dims())
 		}
@@ -132,11 +113,7 @@ func (n *node) factors(x *term) ([]int, error) {
 			got = append(got, float32(sizes[i+1])/float32(d))
 		}
 	case scales > 0:
-		v, _, err := n.constant(scales)
-		if err != nil {
-			return nil, err
-		}
-		got = v
+		got, _ = n.constant(scales)
 	}
 	factors := make([]int, len(x.shape)-1)
 	ok := len(got) == len(x.shape)+1 && got[0] == 1 && got[1] == 1
@@ -174,11 +151,7 @@ func (n *node) interpolation(limit int) (string, error) {
 
 // expand imports Expand, whose second input is a shape to which x is broadcast.
 func (r *importer) expand(n *node, x *term) (*term, error) {
-	repeats, err := n.list(1)
-	if err != nil {
-		return nil, err
-	}
-	full := x.full()
+	repeats, full := n.list(1), x.full()
 	for i := range min(len(repeats), len(full)) {
 		if repeats[i] == full[i] || i == 0 && repeats[i] == r.batch {
 			repeats[i] = 1
@@ -187,13 +160,7 @@ func (r *importer) expand(n *node, x *term) (*term, error) {
 	return r.repeated(n, x, repeats)
 }
 
-func (r *importer) tile(n *node, x *term) (*term, error) {
-	repeats, err := n.list(1)
-	if err != nil {
-		return nil, err
-	}
-	return r.repeated(n, x, repeats)
-}
+func (r *importer) tile(n *node, x *term) (*term, error) { return r.repeated(n, x, n.list(1)) }
 
 // repeated repeats one ONNX axis of size 1. This repeats a vector, or it upsamples the preceding axis, as Keras does.
 func (r *importer) repeated(n *node, x *term, repeats []int) (*term, error) {
