@@ -1,6 +1,7 @@
 package fit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,10 +37,7 @@ func (p *Plan) checkFrozen(file []weights.Tensor) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	want := "the layer names of the file, or weights.rename"
-	if rule := p.missingRule(file); rule != "" {
-		want = rule
-	}
+	want := cmp.Or(p.missingRule(file), "the layer names of the file, or weights.rename")
 	const limit = 5
 	if more := len(errs) - limit; more > 0 {
 		errs = append(errs[:limit], fmt.Errorf("and %d more such layers", more))
@@ -129,10 +127,7 @@ func checkTargets(file []weights.Tensor, rules []Rule, layers []layer) error {
 		if fits {
 			continue
 		}
-		want := "one of " + abbreviate(names)
-		if near := field.Nearest(to, names); near != "" {
-			want = near
-		}
+		want := cmp.Or(field.Nearest(to, names), "one of "+abbreviate(names))
 		return fmt.Errorf("weights.rename: %s: %s: the model has no layer %s with parameters (expected %s)", r.From, r.To, to, want)
 	}
 	return nil

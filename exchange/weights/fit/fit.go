@@ -7,6 +7,7 @@
 package fit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -99,10 +100,7 @@ func (p *Plan) noMatch(file []weights.Tensor) error {
 			return fmt.Errorf("no weights can be loaded from the file: layer %s: %s", l.Name, l.Anew)
 		}
 	}
-	want := "matching names, or weights.rename"
-	if rule := p.missingRule(file); rule != "" {
-		want = rule
-	}
+	want := cmp.Or(p.missingRule(file), "matching names, or weights.rename")
 	return fmt.Errorf("no weights can be loaded from the file: its layers are %s; the model's layers are %s (use %s)",
 		abbreviate(layersIn(file)), abbreviate(ours), want)
 }
@@ -134,23 +132,26 @@ func checkSelection(list []string, layers []Layer) error {
 	return nil
 }
 
+// loaded returns the tensors of the model that have a source in the file.
+func (p *Plan) loaded() (all []Tensor) {
+	for _, l := range p.Layers {
+		all = append(all, l.Tensors...)
+	}
+	return slices.DeleteFunc(all, func(t Tensor) bool { return len(t.From) == 0 })
+}
+
 // Load reads the weights from the file into the model's parameters. Tensors without a source are left unchanged.
 func (p *Plan) Load(f *weights.File, params []float32) error {
-	for _, l := range p.Layers {
-		for _, t := range l.Tensors {
-			if len(t.From) == 0 {
-				continue
+	for _, t := range p.loaded() {
+		var read [][]float32
+		for _, from := range t.From {
+			x, err := f.Read(from)
+			if err != nil {
+				return err
 			}
-			var read [][]float32
-			for _, from := range t.From {
-				x, err := f.Read(from)
-				if err != nil {
-					return err
-				}
-				read = append(read, x)
-			}
-			copy(params[t.Off:t.Off+t.Len], t.recipe.convert(read))
+			read = append(read, x)
 		}
+		copy(params[t.Off:t.Off+t.Len], t.recipe.convert(read))
 	}
 	return nil
 }
@@ -158,24 +159,16 @@ func (p *Plan) Load(f *weights.File, params []float32) error {
 // Filled returns the names of the model's tensors that Load writes.
 func (p *Plan) Filled() map[string]bool {
 	names := map[string]bool{}
-	for _, l := range p.Layers {
-		for _, t := range l.Tensors {
-			if len(t.From) > 0 {
-				names[t.Name] = true
-			}
-		}
+	for _, t := range p.loaded() {
+		names[t.Name] = true
 	}
 	return names
 }
 
 // Params returns the number of the model's parameters that come from the file.
 func (p *Plan) Params() (n int) {
-	for _, l := range p.Layers {
-		for _, t := range l.Tensors {
-			if len(t.From) > 0 {
-				n += t.Len
-			}
-		}
+	for _, t := range p.loaded() {
+		n += t.Len
 	}
 	return n
 }

@@ -55,24 +55,17 @@ func (p *Plan) hasAdapters() bool {
 // Takers maps the name of each used tensor in the file to the name of the model tensor that loads it.
 func (p *Plan) Takers() map[string]string {
 	takers := map[string]string{}
-	for _, l := range p.Layers {
-		for _, t := range l.Tensors {
-			for _, from := range t.From {
-				takers[from.Name] = t.Name
-			}
+	for _, t := range p.loaded() {
+		for _, from := range t.From {
+			takers[from.Name] = t.Name
 		}
 	}
 	return takers
 }
 
 // withoutCounters drops the names of bookkeeping tensors, which no layer ever loads.
-func withoutCounters(names []string) (out []string) {
-	for _, n := range names {
-		if !isCounter(parse(n).part) {
-			out = append(out, n)
-		}
-	}
-	return out
+func withoutCounters(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return isCounter(parse(n).part) })
 }
 
 func firstLine(text string) string {
