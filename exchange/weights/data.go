@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -13,7 +14,7 @@ import (
 type data struct {
 	source  source
 	offset  int64 // of the first element, in bytes
-	kind    kind
+	kind    dtype.Type
 	big     bool  // big-endian
 	strides []int // in elements; nil if contiguous and row-major
 }
@@ -40,8 +41,8 @@ const chunkBytes = 64 << 10
 // read stores the elements of a tensor in dst, row-major.
 func (d data) read(dst []float32, shape []int) error {
 	switch {
-	case d.kind.convert == nil:
-		return fmt.Errorf("can't read %s data in this encoding (supported: float16, bfloat16, float32, float64 and fixed-width integers)", d.kind.name)
+	case d.kind.Convert == nil:
+		return fmt.Errorf("can't read %s data in this encoding (supported: float16, bfloat16, float32, float64 and fixed-width integers)", d.kind.Name)
 	case len(dst) == 0:
 		return nil
 	case d.strides == nil:
@@ -57,7 +58,7 @@ func (d data) read(dst []float32, shape []int) error {
 
 // row fills x with consecutive elements of the source.
 func (d data) row(x []float32) (err error) {
-	n, size := len(x), d.kind.size
+	n, size := len(x), d.kind.Size
 	r, err := d.source.open(d.offset, int64(n)*int64(size))
 	if err != nil {
 		return err
@@ -69,8 +70,8 @@ func (d data) row(x []float32) (err error) {
 		if _, err := io.ReadFull(r, buf[:k*size]); err != nil {
 			return fmt.Errorf("the file is corrupt: %w", ended(err))
 		}
-		if i := d.kind.fill(x[done:done+k], buf, d.big); i < k {
-			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.kind.value(buf[i*size:], d.big))
+		if i := d.fill(x[done:done+k], buf); i < k {
+			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.value(buf[i*size:]))
 		}
 		done += k
 	}
@@ -116,9 +117,6 @@ func checkShape(shape []int) (int, error) {
 
 // maxAxes is the limit of NumPy and PyTorch.
 const maxAxes = 64
-
-// elements returns the number of elements of a validated shape.
-func elements(shape []int) int { return ndarray.Size(shape) }
 
 // span returns the number of elements from the first to the last element of a strided tensor, inclusive.
 func span(shape, strides []int) int {

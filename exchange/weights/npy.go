@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
@@ -50,9 +51,9 @@ func listMember(f *zip.File) (t Tensor, err error) {
 	return readNPY(r, m, int64(f.UncompressedSize64))
 }
 
-var npyKinds = map[string]kind{
-	"f2": float16, "f4": float32s, "f8": float64s, "i1": int8s, "i2": int16s, "i4": int32s, "i8": int64s,
-	"u1": uint8s, "u2": uint16s, "u4": uint32s, "u8": uint64s, "b1": bools,
+var npyKinds = map[string]dtype.Type{
+	"f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64, "i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
+	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64, "b1": dtype.Bool,
 }
 
 // readNPY reads the header of an .npy file from r. all is the whole file, which has size bytes.
@@ -68,12 +69,12 @@ func readNPY(r io.Reader, all source, size int64) (t Tensor, err error) {
 	if _, err := checkShape(h.Shape); err != nil {
 		return t, err
 	}
-	t.Shape, t.Type = h.Shape, k.name
+	t.Shape, t.Type = h.Shape, k.Name
 	t.data.source, t.data.offset, t.data.kind, t.data.big = all, h.Size, k, h.BigEndian
 	if h.Fortran && len(t.Shape) > 1 {
 		t.data.strides = columnMajor(t.Shape)
 	}
-	if want := h.Size + int64(elements(t.Shape))*int64(k.size); want != size {
+	if want := h.Size + int64(t.Elements())*int64(k.Size); want != size {
 		return t, fmt.Errorf("size mismatch: an array of shape %v needs %d bytes including the header, got %d", t.Shape, want, size)
 	}
 	return t, nil

@@ -17,24 +17,24 @@ func startsONNX(head []byte) bool {
 // listONNX returns the initializers of the graph.
 func listONNX(r io.ReaderAt, size int64) (all []Tensor, err error) {
 	err = onnxpb.Initializers(r, size, func(t *onnxpb.TensorProto, elements *io.SectionReader) error {
-		k := kindOf(t.Type())
+		k := t.Type()
 		shape, n, err := t.Shape()
 		if err == nil {
 			_, err = checkShape(shape)
 		}
-		switch want := int64(n) * int64(k.size); {
+		switch want := int64(n) * int64(k.Size); {
 		case t.DataLocation != onnxpb.TensorProto_DEFAULT:
 			return fmt.Errorf("tensor %s is stored in an external file; to embed it, run onnx.save(onnx.load(FILE), NEW) in Python", t.Name)
-		case k.name == "":
+		case k.Name == "":
 			return fmt.Errorf("tensor %s has the unsupported dtype %v", t.Name, onnxpb.TensorProto_DataType(t.DataType))
 		case err != nil:
 			return fmt.Errorf("tensor %s: %w", t.Name, err)
 		case elements != nil && elements.Size() != want:
 			return fmt.Errorf("tensor %s has %d bytes of data, expected %d", t.Name, elements.Size(), want)
 		case elements == nil && n > 0: // varints: the tensor can be listed, but not read
-			k.convert = nil
+			k.Convert = nil
 		}
-		all = append(all, Tensor{Name: t.Name, Shape: shape, Type: k.name, data: data{source: section{elements, 0}, kind: k}})
+		all = append(all, Tensor{Name: t.Name, Shape: shape, Type: k.Name, data: data{source: section{elements, 0}, kind: k}})
 		return nil
 	})
 	return all, err

@@ -1,10 +1,14 @@
 package weights
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
+	"slices"
 )
 
 // A pickle is a program for a stack machine that builds a Python object. Python's unpickler calls whatever functions the pickle names.
@@ -22,11 +26,13 @@ type (
 	mark    struct{} // starts the items of a tuple, list or dict
 )
 
-// pickle is the state of the stack machine.
+// pickle is the state of the stack machine. An operation that fails records its error and returns a zero value, and the machine stops
+// after that opcode.
 type pickle struct {
 	code []byte
-	at   int // offset of the next opcode
-	made int // number of values created
+	at   int   // offset of the next opcode
+	made int   // number of values created
+	err  error // the first error
 
 	stack []any
 	memo  map[uint32]any
@@ -42,303 +48,236 @@ const (
 )
 
 // run executes the next pickle in the code and returns its object.
-func (p *pickle) run() (object any, err error) {
+func (p *pickle) run() (any, error) {
 	p.stack, p.memo = nil, map[uint32]any{}
 	for {
 		begin := p.at
-		op, err := p.take(1)
-		if err != nil {
-			return nil, err
+		op := byte(p.number(1))
+		if p.err != nil || op == '.' { // STOP
+			object := p.pop()
+			return object, p.err
 		}
-		if op[0] == '.' {
-			return p.pop()
-		}
-		if err := p.step(op[0]); err != nil {
-			return nil, fmt.Errorf("pickle, byte %d: %w", begin, err)
+		if p.step(op); p.err != nil {
+			return nil, fmt.Errorf("pickle, byte %d: %w", begin, p.err)
 		}
 	}
 }
 
+// fail records an error, unless there already is one.
+func (p *pickle) fail(err error) { p.err = cmp.Or(p.err, err) }
+
+// corrupt records that the code is invalid.
+func (p *pickle) corrupt(why string) { p.fail(errors.New("corrupt pickle: " + why)) }
+
 // take returns the next n bytes of the code.
-func (p *pickle) take(n int) ([]byte, error) {
+func (p *pickle) take(n int) []byte {
 	if n < 0 || n > len(p.code)-p.at {
-		return nil, errors.New("unexpected end of pickle")
+		p.fail(errors.New("unexpected end of pickle"))
+		return nil
 	}
-	b := p.code[p.at : p.at+n]
 	p.at += n
-	return b, nil
+	return p.code[p.at-n : p.at]
 }
 
 // number reads a little-endian unsigned integer of n bytes.
-func (p *pickle) number(n int) (uint64, error) {
-	b, err := p.take(n)
+func (p *pickle) number(n int) uint64 {
 	var word [8]byte
-	copy(word[:], b)
-	return binary.LittleEndian.Uint64(word[:]), err
+	copy(word[:], p.take(n))
+	return binary.LittleEndian.Uint64(word[:])
 }
 
 // text reads a string with a length prefix of n bytes.
-func (p *pickle) text(n int) (string, error) {
-	length, err := p.number(n)
-	if err != nil {
-		return "", err
-	}
-	b, err := p.take(int(min(length, maxPickle+1)))
-	return string(b), err
-}
+func (p *pickle) text(n int) string { return string(p.take(int(min(p.number(n), maxPickle+1)))) }
 
 // line reads a newline-terminated string.
-func (p *pickle) line() (string, error) {
-	for i, c := range p.code[p.at:] {
-		if c == '\n' {
-			b, err := p.take(i + 1)
-			return string(b[:i]), err
-		}
-	}
-	return "", errors.New("unexpected end of pickle")
+func (p *pickle) line() string {
+	line := p.take(bytes.IndexByte(p.code[p.at:], '\n'))
+	p.take(1)
+	return string(line)
 }
 
-func (p *pickle) push(v any) error {
+func (p *pickle) push(v any) {
 	if p.made++; p.made > maxValues {
-		return fmt.Errorf("the pickle has more than %d values", maxValues)
+		p.fail(fmt.Errorf("the pickle has more than %d values", maxValues))
 	}
 	p.stack = append(p.stack, v)
+}
+
+func (p *pickle) pop() any { return p.popN(1)[0] }
+
+// popTo returns the items since the last mark.
+func (p *pickle) popTo() []any {
+	for i, v := range slices.Backward(p.stack) {
+		if _, ok := v.(mark); ok {
+			return p.popN(len(p.stack) - i)[1:]
+		}
+	}
+	p.corrupt("missing MARK")
 	return nil
 }
 
-func (p *pickle) pop() (any, error) {
-	items, err := p.popN(1)
-	if err != nil {
-		return nil, err
-	}
-	return items[0], nil
-}
-
-// popTo returns the items since the last mark.
-func (p *pickle) popTo() ([]any, error) {
-	for i := len(p.stack) - 1; i >= 0; i-- {
-		if _, ok := p.stack[i].(mark); ok {
-			items := append([]any(nil), p.stack[i+1:]...)
-			p.stack = p.stack[:i]
-			return items, nil
-		}
-	}
-	return nil, errors.New("corrupt pickle: missing MARK")
-}
-
 // popN returns the last n items.
-func (p *pickle) popN(n int) ([]any, error) {
+func (p *pickle) popN(n int) []any {
 	if n > len(p.stack) {
-		return nil, errors.New("corrupt pickle: stack underflow")
+		p.corrupt("stack underflow")
+		return make([]any, n)
 	}
-	items := append([]any(nil), p.stack[len(p.stack)-n:]...)
+	items := slices.Clone(p.stack[len(p.stack)-n:])
 	p.stack = p.stack[:len(p.stack)-n]
-	return items, nil
+	return items
 }
 
 // step executes an opcode. The names are those of Python's pickletools.
-func (p *pickle) step(op byte) error {
+func (p *pickle) step(op byte) {
 	switch op {
 	case 0x80: // PROTO
-		_, err := p.take(1)
-		return err
+		p.take(1)
 	case 0x95: // FRAME
-		_, err := p.take(8)
-		return err
-	case '0': // POP
-		_, err := p.pop()
-		return err
-	case 'a', 'e', 's', 'u': // APPEND, APPENDS, SETITEM, SETITEMS
-		return p.fill(op)
-	case 'q', 'r', 0x94: // BINPUT, LONG_BINPUT, MEMOIZE
-		return p.memoize(op)
-	case 'b': // BUILD: sets attributes, which hold no tensors
-		_, err := p.pop()
-		return err
+		p.take(8)
+	case '0', 'b': // POP, and BUILD: it sets attributes, which hold no tensors
+		p.pop()
+	case 'a': // APPEND
+		p.fill(op, p.popN(1))
+	case 's': // SETITEM
+		p.fill(op, p.popN(2))
+	case 'e', 'u': // APPENDS, SETITEMS
+		p.fill(op, p.popTo())
+	case 'q': // BINPUT
+		p.memoize(p.number(1))
+	case 'r': // LONG_BINPUT
+		p.memoize(p.number(4))
+	case 0x94: // MEMOIZE
+		p.memoize(uint64(len(p.memo)))
+	default:
+		p.push(p.value(op))
 	}
-	v, err := p.value(op)
-	if err != nil {
-		return err
-	}
-	return p.push(v)
 }
 
 // value returns the value that an opcode pushes.
-func (p *pickle) value(op byte) (any, error) {
+func (p *pickle) value(op byte) any {
 	switch op {
 	case '(':
-		return mark{}, nil
+		return mark{}
 	case 'N':
-		return nil, nil
+		return nil
 	case 0x88, 0x89: // NEWTRUE, NEWFALSE
-		return op == 0x88, nil
+		return op == 0x88
 	case ')':
-		return tuple{}, nil
+		return tuple{}
 	case ']':
-		return &list{}, nil
+		return &list{}
 	case '}':
-		return &dict{}, nil
+		return &dict{}
 	case 't': // TUPLE
-		items, err := p.popTo()
-		return tuple(items), err
+		return tuple(p.popTo())
 	case 0x85, 0x86, 0x87: // TUPLE1 to TUPLE3
-		items, err := p.popN(int(op - 0x84))
-		return tuple(items), err
-	case 'h', 'j': // BINGET, LONG_BINGET
-		return p.memoized(op)
-	case 'c', 0x93, 'R', 0x81, 'Q': // GLOBAL, STACK_GLOBAL, REDUCE, NEWOBJ, BINPERSID
-		return p.object(op)
-	}
-	return p.scalar(op)
-}
-
-// scalar returns a number or a string.
-func (p *pickle) scalar(op byte) (any, error) {
-	switch op {
+		return tuple(p.popN(int(op - 0x84)))
+	case 'h': // BINGET
+		return p.memoized(p.number(1))
+	case 'j': // LONG_BINGET
+		return p.memoized(p.number(4))
+	case 'c': // GLOBAL
+		return global(p.line() + "." + p.line())
+	case 0x93: // STACK_GLOBAL
+		return p.stackGlobal()
+	case 'R', 0x81: // REDUCE, NEWOBJ
+		return p.reduce()
+	case 'Q': // BINPERSID
+		v, err := p.persistent(p.pop())
+		p.fail(err)
+		return v
 	case 'J': // BININT
-		n, err := p.number(4)
-		return int64(int32(n)), err
+		return int64(int32(p.number(4)))
 	case 'K', 'M': // BININT1, BININT2
-		n, err := p.number(1 + int(op-'K')/2)
-		return int64(n), err
+		return int64(p.number(1 + int(op-'K')/2))
 	case 0x8a: // LONG1
-		return p.long()
-	case 'G': // BINFLOAT
-		b, err := p.take(8)
-		if err != nil {
-			return nil, err
-		}
-		return math.Float64frombits(binary.BigEndian.Uint64(b)), nil
+		return long(p.take(int(p.number(1))))
+	case 'G': // BINFLOAT, which is big-endian
+		return math.Float64frombits(bits.ReverseBytes64(p.number(8)))
 	case 'U', 0x8c, 'C': // SHORT_BINSTRING, SHORT_BINUNICODE, SHORT_BINBYTES
 		return p.text(1)
 	case 'T', 'X', 'B': // BINSTRING, BINUNICODE, BINBYTES
 		return p.text(4)
 	}
-	return nil, fmt.Errorf("unsupported opcode %q, which PyTorch does not write", op)
+	p.fail(fmt.Errorf("unsupported opcode %q, which PyTorch does not write", op))
+	return nil
 }
 
-// long reads an integer of any length. One of more than 8 bytes is ignored.
-func (p *pickle) long() (any, error) {
-	n, err := p.number(1)
-	if err != nil {
-		return nil, err
-	}
-	b, err := p.take(int(n))
-	if err != nil || n > 8 {
-		return ignored{}, err
+// long decodes an integer of any length. One of more than 8 bytes is ignored.
+func long(b []byte) any {
+	if len(b) > 8 {
+		return ignored{}
 	}
 	word := uint64(0)
-	if n > 0 && b[n-1]>>7 == 1 {
+	if len(b) > 0 && b[len(b)-1]>>7 == 1 {
 		word = math.MaxUint64
 	}
 	for i, c := range b {
 		word = word&^(255<<(8*i)) | uint64(c)<<(8*i)
 	}
-	return int64(word), nil
+	return int64(word)
 }
 
-// fill adds items to the list or dict below them.
-func (p *pickle) fill(op byte) (err error) {
-	var items []any
-	switch op {
-	case 'a':
-		items, err = p.popN(1)
-	case 's':
-		items, err = p.popN(2)
-	default:
-		items, err = p.popTo()
-	}
-	if err != nil || len(p.stack) == 0 {
-		return errors.Join(err, errors.New("corrupt pickle: no container for the items"))
+// fill adds items to the list or dict that was below them.
+func (p *pickle) fill(op byte, items []any) {
+	if p.err != nil || len(p.stack) == 0 {
+		p.err = errors.Join(p.err, errors.New("corrupt pickle: no container for the items"))
+		return
 	}
 	switch into := p.stack[len(p.stack)-1].(type) {
 	case *list:
 		if op == 'a' || op == 'e' {
 			into.items = append(into.items, items...)
-			return nil
+			return
 		}
 	case *dict:
 		if (op == 's' || op == 'u') && len(items)%2 == 0 {
 			for i := 0; i < len(items); i += 2 {
 				into.keys, into.values = append(into.keys, items[i]), append(into.values, items[i+1])
 			}
-			return nil
+			return
 		}
 	case ignored:
-		return nil
+		return
 	}
-	return errors.New("corrupt pickle: items added to a value that is not a container")
+	p.corrupt("items added to a value that is not a container")
 }
 
 // memoize stores the top of the stack in the memo.
-func (p *pickle) memoize(op byte) error {
-	at := uint64(len(p.memo))
-	if op != 0x94 {
-		var err error
-		if at, err = p.number(indexBytes(op == 'r')); err != nil {
-			return err
-		}
-	}
-	if len(p.stack) == 0 {
-		return errors.New("corrupt pickle: stack underflow")
-	}
-	p.memo[uint32(at)] = p.stack[len(p.stack)-1]
-	return nil
+func (p *pickle) memoize(at uint64) {
+	top := p.pop()
+	p.stack, p.memo[uint32(at)] = append(p.stack, top), top
 }
 
-// indexBytes returns the size of a memo index.
-func indexBytes(long bool) int {
-	if long {
-		return 4
-	}
-	return 1
-}
-
-func (p *pickle) memoized(op byte) (any, error) {
-	at, err := p.number(indexBytes(op == 'j'))
+func (p *pickle) memoized(at uint64) any {
 	v, ok := p.memo[uint32(at)]
-	if err == nil && !ok {
-		err = errors.New("corrupt pickle: reference to a missing memo entry")
+	if !ok {
+		p.corrupt("reference to a missing memo entry")
 	}
-	return v, err
+	return v
 }
 
-// object returns a global, a persistent object, or the result of a call with arguments from the stack.
-func (p *pickle) object(op byte) (any, error) {
-	switch op {
-	case 'c':
-		module, err := p.line()
-		if err != nil {
-			return nil, err
-		}
-		name, err := p.line()
-		return global(module + "." + name), err
-	case 0x93:
-		names, err := p.popN(2)
-		if err != nil {
-			return nil, err
-		}
-		module, isText := names[0].(string)
-		name, isToo := names[1].(string)
-		if !isText || !isToo {
-			return nil, errors.New("corrupt pickle: the name of a global is not a string")
-		}
-		return global(module + "." + name), nil
-	case 'Q':
-		id, err := p.pop()
-		if err != nil {
-			return nil, err
-		}
-		return p.persistent(id)
+// stackGlobal returns the global whose module and name are on the stack.
+func (p *pickle) stackGlobal() global {
+	names := p.popN(2)
+	module, isText := names[0].(string)
+	name, isToo := names[1].(string)
+	if !isText || !isToo {
+		p.corrupt("the name of a global is not a string")
 	}
-	both, err := p.popN(2)
-	if err != nil {
-		return nil, err
-	}
+	return global(module + "." + name)
+}
+
+// reduce returns the result of a call whose function and arguments are on the stack.
+func (p *pickle) reduce() any {
+	both := p.popN(2)
 	function, isName := both[0].(global)
 	args, isTuple := both[1].(tuple)
 	if !isName || !isTuple {
-		return nil, errors.New("corrupt pickle: call of a value that is not a function")
+		p.corrupt("call of a value that is not a function")
+		return nil
 	}
-	return p.call(function, args)
+	v, err := p.call(function, args)
+	p.fail(err)
+	return v
 }

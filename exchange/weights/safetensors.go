@@ -17,7 +17,7 @@ func listSafetensors(r io.ReaderAt, size int64) (all []Tensor, err error) {
 		if _, err := checkShape(e.Shape); err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", e.Name, err)
 		}
-		all = append(all, Tensor{Name: e.Name, Shape: e.Shape, Type: e.Type.Name, data: data{source: section{r, e.Offset}, kind: kindOf(e.Type)}})
+		all = append(all, Tensor{Name: e.Name, Shape: e.Shape, Type: e.Type.Name, data: data{source: section{r, e.Offset}, kind: e.Type}})
 	}
 	return all, nil
 }

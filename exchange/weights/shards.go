@@ -1,13 +1,13 @@
 package weights
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // indexSuffix ends the name of the file in which Transformers lists the shard of each tensor.
@@ -15,15 +15,11 @@ const indexSuffix = ".index.json"
 
 // readIndex returns the file name of each tensor.
 func readIndex(path string) (map[string]string, error) {
-	text, err := os.ReadFile(path)
+	index, err := jsonfile.Read[struct {
+		ShardOf map[string]string `json:"weight_map"`
+	}](path)
 	if err != nil {
 		return nil, err
-	}
-	var index struct {
-		ShardOf map[string]string `json:"weight_map"`
-	}
-	if err := json.Unmarshal(text, &index); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(index.ShardOf) == 0 {
 		return nil, fmt.Errorf("%s: weight_map lists no tensors", path)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -22,7 +23,7 @@ import (
 
 // storage is a flat array of elements.
 type storage struct {
-	kind kind
+	kind dtype.Type
 	n    int // number of elements
 	key  string
 }
@@ -73,7 +74,7 @@ func bindStorages(z *zip.Reader, dir string, all []Tensor) error {
 		if err != nil {
 			return err
 		}
-		if want := uint64(from.n) * uint64(from.kind.size); f.UncompressedSize64 != want {
+		if want := uint64(from.n) * uint64(from.kind.Size); f.UncompressedSize64 != want {
 			return fmt.Errorf("storage %s has %d bytes, expected %d", from.key, f.UncompressedSize64, want)
 		}
 		all[i].data.source, all[i].data.big = m, big
@@ -96,10 +97,10 @@ func newTorchPickle(code []byte) *pickle {
 }
 
 // torchKinds maps storage classes to element types.
-var torchKinds = map[global]kind{
-	"torch.FloatStorage": float32s, "torch.DoubleStorage": float64s, "torch.HalfStorage": float16, "torch.BFloat16Storage": bfloat16,
-	"torch.LongStorage": int64s, "torch.IntStorage": int32s, "torch.ShortStorage": int16s, "torch.CharStorage": int8s,
-	"torch.ByteStorage": uint8s, "torch.BoolStorage": bools,
+var torchKinds = map[global]dtype.Type{
+	"torch.FloatStorage": dtype.Float32, "torch.DoubleStorage": dtype.Float64, "torch.HalfStorage": dtype.Float16, "torch.BFloat16Storage": dtype.BFloat16,
+	"torch.LongStorage": dtype.Int64, "torch.IntStorage": dtype.Int32, "torch.ShortStorage": dtype.Int16, "torch.CharStorage": dtype.Int8,
+	"torch.ByteStorage": dtype.Uint8, "torch.BoolStorage": dtype.Bool,
 }
 
 // openStorage parses the persistent ID ("storage", type, key, device, number of elements).
@@ -186,11 +187,11 @@ func rebuildTensor(args tuple) (any, error) {
 	if err := checkStrides(from.n, offset, shape, strides); err != nil {
 		return nil, err
 	}
-	t := Tensor{Shape: shape, Type: from.kind.name, data: data{source: from, kind: from.kind}}
-	if elements(shape) == 0 {
+	t := Tensor{Shape: shape, Type: from.kind.Name, data: data{source: from, kind: from.kind}}
+	if t.Elements() == 0 {
 		return t, nil
 	}
-	t.data.offset = offset * int64(from.kind.size)
+	t.data.offset = offset * int64(from.kind.Size)
 	if !isContiguous(shape, strides) {
 		t.data.strides = strides
 	}

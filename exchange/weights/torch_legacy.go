@@ -73,10 +73,10 @@ func locateStorages(r io.ReaderAt, size, at int64, keys []any, storages map[stri
 		if _, twice := places[text]; !isText || !ok || twice {
 			return nil, fmt.Errorf("the file is corrupt: storage %.40q is unused or listed twice", text)
 		}
-		if at += 8 + int64(s.n)*int64(s.kind.size); at > size {
+		if at += 8 + int64(s.n)*int64(s.kind.Size); at > size {
 			return nil, fmt.Errorf("the file is truncated: %d of %d bytes are missing; copy it again", at-size, at)
 		}
-		places[text] = section{r, at - int64(s.n)*int64(s.kind.size)}
+		places[text] = section{r, at - int64(s.n)*int64(s.kind.Size)}
 	}
 	return places, nil
 }

@@ -16,6 +16,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // File is an open tensor file. Its methods, except Close, are safe for concurrent use.
@@ -35,7 +37,7 @@ type Tensor struct {
 }
 
 // Elements returns the number of elements: the product of the dimensions.
-func (t Tensor) Elements() int { return elements(t.Shape) }
+func (t Tensor) Elements() int { return ndarray.Size(t.Shape) }
 
 // Open opens a file and lists its tensors. If the format is not supported, the error says what the file appears to be. The index of
 // a sharded model, such as model.safetensors.index.json, is opened as one file with the tensors of all shards.
