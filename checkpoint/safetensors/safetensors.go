@@ -15,6 +15,7 @@
 package safetensors
 
 import (
+	"bufio"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -105,13 +106,16 @@ func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Enco
 func (e *Encoder) Size() int64 { return e.size }
 
 // WriteTo writes the file. It may be called any number of times.
-func (e *Encoder) WriteTo(w io.Writer) (int64, error) {
-	out := chunked{w: w, buf: make([]byte, 0, chunkBytes)}
-	for _, b := range e.Pieces() {
-		out.bytes(b)
+func (e *Encoder) WriteTo(w io.Writer) (n int64, err error) {
+	out := bufio.NewWriterSize(struct{ io.Writer }{w}, chunkBytes) // a buffer of its own, even if w has one
+	for _, piece := range e.Pieces() {
+		for chunk := range slices.Chunk(piece, chunkBytes) { // larger writes would bypass the buffer
+			k, _ := out.Write(chunk) // Flush returns the error
+			n += int64(k)
+		}
 	}
-	out.flush()
-	return out.n, out.err
+	err = out.Flush()
+	return n - int64(out.Buffered()), err
 }
 
 // Pieces returns the file as a sequence of slices, which share their memory with the tensors on a little-endian machine.
@@ -125,34 +129,6 @@ func (e *Encoder) Pieces() [][]byte {
 		pieces = append(pieces, b)
 	}
 	return pieces
-}
-
-// chunked writes in full chunks. After an error it ignores all further data.
-type chunked struct {
-	w   io.Writer
-	buf []byte // not yet written
-	n   int64
-	err error
-}
-
-func (c *chunked) bytes(p []byte) {
-	for len(p) > 0 {
-		k := min(len(p), cap(c.buf)-len(c.buf))
-		c.buf = append(c.buf, p[:k]...)
-		p = p[k:]
-		if len(c.buf) == cap(c.buf) {
-			c.flush()
-		}
-	}
-}
-
-func (c *chunked) flush() {
-	if c.err == nil && len(c.buf) > 0 {
-		var n int
-		n, c.err = c.w.Write(c.buf)
-		c.n += int64(n)
-	}
-	c.buf = c.buf[:0]
 }
 
 // appendHeader appends the JSON header with its padding. len(b) must be a multiple of eight.

@@ -228,6 +228,17 @@ func (w *failingWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
+func TestMetadataPrecedesTheTensors(t *testing.T) {
+	e, err := NewEncoderWithMetadata([]Tensor{{"a", nil, []float32{1}}}, map[string]string{"format": "pt"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `{"__metadata__":{"format":"pt"},"a":{`
+	if header := string(e.Pieces()[0][8:]); !strings.HasPrefix(header, want) {
+		t.Errorf("the header is %s, want it to start with %s", header, want)
+	}
+}
+
 func TestWriteErrorsAreReturned(t *testing.T) {
 	e := NewEncoder([]Tensor{{"a", []int{chunkBytes}, make([]float32, chunkBytes)}})
 	n, err := e.WriteTo(&failingWriter{room: chunkBytes + 10})
