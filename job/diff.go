@@ -77,15 +77,10 @@ func kindOf(m map[string]any) (string, bool) {
 }
 
 func diffMaps(path string, a, b map[string]any) []string {
-	keys := slices.Collect(maps.Keys(a))
-	for k := range b {
-		if _, ok := a[k]; !ok {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
+	both := maps.Clone(a)
+	maps.Copy(both, b)
 	var out []string
-	for _, k := range keys {
+	for _, k := range slices.Sorted(maps.Keys(both)) {
 		x, here := a[k]
 		y, there := b[k]
 		switch at := join(path, k); {

@@ -70,7 +70,7 @@ func encode(v reflect.Value, canonical bool) *yaml.Node {
 	case v.Type() == renamesType:
 		return encodeRenames(v)
 	case v.Type() == weightsType:
-		return encodeNamedWeights(v.Interface().(map[string]float64))
+		return encodeMap(v.Interface().(map[string]float64))
 	}
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -110,11 +110,7 @@ func encodeNAValues(v reflect.Value) *yaml.Node {
 	if byColumn == nil {
 		return encodeList(reflect.ValueOf(list), true)
 	}
-	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: yaml.FlowStyle}
-	for _, column := range slices.Sorted(maps.Keys(byColumn)) {
-		n.Content = append(n.Content, text(column), encodeList(reflect.ValueOf(byColumn[column]), true))
-	}
-	return n
+	return encodeMap(byColumn)
 }
 
 // namedWeights decodes a map from class names to numbers.
@@ -132,10 +128,11 @@ func (d *decoder) namedWeights(path string, n *yaml.Node, v reflect.Value) {
 	}
 }
 
-func encodeNamedWeights(weights map[string]float64) *yaml.Node {
+// encodeMap writes a map on one line, with its keys sorted.
+func encodeMap[V any](m map[string]V) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: yaml.FlowStyle}
-	for _, name := range slices.Sorted(maps.Keys(weights)) {
-		n.Content = append(n.Content, text(name), encodeScalar(reflect.ValueOf(weights[name])))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		n.Content = append(n.Content, text(key), encode(reflect.ValueOf(m[key]), true))
 	}
 	return n
 }

@@ -39,12 +39,7 @@ type Output struct {
 func (o *Output) setDefaults() { o.LossWeight = 1 }
 
 // Column returns the name of the target column that the output predicts.
-func (o *Output) Column() string {
-	if o.Target != "" {
-		return o.Target
-	}
-	return o.Layer
-}
+func (o *Output) Column() string { return cmp.Or(o.Target, o.Layer) }
 
 // Figure returns the name under which a metric of the output is reported.
 func (o *Output) Figure(metric string) string {

@@ -3,6 +3,7 @@ package job
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -36,12 +37,7 @@ func typographic(n *yaml.Node) bool {
 	if n.Kind == yaml.ScalarNode {
 		return n.Style == 0 && oddStart.MatchString(n.Value)
 	}
-	for _, item := range n.Content {
-		if typographic(item) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.Content, typographic)
 }
 
 // withoutMarkdown clears all lines outside the Markdown code block that contains the job, if there is one.

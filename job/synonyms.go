@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -84,9 +85,6 @@ func known(name string, names []string, others map[string]string) string {
 
 // findField returns the field with the given name or synonym, or nil.
 func findField(fields []entry, name string) *entry {
-	if f := find(fields, name); f != nil {
-		return f
-	}
 	return find(fields, known(name, names(fields), fieldSynonyms))
 }
 
@@ -110,10 +108,7 @@ func (r Registry) word(path, value string) string {
 	case strings.HasSuffix(name, "_initializer"):
 		names = nn.Initializers()
 	}
-	if canonical := known(value, names, valueSynonyms); canonical != "" {
-		return canonical
-	}
-	return value
+	return cmp.Or(known(value, names, valueSynonyms), value)
 }
 
 // newSection returns a section of the given kind, which may be a synonym. The name of an activation yields an activation
