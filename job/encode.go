@@ -104,7 +104,9 @@ func encodeSection(v reflect.Value, canonical bool) *yaml.Node {
 	}
 	s := v.Interface().(Section)
 	body := encodeStruct(indirect(s), canonical)
-	body.Style = yaml.FlowStyle
+	if _, long := s.(*nn.Block); !long {
+		body.Style = yaml.FlowStyle
+	}
 	if len(body.Content) == 0 && !canonical {
 		return text(s.Kind())
 	}

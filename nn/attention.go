@@ -22,10 +22,11 @@ func (*DotProductAttention) Kind() string { return "dot_product_attention" }
 
 // Validate implements [LayerSpec].
 func (a *DotProductAttention) Validate() error {
-	return errors.Join(
-		checkFraction("dropout", a.Dropout),
-		field.Check(len(a.Inputs.List()) == 3, "inputs", a.Inputs, "three names: query, key and value"),
-	)
+	const want = "three names: query, key and value"
+	if a.Inputs == "" {
+		return field.Missing("inputs", want)
+	}
+	return errors.Join(checkFraction("dropout", a.Dropout), field.Check(len(a.Inputs.List()) == 3, "inputs", a.Inputs, want))
 }
 
 func (a *DotProductAttention) add(b *builder) error {

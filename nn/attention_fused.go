@@ -17,8 +17,8 @@ import (
 // fusedAttention stands for these layers. It has the name of the last one and the inputs of the first.
 type fusedAttention struct {
 	DotProductAttention
-	projections []namedLayer
-	rotary      rotary
+	before []namedLayer // the projections and rotary embeddings
+	rotary rotary
 }
 
 // fuseAttention returns the layers of a block with each self-attention fused.
@@ -38,7 +38,6 @@ func fuseAttention(layers []namedLayer) []namedLayer {
 // matchAttention returns the self-attention with which layers begin, and the number of its layers, or nil. previous names the layer before
 // them, and uses counts the names in all inputs.
 func matchAttention(layers []namedLayer, previous string, uses map[string]int) (f *fusedAttention, n int) {
-	f = new(fusedAttention)
 	inputs := placeOf(layers[0].spec).Inputs
 	var operands []string
 	var turns [3]rotary
@@ -51,8 +50,8 @@ func matchAttention(layers []namedLayer, previous string, uses map[string]int) (
 		if !ok || l.frozen != layers[0].frozen || i > 0 && p.Inputs != cmp.Or(inputs, Names(previous)) {
 			return nil, 0
 		}
-		f.projections, n = append(f.projections, l), n+1
-		if r, ok := layers[n].spec.(*RotaryEmbedding); ok && r.Inputs == "" && uses[l.name] == 0 {
+		n++
+		if r, ok := layers[n].spec.(*RotaryEmbedding); ok && r.Inputs == "" && uses[l.name] == 0 && rotates(p.shape(1)) {
 			l, turns[i], n = layers[n], rotary{r.MaxWavelength, r.Scaling}, n+1
 		}
 		if uses[l.name] != 1 {
@@ -67,31 +66,51 @@ func matchAttention(layers []namedLayer, previous string, uses map[string]int) (
 	if !ok || !slices.Equal(a.Inputs.List(), operands) {
 		return nil, 0
 	}
-	f.DotProductAttention, f.rotary = *a, turns[0]
+	f = &fusedAttention{*a, slices.Clone(layers[:n]), turns[0]}
 	f.Inputs = inputs
 	return f, n + 1
 }
 
 func (f *fusedAttention) add(b *builder) error {
-	var shapes [3][]int
-	named := slices.Clone(f.projections)
-	for i, l := range named {
-		named[i].name, shapes[i] = b.prefix+l.name, l.spec.(*Projection).shape(b.shape[0])
+	var projections []namedLayer
+	var shapes [][]int
+	for _, l := range f.before {
+		if p, ok := l.spec.(*Projection); ok {
+			l.name = b.prefix + l.name
+			projections, shapes = append(projections, l), append(shapes, p.shape(b.shape[0]))
+		}
 	}
-	if err := b.project(named...); err != nil {
-		return err
-	}
-	core, err := f.core(b, shapes[0], shapes[1], shapes[2], b.mask, b.mask)
-	if core.rotary = f.rotary; err == nil && core.wavelength > 0 {
-		err = checkRotates(shapes[0])
-	}
+	rows, err := b.project(projections...)
 	if err != nil {
 		return err
 	}
+	if b.block.lists(f) {
+		f.list(b, rows)
+	}
+	core, err := f.core(b, shapes[0], shapes[1], shapes[2], b.mask, b.mask)
+	if err != nil {
+		return err
+	}
+	core.rotary = f.rotary
 	return b.push(operation{
 		plan: selfAttention{core}, name: f.Kind(), shape: core.shape(),
 		reusable: true, ownGradient: true, keepsTime: true, packed: true, flops: core.flops(),
 	})
+}
+
+// list adds the layers before the attention to the summary, given the rows of the projections. Their memory counts towards the attention.
+func (f *fusedAttention) list(b *builder, projections []Row) {
+	var row Row
+	for _, l := range f.before {
+		if _, ok := l.spec.(*Projection); ok {
+			row, projections = projections[0], projections[1:]
+		} else {
+			row = Row{Output: row.Output}
+		}
+		row.Name, row.Kind, row.Depth = b.prefix+l.name, l.spec.Kind(), b.depth
+		b.extents = append(b.extents, extent{b.position(), b.position(), len(b.m.rows)})
+		b.m.rows, b.flops = append(b.m.rows, row), b.flops-row.FLOPs
+	}
 }
 
 // selfAttention is attention whose queries, keys and values are concatenated in each row.

@@ -144,3 +144,30 @@ func TestAMaskedOutputWithHeadsHasALabelForEachOfThem(t *testing.T) {
 		t.Error("a loss workspace gives another gradient")
 	}
 }
+
+func TestTheSummaryOfABlockListsItsFusedLayers(t *testing.T) {
+	t.Parallel()
+	a := NewMultiHeadAttention(2, 4)
+	a.Rotary = 100
+	layers, err := a.expand([][]int{{words, 18}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	summary := func(l LayerSpec) (rows []string, total Row) {
+		for _, r := range mustBuild(t, maskedSpec(l, NewFlatten()), []int{words}, Target{Len: 2}).Summary() {
+			if r.Depth == 2 {
+				rows = append(rows, fmt.Sprint(r.Name, " ", r.Output[1:], " ", r.Params))
+			}
+			total.Params, total.FLOPs, total.Memory = total.Params+r.Params, total.FLOPs+r.FLOPs, total.Memory+r.Memory
+		}
+		return rows, total
+	}
+	rows, total := summary(NewBlock(layers...))
+	want := []string{
+		"block/query [2 4] 152", "block/query_rotary [2 4] 0", "block/key [2 4] 152", "block/key_rotary [2 4] 0",
+		"block/value [2 4] 152", "block/attention [2 4] 0", "block/attention_output [18] 162",
+	}
+	if _, whole := summary(a); !slices.Equal(rows, want) || fmt.Sprint(total) != fmt.Sprint(whole) {
+		t.Errorf("rows %q, in total %v, want %v", rows, total, whole)
+	}
+}

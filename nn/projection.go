@@ -47,31 +47,34 @@ func (p *Projection) Validate() error {
 func (p *Projection) shape(steps int) []int { return append([]int{steps}, p.OutputShape...) }
 
 func (p *Projection) add(b *builder) error {
-	if err := b.project(namedLayer{spec: p, name: b.name}); err != nil {
+	if _, err := b.project(namedLayer{spec: p, name: b.name}); err != nil {
 		return err
 	}
 	return b.setShape(p.shape(b.shape[0]), true)
 }
 
-// project appends projections of the current sample as one operation, which concatenates their results. The layers have their full names.
-func (b *builder) project(layers ...namedLayer) error {
+// project appends projections of the current sample as one operation, which concatenates their results. The layers have their full
+// names. It returns the shape, the parameters and the FLOPs of each.
+func (b *builder) project(layers ...namedLayer) (rows []Row, err error) {
 	if len(b.shape) < 2 {
-		return b.wantSequence()
+		return nil, b.wantSequence()
 	}
 	steps := b.shape[0]
 	p := projections{in: b.width / steps, rows: steps, inner: b.inner(), frozen: b.frozen}
 	flops := int64(0)
 	for _, l := range layers {
+		spec, before := l.spec.(*Projection), b.m.params
 		b.name = l.name
-		c, err := l.spec.(*Projection).columns(b, p.in)
+		c, err := spec.columns(b, p.in)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		c.at = p.width
 		p.parts, p.width = append(p.parts, c), p.width+c.units
-		flops += int64(steps)*int64(2*c.kernel.Len+c.bias.Len) + c.adapter.flops(steps)
+		own := int64(steps)*int64(2*c.kernel.Len+c.bias.Len) + c.adapter.flops(steps)
+		rows, flops = append(rows, Row{Output: spec.shape(steps), Params: b.m.params - before, FLOPs: own}), flops+own
 	}
-	return b.push(operation{
+	return rows, b.push(operation{
 		plan: p, name: "projection", shape: []int{steps, p.width}, reusable: true, ownGradient: true, keepsTime: true, packed: true, flops: flops,
 	})
 }

@@ -27,8 +27,8 @@ func (r *RotaryEmbedding) Validate() error {
 }
 
 func (r *RotaryEmbedding) add(b *builder) error {
-	if err := checkRotates(b.shape); err != nil {
-		return err
+	if !rotates(b.shape) {
+		return fmt.Errorf("expected an input of shape timesteps x heads x features, with an even number of features, got %s", shapeString(b.shape))
 	}
 	o := rotation{
 		rotary: rotary{r.MaxWavelength, r.Scaling}, timeAxis: timeAxis{b.mask, b.shape[0]},
@@ -37,13 +37,8 @@ func (r *RotaryEmbedding) add(b *builder) error {
 	return b.push(operation{plan: o, name: r.Kind(), reusable: true, packed: true})
 }
 
-// checkRotates returns an error unless rotary embeddings apply to samples of a shape.
-func checkRotates(shape []int) error {
-	if len(shape) != 3 || shape[2]%2 != 0 {
-		return fmt.Errorf("rotary embeddings expect a shape timesteps x heads x features with an even number of features, got %s", shapeString(shape))
-	}
-	return nil
-}
+// rotates reports whether rotary embeddings apply to samples of a shape.
+func rotates(shape []int) bool { return len(shape) == 3 && shape[2]%2 == 0 }
 
 // rotation is the operation of a [RotaryEmbedding] that is not fused with attention.
 //

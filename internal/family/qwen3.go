@@ -11,7 +11,8 @@ func qwen3(d *directory, n *network) {
 	bias := get(c, "attention_bias", false)
 	n.exportAs("Qwen3ForCausalLM")
 	n.Length = c.size("max_position_embeddings", 32768)
-	n.llamaStack(d, 128, func(t nn.TransformerBlock, published string) {
+	const defaultHeadDim, causal = 128, true
+	n.llamaStack(d, defaultHeadDim, func(t nn.TransformerBlock, published string) {
 		b, x, epsilon := n.block(t.Name, published), blockInput, t.LayerNormEpsilon
 
 		h := b.rmsNorm(x, "self_attention_layer_norm", "input_layernorm", epsilon)
@@ -20,7 +21,7 @@ func qwen3(d *directory, n *network) {
 		k := b.projection(h, "key", "self_attn.k_proj", bias, t.NumKeyValueHeads, t.KeyDim)
 		k = b.rotary(b.rmsNorm(k, "key_norm", "self_attn.k_norm", epsilon), t.Rotary, t.RotaryScaling)
 		v := b.projection(h, "value", "self_attn.v_proj", bias, t.NumKeyValueHeads, t.KeyDim)
-		h = b.attention(q, k, v, true)
+		h = b.attention(q, k, v, causal)
 		x = b.residual(x, b.projection(h, "attention_output", "self_attn.o_proj", bias, n.Width))
 
 		h = b.rmsNorm(x, "feedforward_layer_norm", "post_attention_layernorm", epsilon)
