@@ -180,3 +180,24 @@ func TestAPanicInAnObserverEndsOnlyThatObserver(t *testing.T) {
 		t.Errorf("%d panics were logged, want 3; the last line is %+v", n, last)
 	}
 }
+
+func TestATaskDescribesItsJob(t *testing.T) {
+	j := smallConfig(t).Job
+	samples, test, err := train.OpenData(t.Context(), j, dataset.Env{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	task, err := train.NewTask(j, samples, test)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if task.StepsPerEpoch() != 4 || task.TotalSteps() != 8 {
+		t.Errorf("%d steps per epoch and %d in all, want 4 and 8", task.StepsPerEpoch(), task.TotalSteps())
+	}
+	if got := task.Scalars(); !slices.Equal(got, []string{"loss"}) || task.LacksWeights() {
+		t.Errorf("scalars %q, lacks weights: %v; want only the loss, and false", got, task.LacksWeights())
+	}
+	if _, err := task.LoadWeights(filepath.Join(t.TempDir(), "missing.safetensors")); err == nil || !strings.Contains(err.Error(), "missing.safetensors") {
+		t.Errorf("got %v, want an error that names the missing file", err)
+	}
+}

@@ -4,9 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"io/fs"
+	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 )
@@ -64,5 +70,59 @@ func TestACallForDataNeedsADeadline(t *testing.T) {
 	defer cancel()
 	if _, err := partRequest(ctx, &nodepb.PartRequest{Name: "x", Length: 1}); err == nil {
 		t.Error("a call with a deadline far ahead is answered")
+	}
+}
+
+func TestReceivedCountsTheBytesOfAllParts(t *testing.T) {
+	s := serve(t, listen(t), Handlers{Part: func(_ context.Context, r PartRequest) ([]byte, error) { return make([]byte, r.Length), nil }})
+	c := newClient(t, ClientConfig{})
+	for _, n := range []int{5, blobChunk + 1} {
+		if _, err := c.Part(t.Context(), s.Addr(), PartRequest{"x", 0, n}, int64(n), time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := c.Received(); got != blobChunk+6 {
+		t.Errorf("received %d bytes, want %d", got, blobChunk+6)
+	}
+}
+
+func TestANodeWithoutDataRejectsACallForIt(t *testing.T) {
+	s, c := serve(t, listen(t), Handlers{}), newClient(t, ClientConfig{})
+	_, err := c.Part(t.Context(), s.Addr(), PartRequest{"x", 0, 1}, 1, time.Minute)
+	if KindOf(err) != Rejected || !strings.Contains(err.Error(), errNoHandler.Error()) {
+		t.Errorf("got %v, want the rejection %q", err, errNoHandler)
+	}
+}
+
+func TestAReversedRangeIsRejected(t *testing.T) {
+	s := serve(t, listen(t), Handlers{})
+	_, err := newClient(t, ClientConfig{}).Follow(t.Context(), s.Addr(), FollowRequest{Lo: 2, Hi: 1}, time.Minute)
+	if KindOf(err) != Rejected || !strings.Contains(err.Error(), "malformed request") {
+		t.Errorf("got %v, want a rejection", err)
+	}
+}
+
+// fixedBlob is a stream that announces a size, and then sends the bytes of left one by one.
+type fixedBlob struct {
+	grpc.ClientStream
+	size, left string
+}
+
+func (s *fixedBlob) Header() (metadata.MD, error) { return metadata.Pairs(sizeKey, s.size), nil }
+
+func (s *fixedBlob) RecvMsg(m any) error {
+	if s.left == "" {
+		return io.EOF
+	}
+	m.(*message).buf, s.left = mem.SliceBuffer(s.left[:1]), s.left[1:]
+	return nil
+}
+
+func TestABlobMustHaveTheAnnouncedSize(t *testing.T) {
+	for sent, want := range map[string]string{"ab": "truncated blob: expected 3 bytes, received 2", "abcd": "too long: expected 3 bytes, received 4"} {
+		_, err := receiveBlob(&fixedBlob{size: "3", left: sent}, 9, func(int64, int) {})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", sent, err, want)
+		}
 	}
 }

@@ -394,3 +394,14 @@ func TestMembersOfAZipAreCheckedAgainstTheirHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestSystemFilesAreToldFromData(t *testing.T) {
+	for name, want := range map[string]bool{
+		"cats/Thumbs.db": true, "cats/@eaDir/1.jpg": true, "cats/1.jpg:Zone.Identifier": true, "cats/.DS_Store": true,
+		"cats/1.jpg": false, "thumbs/desktop.jpg": false,
+	} {
+		if got := LeftBehind(name); got != want {
+			t.Errorf("LeftBehind(%q) = %v, want %v", name, got, want)
+		}
+	}
+}

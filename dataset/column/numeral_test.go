@@ -68,3 +68,12 @@ func TestSumsAreExactInAnyOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestMarksMatchNumbersByValueAndTextInAnyCase(t *testing.T) {
+	marks := Marks{"-999", "unknown"}
+	for field, want := range map[string]bool{"-999": true, "-999.0": true, "Unknown": true, "999": false, "-999 kW": false, "known": false, "": false} {
+		if got := marks.Has([]byte(field), false); got != want {
+			t.Errorf("Has(%q) = %v, want %v", field, got, want)
+		}
+	}
+}

@@ -233,3 +233,16 @@ func TestErrorsInTextsNameTheOffset(t *testing.T) {
 		}
 	}
 }
+
+func TestATextIsKnownIfOneOfItsWordsIs(t *testing.T) {
+	for _, oov := range []string{"", "<OOV>"} {
+		o := Default()
+		o.OOV, o.MaxLen = oov, 3
+		tok, row := fitted(t, o, "one two"), make([]int32, 3)
+		for s, want := range map[string]bool{"one": true, "six two": true, "six ten": false, "": false} {
+			if tok.Encode(s, row); tok.Knows(row) != want {
+				t.Errorf("oov_token %q: Knows(%q) = %v, want %v", oov, s, !want, want)
+			}
+		}
+	}
+}

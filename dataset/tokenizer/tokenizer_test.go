@@ -2,6 +2,7 @@ package tokenizer
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 	"testing"
 )
@@ -43,4 +44,16 @@ func restored(t *testing.T, tok *Tokenizer) *Tokenizer {
 		t.Fatalf("written again: %v\n%.500s\nfirst:\n%.500s", err, again, file)
 	}
 	return back
+}
+
+func TestLaterPostProcessorsWrapEarlierOnes(t *testing.T) {
+	var s processorSequence
+	if err := errors.Join(json.Unmarshal([]byte(`{"processors": [
+		{"type": "BertProcessing", "cls": ["a", 1], "sep": ["b", 2]},
+		{"type": "BertProcessing", "cls": ["c", 3], "sep": ["d", 4]}]}`), &s), s.check()); err != nil {
+		t.Fatal(err)
+	}
+	if before, after := s.around(); !slices.Equal(before, []int32{3, 1}) || !slices.Equal(after, []int32{2, 4}) {
+		t.Errorf("ids %v and %v around the text, want [3 1] and [2 4]", before, after)
+	}
 }

@@ -2,6 +2,8 @@ package tensorboard
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -94,5 +96,23 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 	}
 	if asked != 3 { // for epochs 1, 3 and 4: the second has none
 		t.Errorf("asked %d times", asked)
+	}
+}
+
+func TestARequestForAnUnwrittenEpochEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := New(Config{Dir: t.TempDir()}).Past(ctx, 1); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a writer that has not started: got %v, want %v", err, fs.ErrNotExist)
+	}
+	n := &node{t: t, dir: t.TempDir()}
+	n.begin()
+	if answer, err := n.events.Past(ctx, 1); answer != nil || err != nil {
+		t.Errorf("got %d bytes (%v), want no answer", len(answer), err)
+	}
+	n.events.Close(false)
+	if err := n.journal.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

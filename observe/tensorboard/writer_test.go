@@ -1,8 +1,11 @@
 package tensorboard
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"image"
+	"io"
 	"maps"
 	"math"
 	"os"
@@ -341,4 +344,14 @@ func TestNothingIsMissingAfterTheDiskHasFailed(t *testing.T) {
 		t.Errorf("losses of the epochs %v and histograms of %v, want all", steps[epochLoss], steps["dense/kernel/histogram"])
 	}
 	n.kill()
+}
+
+func TestARecordWithAnyCorruptByteEndsTheFile(t *testing.T) {
+	for at := range headBytes + len("event") + tailBytes {
+		record := appendRecord(nil, []byte("event"))
+		record[at] ^= 1
+		if data, err := readRecord(bytes.NewReader(record), new([]byte)); !errors.Is(err, io.EOF) {
+			t.Errorf("byte %d: got %q (%v), want the end of the file", at, data, err)
+		}
+	}
 }

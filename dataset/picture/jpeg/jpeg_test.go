@@ -201,3 +201,18 @@ func BenchmarkDecode(b *testing.B) {
 		})
 	}
 }
+
+func TestInvalidHeadersAreLeftToTheStandardLibrary(t *testing.T) {
+	file := encode(t, image.NewGray(image.Rect(0, 0, 8, 8)), 75)
+	for name, at := range map[string]int{
+		"start marker":           1,
+		"quantization table":     bytes.Index(file, []byte{0xff, dqt}) + 4,
+		"table of the component": bytes.Index(file, []byte{0xff, sof0}) + 12,
+	} {
+		corrupt := bytes.Clone(file)
+		corrupt[at] = 4 // tables are numbered 0 to 3
+		if Decode(corrupt) != nil {
+			t.Errorf("a file with an invalid %s is read", name)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -117,5 +118,19 @@ func TestACacheThatCannotBeWrittenIsRead(t *testing.T) {
 	x, err := ReadCachedIDX(path, slog.New(slog.DiscardHandler))
 	if err != nil || !bytes.Equal(x.Data, []byte{9}) {
 		t.Errorf("got %v, %v", x, err)
+	}
+}
+
+func TestACorruptIDXFileIsReportedWithTheOffset(t *testing.T) {
+	for file, want := range map[string]string{
+		"PK\x03\x04":                         "offset 0: IDX magic starts with 50 4b",
+		"\x00\x00\x0d\x01":                   "offset 2: IDX element type is 0x0d",
+		"\x00\x00\x08\x09":                   "offset 3: IDX has 9 dimensions",
+		"\x00\x00\x08\x01\x00\x00\x00\x00":   "offset 4: zero samples",
+		"\x00\x00\x08\x01\x00\x00\x00\x01ab": "offset 9: trailing bytes",
+	} {
+		if _, err := DecodeIDX(strings.NewReader(file), MaxIDXBytes); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", file, err, want)
+		}
 	}
 }

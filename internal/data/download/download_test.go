@@ -655,3 +655,13 @@ func (s *sourceOf) open(_ context.Context, _ File, from int64) (io.ReadCloser, i
 	}
 	return io.NopCloser(bytes.NewReader(s.b)), at, nil
 }
+
+func TestFilesAreCopiedFromALocalDirectory(t *testing.T) {
+	dir := t.TempDir()
+	c := toyConfig(filepath.Join(dir, "toy"))
+	c.From = tempTree(t, content)
+	if err := Files(t.Context(), c, toyFiles()); err != nil {
+		t.Fatal(err)
+	}
+	wantCache(t, dir, "big.gz", "small.gz")
+}

@@ -391,3 +391,14 @@ func TestAPathIsNeverSentToTheHub(t *testing.T) {
 		t.Errorf("sent %q", sent)
 	}
 }
+
+func TestATildeInTheCachePathIsTheHomeDirectory(t *testing.T) {
+	newMock(t)
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("USERPROFILE", home) // Windows
+	t.Setenv("HF_HUB_CACHE", "~/models")
+	if s, err := readSettings(); err != nil || s.cache != filepath.Join(home, "models") {
+		t.Errorf("the cache is %q (%v), want models in %s", s.cache, err, home)
+	}
+}

@@ -1,6 +1,7 @@
 package tuner
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -39,5 +40,25 @@ func TestPruneKeepsEventFiles(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(trial, "node-2")); err == nil {
 		t.Error("the directory of a node without event files remains")
+	}
+}
+
+func TestATrialKeepsItsFilesUntilItsJobChanges(t *testing.T) {
+	t.Parallel()
+	d := Dir(t.TempDir())
+	log := filepath.Join(string(d.Trial(7)), "node-1", "journal.jsonl")
+	for _, c := range []struct {
+		job  string
+		kept bool
+	}{{"epochs: 1", true}, {"epochs: 1", true}, {"epochs: 2", false}} {
+		if err := errors.Join(write(log, nil), d.saveJob(7, []byte(c.job))); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(d.Job(7)); err != nil || string(got) != c.job {
+			t.Errorf("the job is %q (%v), want %q", got, err, c.job)
+		}
+		if _, err := os.Stat(log); (err == nil) != c.kept {
+			t.Errorf("%s: the journal is kept: %v, want %v", c.job, err == nil, c.kept)
+		}
 	}
 }
