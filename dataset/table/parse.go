@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/charset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 const maxColumns = 1 << 20
@@ -262,7 +263,7 @@ func (t *Table) noteHead(l *layout, o Options) {
 		if l.header == 1 {
 			lines = fmt.Sprintf("line %d", first.line)
 		}
-		t.notes = append(t.notes, Note{Skipped: l.header, Text: fmt.Sprintf("%s above the header skipped: %q",
+		t.notes = append(t.notes, diag.Note{Skipped: l.header, Text: fmt.Sprintf("%s above the header skipped: %q",
 			lines, short(bytes.TrimSpace(t.text[first.at:first.end])))})
 	}
 	if l.header >= 0 && len(l.body()) > 0 && l.looksLikeValues() {
@@ -270,7 +271,7 @@ func (t *Table) noteHead(l *layout, o Options) {
 	}
 	if l.hasUnits() {
 		units := l.body()[0]
-		t.notes = append(t.notes, Note{Skipped: 1, Text: fmt.Sprintf("line %d has units and is skipped: %q",
+		t.notes = append(t.notes, diag.Note{Skipped: 1, Text: fmt.Sprintf("line %d has units and is skipped: %q",
 			units.line, short(bytes.TrimSpace(t.text[units.at:units.end])))})
 	}
 }
@@ -285,7 +286,7 @@ func (t *Table) setRows(f *found) {
 	t.mark(t.text)
 	if n := len(f.repeated); n > 0 {
 		c = lineCounter{text: t.text, line: t.before + 1}
-		t.notes = append(t.notes, Note{Skipped: n, Text: fmt.Sprintf("the header is repeated %d times, first in line %d; these lines are skipped", n, c.to(f.repeated[0]))})
+		t.notes = append(t.notes, diag.Note{Skipped: n, Text: fmt.Sprintf("the header is repeated %d times, first in line %d; these lines are skipped", n, c.to(f.repeated[0]))})
 	}
 	t.dropFootnotes(f.brokenAt)
 }

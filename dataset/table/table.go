@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"sort"
 
 	"github.com/dlnode/dlnode/dataset/archive"
@@ -36,9 +35,12 @@ type Options struct {
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
 func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.V3 }
 
-// Note reports how a file was interpreted, for the user to check. Warning marks a probable mistake, and Skipped counts the rows that
-// were skipped for the reason in Text.
-type Note = diag.Note
+// Note reports how a file was interpreted, for the user to check.
+type Note struct {
+	Warning bool // probably a mistake
+	Text    string
+	Skipped int // number of rows skipped for this reason
+}
 
 // Broken describes a malformed row.
 type Broken struct {
@@ -102,7 +104,12 @@ func (t *Table) Broken() (first []Broken, n int) { return t.broken, len(t.gaps) 
 func (t *Table) Separator() byte { return t.format.sep }
 
 // Notes reports what was detected, what was skipped, and what is probably a mistake.
-func (t *Table) Notes() []Note { return slices.Clip(t.notes) }
+func (t *Table) Notes() (notes []Note) {
+	for _, n := range t.notes {
+		notes = append(notes, Note(n))
+	}
+	return notes
+}
 
 // Unchanged returns an error if the file was modified since it was opened, in which case the rows may be inconsistent.
 func (t *Table) Unchanged() error {

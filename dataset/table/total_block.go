@@ -215,7 +215,7 @@ func (c *blockColumn) match(v cell, name label) match {
 		}
 		mean, spread := s.sum/float64(s.n), s.high-s.low
 		m := match{share: (mean - s.low) / max(spread, math.SmallestNonzeroFloat64)}
-		exact := 1e-9 * math.Abs(s.sum)
+		exact := float64(1e-9 * math.Abs(s.sum))
 		if v.places > 0 {
 			exact += float64(0.5 * math.Pow10(-v.places))
 		}

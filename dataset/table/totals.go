@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/parallel"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // This file finds total and subtotal rows below, above or between the data. A row is dropped only if its numbers prove it: they
@@ -238,7 +240,7 @@ func (f *totalFinder) drop() {
 	}
 	if len(sure) > 0 {
 		text := fmt.Sprintf("skipped totals in %s: %s", f.linesOf(sure), f.excerpt(sure[0]))
-		f.notes = append(f.notes, Note{Warning: true, Skipped: len(sure), Text: text})
+		f.notes = append(f.notes, diag.Note{Warning: true, Skipped: len(sure), Text: text})
 		f.remove(f.text, sure)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // This file finds rows that are not samples: a row of units below the header, and footnotes below the table. Totals are handled
@@ -109,7 +111,7 @@ func (t *Table) dropFootnotes(at []int) {
 		if bracketed := len(row) > 0 && row[0] == '(' && row[len(row)-1] == ')'; !bracketed && (err != nil || filled(fields) != 1 || !bytes.ContainsAny(fields[0], footnoteMarks)) {
 			break
 		}
-		t.notes = append(t.notes, Note{Warning: true, Skipped: 1, Text: fmt.Sprintf("line %d below the table is skipped: %q", t.broken[n-1].Line, short(row))})
+		t.notes = append(t.notes, diag.Note{Warning: true, Skipped: 1, Text: fmt.Sprintf("line %d below the table is skipped: %q", t.broken[n-1].Line, short(row))})
 	}
 	if len(t.gaps)-n > maxFootnotes {
 		t.notes = notes
