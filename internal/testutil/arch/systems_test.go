@@ -41,7 +41,7 @@ func TestEachPackageCompilesOnOtherSystems(t *testing.T) {
 			}
 			packages.Visit(list, nil, func(p *packages.Package) {
 				for _, err := range p.Errors {
-					if err.Kind != packages.TypeError || strings.HasPrefix(p.PkgPath, module) {
+					if err.Kind != packages.TypeError || strings.HasPrefix(err.Pos, ours+string(filepath.Separator)) {
 						t.Errorf("%s: %v", p.PkgPath, err)
 					}
 				}
