@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -69,6 +70,9 @@ func (s *socket) Close() error { return errors.Join(s.Listener.Close(), s.udp.Cl
 
 // NewLoopback starts the proxies, with links that have no limits. It ignores cfg.Stretch.
 func NewLoopback(cfg NetworkConfig) (*Loopback, error) {
+	// A child process that is forked meanwhile would hold the nodes' ports until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	l := &Loopback{changed: make(chan struct{})}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	for i := range cfg.Nodes {
