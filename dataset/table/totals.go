@@ -10,9 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/parallel"
-
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // This file finds total and subtotal rows below, above or between the data. A row is dropped only if its numbers prove it: they
