@@ -97,6 +97,7 @@ func (e *workerError) Unwrap() error { return e.err }
 // askAll sends a request to each of the first n workers in parallel, and returns their answers. If one fails, the others are cancelled a
 // second later. Of several errors it returns the cause.
 func askAll[T any](ctx context.Context, c *Conductor, n int, requestFor func(rank int) request) ([]T, error) {
+	caller := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replies, errs := make([]T, n), make([]error, n)
@@ -109,6 +110,9 @@ func askAll[T any](ctx context.Context, c *Conductor, n int, requestFor func(ran
 		})
 	}
 	wg.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return wire.KindOf(err) == rpc.Canceled }); i >= 0 && caller.Err() != nil {
+		return replies, errs[i] // other workers may have noticed the interruption first, as the end of their group
+	}
 	return replies, cause(errs)
 }
 
