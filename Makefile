@@ -226,7 +226,7 @@ tensorboard: build ## event files of nodes that are killed, read by TensorBoard 
 
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
-	go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants
+	DLNODE_LONG_TESTS=1 go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants
 
 .PHONY: mutants
 mutants: ## inject bugs and check that the simulator finds each; takes minutes; MUTANT=name for one

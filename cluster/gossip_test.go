@@ -291,6 +291,7 @@ func TestDifferentSecretsAreExplained(t *testing.T) {
 
 // The seed leaves before the cut, so only the addresses of lost nodes can bring the halves together.
 func TestTwoHalvesFindEachOtherAgain(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	var cut atomic.Bool
 	var half sync.Map // of each address

@@ -206,6 +206,7 @@ func TestAnOldRollbackIsNotRepeated(t *testing.T) {
 
 // A joining node that has copied a wrong state before the members roll back is not at fault.
 func TestAJoiningNodeIsNotAtFaultForACopiedState(t *testing.T) {
+	longtest.Only(t)
 	inSomeSeed(t, 10, func(seed uint64) bool {
 		o := quietOptions(seed, mediumWorkload(t), 4)
 		o.Faults.Transfer = 150 * time.Millisecond

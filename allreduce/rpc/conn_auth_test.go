@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 
@@ -125,6 +126,7 @@ func TestTheUserOfANodeNeedsNoSecretOnItsMachine(t *testing.T) {
 
 // The system accepts connections for a process that is frozen or busy. That is no proof that it is dead.
 func TestASilentNodeIsATimeoutNotUnreachable(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	l := listen(t) // nobody accepts
 	defer l.Close()

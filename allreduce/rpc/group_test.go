@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // reduce runs one op on all nodes and checks the results.
@@ -517,6 +518,7 @@ func openOn(t *testing.T, conn *clientConn, from string, f allreduce.Fence) (rin
 func pad() []byte { return make([]byte, messagePad) }
 
 func TestBadFramesEndTheGroup(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	gather := allreduce.Frame{Fence: fence, Seq: 1, Kind: allreduce.Gather, Algorithm: allreduce.Ring}
 	alien := allreduce.Frame{Fence: allreduce.Fence{1}, Seq: 1, Kind: allreduce.Header, Algorithm: allreduce.Ring}
@@ -632,6 +634,7 @@ func TestCloseUnblocksAGroupThatIsBeingSetUp(t *testing.T) {
 }
 
 func TestNoLinkIsOpenedAgainAfterTheEnd(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	nodes := []*node{newNode(t, 0), newNode(t, 1), newNode(t, 2), newNode(t, 3)}
 	for rank, n := range nodes {

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // serveHealth answers for the service "live", which is serving while the result is true.
@@ -49,6 +51,7 @@ func TestHealthIsWhatTheFunctionsSay(t *testing.T) {
 }
 
 func TestHealthIsWatched(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	addr, live := serveHealth(t)
 	stream, err := healthClient(t, addr).Watch(t.Context(), &healthpb.HealthCheckRequest{Service: "live"})

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -216,6 +217,7 @@ func textOf(m *Model) string {
 
 // Whatever the layers, nodes are in an order in which they can be computed, and every name has one value.
 func TestValuesAreThereBeforeTheyAreUsed(t *testing.T) {
+	longtest.Only(t)
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
 		j, err := job.Parse(f.Name, f.Text)
 		if err != nil {

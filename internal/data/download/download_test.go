@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // content is what the files of the datasets in these tests hold.
@@ -191,6 +193,7 @@ func TestADeadMirrorIsAskedOnce(t *testing.T) {
 }
 
 func TestASlowMirrorIsNotGivenUp(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	slow, _ := mirror(t, func(w http.ResponseWriter, r *http.Request) {
 		for chunk := range slices.Chunk(content[filepath.Base(r.URL.Path)], 80_000) {

@@ -82,6 +82,7 @@ validation: {split: 0.2}
 // algorithm, transport, packing, segment size and choice of zones. All have to end in the state
 // that Fit ends in. Without -variants it tests a sample.
 func TestEveryAllReduceGivesTheSameState(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	for i, sync := range []string{"", "sync: {virtual_workers: 11}\nnumerics: 4", "sync: {virtual_workers: 11, local_steps: 2}\nnumerics: 4"} {
 		sameStateEveryWay(t, testTask(t, testjobs.File{Name: "variants", Text: []byte(variantsJob + sync)}), i)

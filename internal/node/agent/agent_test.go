@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -169,6 +170,7 @@ func withOtherStart(t *testing.T, task *step.Task) *step.Task {
 // Machines without the checkpoint of a fork get its starting state from the others. The first of two that have not started is by
 // its name the senior one, which must not make the fork give way.
 func TestANodeWithoutTheCheckpointJoinsAFork(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	plain := smallTask(t)
 	f := newCluster(t, plain)

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
@@ -70,6 +71,7 @@ func TestNodeWithoutDataCanLeave(t *testing.T) {
 // The file with the weights is on one machine. Another one gets what the run starts from, also from a node that has it from
 // the first.
 func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	t.Parallel()
 	unloaded := changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Weights = &job.Weights{From: "w"} })
 	f, j := newCluster(t, withOtherStart(t, unloaded)), unloaded.Job

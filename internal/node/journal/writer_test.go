@@ -8,10 +8,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 // A disk that doesn't respond, here a pipe without a reader, delays neither Write nor Close.
 func TestWriterOnADiskThatDoesNotRespond(t *testing.T) {
+	longtest.OnlyOrRaced(t)
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

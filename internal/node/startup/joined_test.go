@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -99,6 +100,7 @@ func (w *workspace) joined(name string, inv agent.Invitation) Config {
 }
 
 func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
+	longtest.Only(t)
 	w := newWorkspace(t, reviews)
 	w.trained(texts("a"), textModel(3))
 	in := startInviter(w, texts("a"), textModel(3), "weights: $/first")
