@@ -63,14 +63,16 @@ func TestTheColoursAreRemembered(t *testing.T) {
 func TestAPartOfTheCurvesCanBeShown(t *testing.T) {
 	p := open(t, address(t, program(t, "serve"))+"/run/")
 	await[bool](p, `!!document.querySelector('#figure canvas').width`)
-	box := await[struct{ X, Y, Width float64 }](p, `document.querySelector('#figure .figure').getBoundingClientRect().toJSON()`)
-	x := func(part float64) float64 { return box.X + part*box.Width }
-	p.do(
-		chromedp.MouseEvent(chromedp.MousePressed, x(0.5), box.Y+100, chromedp.ButtonLeft),
-		chromedp.MouseEvent(chromedp.MouseMoved, x(0.7), box.Y+100, chromedp.ButtonLeft),
-		chromedp.MouseEvent(chromedp.MouseReleased, x(0.7), box.Y+100, chromedp.ButtonLeft),
-		chromedp.WaitVisible(chromedp.CSS("#figure .all")),
-	)
+	// A drag has no effect until the curves have arrived and are laid out, so it is repeated until the button appears.
+	for p.afterFrame(`String(!!document.querySelector('#figure .all')?.checkVisibility({ visibilityProperty: true }))`) != "true" {
+		box := await[struct{ X, Y, Width float64 }](p, `document.querySelector('#figure .figure').getBoundingClientRect().toJSON()`)
+		x := func(part float64) float64 { return box.X + part*box.Width }
+		p.do(
+			chromedp.MouseEvent(chromedp.MousePressed, x(0.5), box.Y+100, chromedp.ButtonLeft),
+			chromedp.MouseEvent(chromedp.MouseMoved, x(0.7), box.Y+100, chromedp.ButtonLeft),
+			chromedp.MouseEvent(chromedp.MouseReleased, x(0.7), box.Y+100, chromedp.ButtonLeft),
+		)
+	}
 	p.findOnAxis("epoch 7.0")
 	first := p.afterFrame(`(document.activeElement.dispatchEvent(new KeyboardEvent('keydown', { key: 'Home' })), '')`) +
 		p.afterFrame(`document.activeElement.getAttribute('aria-valuetext')`)
