@@ -85,7 +85,7 @@ func (l *log) current() ([]string, error) {
 	return files, nil
 }
 
-// filter reads all events anew, and passes each to f with the result of keep.
+// filter reads all events from the start, and passes each to f with the result of keep.
 func (l *log) filter(files []string, check checker, f func(e event, message []byte, keep bool) error) error {
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
 	for _, file := range files {
