@@ -21,7 +21,7 @@ import (
 
 // decoderVersions maps each numerics version to a version in the cache key. Increase it when a decoder's output changes
 // for the same files.
-var decoderVersions = map[int]int{numerics.V2: 2, numerics.V3: 5, 4: 6}
+var decoderVersions = map[int]int{numerics.V2: 2, numerics.V3: 5, numerics.V4: 6, numerics.Newest: 7}
 
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset.

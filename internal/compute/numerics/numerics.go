@@ -5,11 +5,13 @@ package numerics
 const (
 	// V2 is the version of the first release, d352bc2.
 	V2 = 2
-	// Newest is the version of new runs. Increase it with any change that alters the samples or the resulting bits of some job, and
-	// keep the old behavior for older versions.
-	Newest = 4
 	// V3 is the version of the second release, 0421556.
 	V3 = 3
+	// V4 is the version of the third release, fb23775.
+	V4 = 4
+	// Newest is the version of new runs. Increase it with any change that alters the samples or the resulting bits of some job, and
+	// keep the old behavior for older versions.
+	Newest = 5
 	// NewestReading is the last version that changed how folders and image files are read.
 	NewestReading = V3
 )
