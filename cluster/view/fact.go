@@ -37,6 +37,7 @@ type Fact struct {
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
 	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
 	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
+	Stopped     bool     `json:",omitempty"` // it has stopped with its whole run, and Transition is its newest checkpoint; a Machine ignores this
 	Overload    uint8    `json:",omitempty"` // its machine is overloaded: its timeouts are 1+Overload times the usual ones
 	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
 }
@@ -66,7 +67,7 @@ const factVersion = 2
 
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
-	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4)
+	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4|bit(f.Stopped)<<5)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
 	dst = appendString(dst, f.Zone)
@@ -94,7 +95,7 @@ func ParseFact(b []byte) (Fact, error) {
 		return Fact{}, fmt.Errorf("view: node metadata has version %d, expected %d", b[0], factVersion)
 	}
 	r := reader{b: b[2:]}
-	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0}
+	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0}
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition = r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()
