@@ -83,11 +83,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 	})
 }
 
-// chatWriter packs chats. A record has the tokens of a chat up to its last label. Its weight is its number of labels:
-//
-//	tokens   <user> Hi  <end> <assistant> Hello <end>
-//	x        <user> Hi  <end> <assistant> Hello -1    -1
-//	y        -1     -1  -1    Hello       <end> -1    -1
+// chatWriter packs chats. The weight of a sample is its number of labels.
 type chatWriter struct {
 	w       *setWriter
 	rows    *source.Records
@@ -137,29 +133,12 @@ func (c *chatWriter) encode(row int, fields [][]byte, x, y []float32) error {
 	} else if err != nil {
 		return err
 	}
-	end, labels := answers[len(answers)-1].Hi, fillChat(x, y, ids, answers)
+	end, labels := answers[len(answers)-1].Hi, chat.Fill(x, y, ids, answers)
 	c.sizes[row] = chatSize{true, len(ids), end, labels, labels > 0 && end <= len(x) && slices.Contains(c.text.Ends(), ids[end-1])}
 	if labels == 0 {
 		return errLeftOut
 	}
 	return nil
-}
-
-// fillChat writes the sample of a chat and returns its number of labels.
-func fillChat(x, y []float32, ids []int32, answers []chat.Span) (labels int) {
-	for t := range x {
-		x[t], y[t] = Padding, Padding
-	}
-	read := 0
-	for _, a := range answers {
-		for t := max(1, a.Lo); t < min(a.Hi, len(x)); t++ {
-			y[t-1], labels, read = float32(ids[t]), labels+1, t
-		}
-	}
-	for t, id := range ids[:read] {
-		x[t] = float32(id)
-	}
-	return labels
 }
 
 // summarize weighs the samples that were written, and reports on them.

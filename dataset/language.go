@@ -22,6 +22,9 @@ type LanguageSettings struct {
 	Tokens     map[string]string `json:"tokens,omitempty"`     // special tokens by name, such as bos_token
 	EndIDs     []int32           `json:"end_ids,omitempty"`    // the tokens that end a generated text
 	Generation map[string]any    `json:"generation,omitempty"` // the contents of generation_config.json
+
+	// System is the system prompt that all training chats share. It is empty if they have none or several, and before numerics version 5.
+	System string `json:"system,omitempty"`
 }
 
 // The files of a model's directory, as Hugging Face Transformers writes them.
@@ -146,15 +149,35 @@ func (w *Windows) Ends() []int32 {
 
 // Ask returns the tokens from which the model generates its answer. messages is a JSON list of objects with a role and a content.
 func (w *Windows) Ask(messages []byte) ([]int32, error) {
-	e, err := w.chatEncoder()
+	text, err := w.Render(messages, true)
 	if err != nil {
 		return nil, err
+	}
+	return w.Tokenizer.Encode(nil, text, w.Model == nil || w.Model.Template == ""), nil // a template writes the special tokens itself
+}
+
+// Render returns the text of a chat, as apply_chat_template does. messages is as in [Windows.Ask]. If prompt is set, the text ends with
+// the start of an answer.
+func (w *Windows) Render(messages []byte, prompt bool) (string, error) {
+	e, err := w.chatEncoder()
+	if err != nil {
+		return "", err
 	}
 	c, err := chat.Parse(chat.Row{Messages: messages})
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	return e.Prompt(c)
+	return e.Text(c, prompt)
+}
+
+// TemplateTokens returns the special tokens that the chat template adds to a question and its answer, in ascending order, and the last
+// token of the answer.
+func (w *Windows) TemplateTokens() (added []int32, end int32, err error) {
+	e, err := w.chatEncoder()
+	if err != nil {
+		return nil, 0, err
+	}
+	return e.Markup()
 }
 
 // chatEncoder compiles the chat template, if there is one.

@@ -123,7 +123,7 @@ func TestLanguageSettingsAreReadAndWrittenAsInTransformers(t *testing.T) {
 		"config.json", `{"eos_token_id": 1}`, "generation_config.json", `{"eos_token_id": [3, 2], "top_k": 5}`,
 	}
 	for template, files := range map[string][]string{"a": older, "c": append([]string{"chat_template.jinja", "c"}, older...)} {
-		want := &LanguageSettings{template, map[string]string{"bos_token": "<s>", "eos_token": "<end>"}, []int32{3, 2}, map[string]any{"eos_token_id": []any{3.0, 2.0}, "top_k": 5.0}}
+		want := &LanguageSettings{Template: template, Tokens: map[string]string{"bos_token": "<s>", "eos_token": "<end>"}, EndIDs: []int32{3, 2}, Generation: map[string]any{"eos_token_id": []any{3.0, 2.0}, "top_k": 5.0}}
 		dir := modelWith(t, files...)
 		for range 2 {
 			w, err := OpenWindows(dir, 8)

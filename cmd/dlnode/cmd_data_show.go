@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -262,14 +263,10 @@ func printTexts(out *printer, d dataset.Dataset, n int) error {
 
 // printChat prints each answer of a chat after the text that precedes it.
 func printChat(out *printer, text *dataset.Windows, x, y []float32) {
-	prompt, answer := []int32{int32(x[0])}, []int32(nil)
-	for t := 0; t < len(x) && x[t] != dataset.Padding; t++ {
-		if y[t] == dataset.Padding {
-			prompt = append(prompt, int32(x[min(t+1, len(x)-1)]))
-		} else if answer = append(answer, int32(y[t])); t+1 == len(y) || y[t+1] == dataset.Padding {
-			out.printf("    prompt %q\n    answer %q\n", text.Tokenizer.DecodeAll(prompt), text.Tokenizer.DecodeAll(answer))
-			prompt, answer = nil, nil
-		}
+	shown := 0
+	for _, t := range chat.Turns(x, y) {
+		out.printf("    prompt %q\n    answer %q\n", text.Tokenizer.DecodeAll(t.Prompt[shown:]), text.Tokenizer.DecodeAll(t.Answer))
+		shown = len(t.Prompt) + len(t.Answer)
 	}
 }
 

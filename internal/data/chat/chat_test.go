@@ -84,7 +84,8 @@ func TestTextsTokensAndAnswersEqualThoseOfTransformers(t *testing.T) {
 		if want.IDs == nil {
 			continue
 		}
-		ids, err := e.Prompt(c)
+		text, err := e.Text(c, true)
+		ids := e.tokens(text)
 		var answers []Span
 		if !want.Prompt {
 			ids, answers, err = e.Encode(c, 1000)

@@ -3,6 +3,7 @@ package chat
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
@@ -18,10 +19,25 @@ type Encoder struct {
 // Span is the range [Lo, Hi) of the tokens of an answer, including the token that ends the turn.
 type Span struct{ Lo, Hi int }
 
-// Prompt returns the tokens from which a model generates the answer to a chat.
-func (e Encoder) Prompt(c *Chat) ([]int32, error) {
-	text, err := e.text(c, len(c.messages), true)
-	return e.tokens(text), err
+// Text returns the text of a chat. If prompt is set, it ends with the start of an answer.
+func (e Encoder) Text(c *Chat, prompt bool) (string, error) {
+	return e.text(c, len(c.messages), prompt)
+}
+
+// Markup returns the special tokens that are added to a question and its answer, in ascending order, and the last token of the answer.
+func (e Encoder) Markup() (added []int32, end int32, err error) {
+	c, _ := Parse(Row{Prompt: []byte(`"a"`), Completion: []byte(`"b"`)}) // the row is valid
+	ids, answers, err := e.Encode(c, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, token := range e.Tokenizer.Special() {
+		if id, _ := e.Tokenizer.ID(token); slices.Contains(ids, id) {
+			added = append(added, id)
+		}
+	}
+	slices.Sort(added)
+	return added, ids[answers[0].Hi-1], nil
 }
 
 // Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens.
