@@ -3,6 +3,7 @@ package job
 import (
 	"encoding/json"
 	"errors"
+	"math"
 	"path/filepath"
 	"strings"
 
@@ -18,10 +19,13 @@ type Pretrained struct {
 	// A model on the Hugging Face Hub, as OWNER/NAME or OWNER/NAME@REVISION, or a directory in the same format.
 	From string `yaml:"from" json:"-"`
 	// The head of an encoder or an image model. By default, the run trains the classifier that transformers or timm has for the model.
-	// With "embedding", it trains a dense layer on the model's embeddings, and an export contains the embedding model without that layer.
+	// With "embedding", it trains a dense layer on the model's embeddings, and an export contains the embedding model, with that layer beside it.
 	Head string `yaml:"head,omitempty"`
 	// The rate of the model's dropout layers, in [0, 1). The rates in the model's configuration are not used.
 	Dropout float64 `yaml:"dropout,omitempty"`
+	// The factor of the L2 penalty Σw² on the kernel of the output layer, at least 0. With 1/(2·C·samples), a head on a frozen backbone
+	// converges to the logistic regression that scikit-learn fits for a given C.
+	HeadL2 float64 `yaml:"head_l2,later,omitempty"`
 	// The model's settings and the names of its tensors, which an export needs. The run sets this field when it starts.
 	Origin string `yaml:"origin,omitempty"`
 }
@@ -90,7 +94,8 @@ func (c *checker) pretrained(j *Job) {
 	p := j.Pretrained
 	c.check("pretrained",
 		field.Check(p.Head == "" || p.Head == "classifier" || p.Head == "embedding", "head", p.Head, "classifier or embedding"),
-		field.Check(p.Dropout >= 0 && p.Dropout < 1, "dropout", p.Dropout, "at least 0 and less than 1"))
+		field.Check(p.Dropout >= 0 && p.Dropout < 1, "dropout", p.Dropout, "at least 0 and less than 1"),
+		field.Check(p.HeadL2 >= 0 && p.HeadL2 <= math.MaxFloat32, "head_l2", p.HeadL2, "at least 0"))
 	if !j.NeedsExpansion() {
 		return
 	}
