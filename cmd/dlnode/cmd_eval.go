@@ -37,7 +37,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
-	fl.StringVar(&cmd.part, "split", "test", "`split` to evaluate on: train, validation or test")
+	fl.StringVar(&cmd.part, "split", "test", "`split` to evaluate on: train, validation or test; without a test set, the default is validation, or else train")
 	fl.StringVar(&cmd.jobFile, "job", "", jobUsage)
 	fl.StringVar(&cmd.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
@@ -127,10 +127,18 @@ func (cmd *evalCommand) jobData(ctx context.Context, run *predict.Run) (*predict
 	t := data.Task
 	data.Spec, _ = t.Job.Data.(dataset.Spec)
 	parts := map[string]dataset.Dataset{"train": t.Train, "validation": t.Validation, "test": t.Test}
-	if data.Data = parts[cmd.part]; data.Data == nil {
+	if parts[cmd.part] == nil {
 		have := slices.DeleteFunc(slices.Clone(splits), func(name string) bool { return parts[name] == nil })
-		return nil, usage("the job has no %s data (use --split %s)", cmd.part, strings.Join(have, " or --split "))
+		if cmd.given("split") {
+			return nil, usage("the job has no %s data (use --split %s)", cmd.part, strings.Join(have, " or --split "))
+		}
+		if cmd.part = have[len(have)-1]; cmd.part == "train" {
+			cmd.notef("warning: the job has no test or validation data; the results on its training data are too optimistic (use --on with other data)")
+		} else {
+			cmd.notef("the job has no test data; evaluating on the validation data")
+		}
 	}
+	data.Data = parts[cmd.part]
 	return data, nil
 }
 

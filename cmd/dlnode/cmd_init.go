@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,6 +31,8 @@ type initCommand struct {
 	target   []string // each may be a comma-separated list
 	encoding string
 	machines int
+
+	name string // of the job; "" is that of the data
 }
 
 func newInitCommand(m *Main) *cobra.Command {
@@ -55,15 +59,33 @@ func newInitCommand(m *Main) *cobra.Command {
 		},
 		RunE: untilCtrlC(cmd.run),
 	}
+	c.Flags().BoolVar(&cmd.list, "list", false, "list the examples and the built-in datasets")
+	cmd.add(c)
+	return c
+}
+
+func (cmd *initCommand) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.BoolVar(&cmd.list, "list", false, "list the examples and the built-in datasets")
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	addEncodingFlag(c, &cmd.encoding)
-	return c
+}
+
+// flags returns the flags that determine the job, in a fixed order and without those that have their defaults.
+func (cmd *initCommand) flags() (args []string) {
+	add := func(name, value, usual string) {
+		if value != usual {
+			args = append(args, "--"+name, value)
+		}
+	}
+	add("from", cmd.from, "")
+	add("target", strings.Join(cmd.target, ","), "")
+	add("encoding", cmd.encoding, "")
+	add("machines", strconv.Itoa(cmd.machines), "1")
+	return args
 }
 
 // listExamples prints the names that the command accepts in place of a path.
@@ -84,25 +106,9 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 		listExamples(cmd.stdout)
 		return nil
 	}
-	data := args[0]
-	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
-		return usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
-	}
-	makeJob, err := cmd.findSource(data)
+	text, err := cmd.job(ctx, args[0])
 	if err != nil {
 		return err
-	}
-	if cmd.output != "-" { // before the data is read
-		if _, err := os.Lstat(cmd.output); err == nil {
-			return existsAlready(cmd.output)
-		}
-	}
-	text, err := makeJob(ctx)
-	if err != nil {
-		return suggestEncoding(err)
-	}
-	if _, err := job.Parse("the new job", []byte(text)); err != nil {
-		return fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
 	}
 	if cmd.output == "-" {
 		cmd.stdout.printf("%s", text)
@@ -111,11 +117,33 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 	if err := writeNew(cmd.output, []byte(text)); err != nil {
 		return err
 	}
-	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  dlnode launch -n 1 --dir runs/%s %[1]s\n", cmd.output, runName(data))
+	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  %s\n", cmd.output, shellText([]string{"dlnode", "train", cmd.output}))
 	if cmd.machines > 1 {
 		cmd.stdout.printf("to train on %d machines, see 'dlnode run --help' and 'dlnode service --help'\n", cmd.machines)
 	}
 	return nil
+}
+
+// job returns the text of the job for some data. It fails before the data is read if the output file exists.
+func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
+	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
+		return "", usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
+	}
+	makeJob, err := cmd.findSource(data)
+	if err != nil {
+		return "", err
+	}
+	if _, err := os.Lstat(cmd.output); err == nil && cmd.output != "-" {
+		return "", existsAlready(cmd.output)
+	}
+	text, err := makeJob(ctx)
+	if err != nil {
+		return "", suggestEncoding(err)
+	}
+	if _, err := job.Parse("the new job", []byte(text)); err != nil {
+		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
+	}
+	return text, nil
 }
 
 // jobSource returns the text of a job for some data.
@@ -130,7 +158,7 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 		return cmd.sourceNamed(data)
 	}
 	if err == nil && isJobFile(data) {
-		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode launch -n 1 %[1]s", data)
+		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode train %[1]s", data)
 	}
 	return func(ctx context.Context) (string, error) { return cmd.draftJob(ctx, data) }, exit(codeData, err)
 }
@@ -170,7 +198,7 @@ func (cmd *initCommand) readData(ctx context.Context, data string, guess *datase
 		printReading(cmd.stdout, guess, train)
 	}
 	d := draft.Data{
-		Name: runName(data), File: jobFile(cmd.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
+		Name: cmp.Or(cmd.name, runName(data)), File: jobFile(cmd.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
 		Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
 	}
 	d.Counts, err = dataset.ClassCounts(train)
@@ -227,7 +255,7 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	if spec, ok := dataset.NewSpec(strings.ReplaceAll(name, "-", "_")); ok {
 		if blank, ok := dataset.Blank(spec); ok {
-			d := draft.Data{Name: name, File: jobFile(cmd.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
+			d := draft.Data{Name: cmp.Or(cmd.name, name), File: jobFile(cmd.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
 			return func(ctx context.Context) (string, error) { return draftFor(ctx, d, cmd.machines) }, nil
 		}
 	}

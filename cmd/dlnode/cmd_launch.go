@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -46,9 +45,8 @@ const runsDir = "runs"
 func newLaunchCommand(m *Main) *cobra.Command {
 	cmd := &launchCommand{Main: m}
 	c := &cobra.Command{
-		Use:        "launch job.yaml",
-		SuggestFor: []string{"train", "fit", "start"},
-		Short:      "Train with several processes on this machine",
+		Use:   "launch job.yaml",
+		Short: "Train with several processes on this machine",
 		Long: "Start several nodes as local processes for data-parallel training. A node that dies is restarted\n" +
 			"and rejoins the others. Logs, checkpoints and journals are written to the run directory.\n\n" +
 			"On Ctrl-C all nodes complete the current step, save a checkpoint and exit. The same command\n" +
@@ -134,7 +132,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		cmd.stdout.messagef("warning: %s\n", data.skipped)
 	}
 	bucket, resume := cmd.checkpoints.bucket, cmd.resumeCommand(path)
-	outcome{o, j, data.train, cmd.dir, bucket, resume, o.Result.Assessment}.print(cmd.stdout)
+	outcome{o, j, data.train, cmd.dir, bucket, resume, o.Result.Assessment, false}.print(cmd.stdout)
 	if o.Finished && bucket != "" && o.Unconfirmed != nil {
 		return fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", bucket, o.Unconfirmed, resume)
 	}
@@ -170,13 +168,17 @@ func isPage(addr string) bool {
 
 // newRunDir returns the path of a run directory that does not exist yet.
 func newRunDir(name string, now time.Time) string {
-	base := filepath.Join(runsDir, name+now.Format("-20060102-150405"))
-	dir := base
+	return unusedPath(filepath.Join(runsDir, name+now.Format("-20060102-150405")), "")
+}
+
+// unusedPath returns the first of BASE.EXT, BASE-2.EXT, ... that does not exist.
+func unusedPath(base, ext string) string {
+	path := base + ext
 	for i := 2; ; i++ {
-		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return dir
+		if _, err := os.Stat(path); err != nil {
+			return path
 		}
-		dir = base + "-" + strconv.Itoa(i)
+		path = base + "-" + strconv.Itoa(i) + ext
 	}
 }
 

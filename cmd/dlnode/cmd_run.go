@@ -32,6 +32,7 @@ type runCommand struct {
 	http                                                                httpFlags
 	certs                                                               certFlags
 
+	solo    bool          // set by dlnode train: the output is for people, and mentions no cluster while the node is alone
 	jobFile string        // "" for a joined node
 	parent  string        // of the default run directory; "" is runs/JOB
 	joined  *agent.Joined // set by dlnode join

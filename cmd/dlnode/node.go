@@ -134,7 +134,9 @@ func (n *node) claimName() (release func() error, err error) {
 // announce logs that the node starts and, when ctx ends, that it stops. stop cancels the latter.
 func (n *node) announce(ctx context.Context) (stop func() bool) {
 	log := n.out.log
-	if n.out.live {
+	if n.solo {
+		log.Info("run directory: " + n.cfg.Dir)
+	} else if n.out.live {
 		log.Info(fmt.Sprintf("%s: node %s, run directory %s", n.job.Name, n.cfg.Gossip.Name, n.cfg.Dir))
 	}
 	if n.emptyJoin {
@@ -172,6 +174,9 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 		c.Loader, c.Joined, c.LabelByRun = n.loader(n.cfg.Data, uploads), n.joined, n.listen && n.label == ""
 		if !n.named {
 			c.BaseName = n.name
+		}
+		if n.solo {
+			announceNeeds(c, n.out.log)
 		}
 		if err := n.configureFlips(&c.Config); err != nil {
 			return usage("DLNODE_FLIP: %w", err)
@@ -236,7 +241,7 @@ func (n *node) report(result train.Result, took time.Duration) {
 	if result.Finished && !n.supervised { // launch draws the curves of all its nodes
 		n.drawOwnCurves(n.cfg.Dir)
 	}
-	o := outcome{job: n.job, model: n.cfg.Dir, resume: shellText(append([]string{"dlnode"}, n.args...))}
+	o := outcome{solo: n.solo, job: n.job, model: n.cfg.Dir, resume: shellText(append([]string{"dlnode"}, n.args...))}
 	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result, took, map[string]*train.Result{n.cfg.Gossip.Name: &result}
 	if n.cfg.Checkpoints != fleet.Layout(n.cfg.Dir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, n.cfg.Checkpoints)

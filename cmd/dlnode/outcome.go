@@ -26,9 +26,10 @@ type outcome struct {
 	resume string          // shell command that resumes the run
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
+	solo       bool              // of dlnode train
 }
 
-// print prints the result of a run, or how to resume it. On a terminal it ends with the command that uses the model.
+// print prints the result of a run, or how to resume it. On a terminal, and for dlnode train, it ends with the commands that use the model.
 func (o outcome) print(w *printer) {
 	row := func(name, value string) {
 		if value != "" {
@@ -60,7 +61,7 @@ func (o outcome) print(w *printer) {
 			speedup = n.Speedup
 		}
 	}
-	if len(waited) > 0 {
+	if len(waited) > 0 && !o.solo {
 		row("data loading", "wait as a share of step time: "+strings.Join(waited, ", "))
 	}
 	if speedup != nil {
@@ -76,16 +77,30 @@ func (o outcome) print(w *printer) {
 			w.messagef("warning: %s\n", text)
 		}
 	}
-	if w.interactive() {
-		use, command := "run inference", "predict %s FILE..."
-		switch {
-		case o.isChatModel():
-			use, command = "chat with it", "generate %s --chat 'Hello'"
-		case o.isLanguageModel():
-			use, command = "generate text", "generate %s"
-		}
-		w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, shellText([]string{o.model}))
+	if w.interactive() || o.solo {
+		o.printUses(w)
 	}
+}
+
+// printUses prints the commands that use the model of a finished run.
+func (o outcome) printUses(w *printer) {
+	use, command := "run inference", "predict %s FILE..."
+	switch {
+	case o.isChatModel():
+		use, command = "chat with it", "generate %s --chat 'Hello'"
+	case o.isLanguageModel():
+		use, command = "generate text", "generate %s"
+	}
+	model := shellText([]string{o.model})
+	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, model)
+	if !o.solo {
+		return
+	}
+	export := "model.onnx"
+	if o.job.Pretrained != nil {
+		export = "tuned/"
+	}
+	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, export)
 }
 
 // isLanguageModel reports whether the run trained on a corpus, which may be packed.

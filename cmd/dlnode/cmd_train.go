@@ -1,0 +1,139 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/train"
+)
+
+// trainCommand is dlnode train: dlnode init, followed by dlnode run.
+type trainCommand struct {
+	*Main
+	init initCommand
+	node runCommand
+}
+
+// The flags that train shares with init and with run.
+var (
+	trainInitFlags = []string{"from", "target", "encoding", "machines", "output"}
+	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "bind", "grpc", "advertise", "secret-file"}
+)
+
+func newTrainCommand(m *Main) *cobra.Command {
+	cmd := &trainCommand{Main: m, init: initCommand{Main: m}, node: runCommand{Main: m, solo: true}}
+	c := &cobra.Command{
+		Use:        "train DATA|job.yaml",
+		SuggestFor: []string{"fit", "start", "finetune"},
+		Short:      "Train or fine-tune a model on your data",
+		Long: "Train a model on all cores of this machine. DATA is anything that 'dlnode init' accepts, such as chats,\n" +
+			"a table or a folder of images. The job for it is written to NAME.yaml, where you can edit it, and the run\n" +
+			"is saved in runs/NAME. With --from, the job fine-tunes a published model.\n\n" +
+			"Ctrl-C saves a checkpoint, and the same command resumes from there. With --listen, other machines can\n" +
+			"join the run at any time.",
+		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --listen",
+		RunE:    func(c *cobra.Command, args []string) error { return cmd.run(c, args[0]) },
+	}
+	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
+	cmd.init.add(all)
+	cmd.node.add(all)
+	for _, name := range slices.Concat(trainInitFlags, trainNodeFlags) {
+		fl.AddFlag(all.Flags().Lookup(name))
+	}
+	output := fl.Lookup("output")
+	cmd.init.output, output.DefValue, output.Usage = "", "", "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
+	fl.Lookup("dir").Usage = "run `directory`; if it contains an earlier run, that run is resumed (default runs/NAME)"
+	fl.Lookup("http").Usage = "`host:port` of the live page, or off (default a free port that only this machine can reach)"
+	return c
+}
+
+func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
+	n := &node{runCommand: cmd.node}
+	n.resolve(c.Flags())
+	if n.http.addr = cmp.Or(n.http.addr, loopbackPage()); n.http.addr == "off" {
+		n.http.addr = ""
+	}
+	if err := n.check(); err != nil {
+		return err
+	}
+	if n.jobFile = arg; !isJobFile(arg) {
+		if err := cmd.writeJob(c.Context(), arg); err != nil {
+			return err
+		}
+		n.jobFile = cmd.init.output
+	} else if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
+		return usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
+	}
+	if n.job, err = loadJob(n.jobFile); err != nil {
+		return err
+	}
+	name := runName(n.jobFile)
+	if slices.Contains(n.job.Given(), "name") {
+		name = n.job.Name
+	}
+	n.dir = cmp.Or(n.dir, filepath.Join(runsDir, name))
+	ctx, stop := untilInterrupted(c.Context())
+	defer stop()
+	if err = n.train(ctx); is[*train.OtherTrajectoryError](err) {
+		again := slices.Concat([]string{"dlnode", "train", n.jobFile, "--dir", unusedPath(filepath.Clean(n.dir), "")}, givenFlags(c, append(trainInitFlags, "dir")...))
+		err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo train %s as it is now, and keep the earlier run:\n  %s", err, n.jobFile, shellText(again))
+	}
+	return n.end.exit(err)
+}
+
+// writeJob writes the job for some data, unless an earlier command with the same data and flags has written it. The last line of the
+// file records these.
+func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
+	in := &cmd.init
+	if in.output != "" && !isJobFile(in.output) {
+		return usage("--output: %q is not allowed (want a file name that ends in .yaml)", in.output)
+	}
+	in.name = runName(cmp.Or(in.output, data))
+	in.output = cmp.Or(in.output, in.name+".yaml")
+	mark := "# Written by: " + shellText(slices.Concat([]string{"dlnode", "train", filepath.Clean(data)}, in.flags()))
+	existing, err := os.ReadFile(in.output)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case slices.Contains(strings.FieldsFunc(string(existing), func(r rune) bool { return r == '\n' || r == '\r' }), mark):
+		cmd.stderr.messagef("using %s, which this command wrote earlier\n", in.output)
+		return nil
+	default:
+		return usage("%s already exists, and was not written for this data with these flags\nTo train that job: %s\nTo write a new job, add: --output %s",
+			in.output, shellText([]string{"dlnode", "train", in.output}), shellText([]string{unusedPath(in.name, ".yaml")}))
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	text, err := in.job(ctx, data)
+	if err == nil {
+		err = writeNew(in.output, []byte(text+"\n"+mark+"\n"))
+	}
+	if err == nil {
+		cmd.stderr.messagef("wrote %s, which you can edit\n", in.output)
+	}
+	return err
+}
+
+// announceNeeds makes a node log the memory that its run needs, as soon as the model is built.
+func announceNeeds(c *startup.Config, log *slog.Logger) {
+	built, threads := c.Built, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
+	c.Built = func(t *step.Task) {
+		built(t)
+		log.Info(fmt.Sprintf("memory: about %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
+	}
+}
