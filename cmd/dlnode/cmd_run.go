@@ -154,7 +154,7 @@ const lastFreeCode = 125
 
 func (f *endFlags) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.after, "after-end", afterExit, "`action` when the run is finished: exit, or stay until SIGTERM to serve the final state to late nodes and to 'dlnode status'")
+	fl.StringVar(&f.after, "after-end", afterExit, "`action` when the run is finished, or stopped by 'dlnode stop': exit, or stay until SIGTERM to serve the final state to late nodes and to 'dlnode status'")
 	fl.IntVar(&f.leftCode, "left-code", codeDone, "exit `code` if SIGTERM or Ctrl-C stops an unfinished run, such as 75, so that a supervisor can tell it from success")
 }
 

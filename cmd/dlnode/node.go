@@ -32,6 +32,9 @@ type node struct {
 	runCommand
 	job *job.Job
 
+	probes *train.Health // set by dlnode join, which answers health checks between runs, too
+	result train.Result  // set when train returns
+
 	out   *console
 	cfg   train.Config
 	page  *livePage   // nil without --http
@@ -60,7 +63,7 @@ func (n *node) train(ctx context.Context) (err error) {
 		n.cfg.Gossip.Name = n.name
 	}
 	defer n.announce(ctx)()
-	if n.health != "" {
+	if n.cfg.Health = n.probes; n.health != "" && n.probes == nil {
 		if n.cfg.Health, err = serveHealth(n.health, n.out.log); err != nil {
 			return err
 		}
@@ -193,7 +196,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 	if n.data.source == "" && is[startup.DataError](err) && dataset.Missing(err) {
 		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}
-	err = loadError(ctx, err)
+	n.result, err = result, loadError(ctx, err)
 	if events != nil {
 		events.Close(result.Finished)
 	}
