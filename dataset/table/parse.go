@@ -25,7 +25,7 @@ func (e *lineError) Unwrap() error { return e.error }
 
 // parse finds the rows of a file's content.
 func parse(ctx context.Context, b []byte, name, tmp string, o Options) (t *Table, err error) {
-	t = &Table{name: name, listAll: o.listAll}
+	t = &Table{name: name, listAll: o.listAll, version: o.Numerics}
 	if o.Released {
 		err = t.parseNumerics2(ctx, b, o)
 	} else {

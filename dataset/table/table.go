@@ -24,7 +24,7 @@ type Options struct {
 	Sheet     string // name of the worksheet; "" selects the first
 	Lenient   bool   // Delimiter, Encoding and Sheet come from another file, and apply only where they fit
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
-	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files; 0 means the newest
+	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files, and find totals; 0 means the newest
 
 	// JSONFields accepts only JSON, and returns each field as its JSON text, which preserves types and line breaks.
 	JSONFields bool
@@ -63,6 +63,7 @@ type Table struct {
 	width     int    // number of columns; a row may have more fields, which are empty
 	header    []byte // the header line, which is skipped where it is repeated; may be nil
 	listAll   bool   // as in Options
+	version   int    // Options.Numerics
 	before    int    // number of lines before the text, if it is a block of a [Stream]
 	rows
 }

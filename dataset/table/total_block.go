@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // The evidence required to treat a row as a total, in powers of ten: an ordinary row matches the sums by chance in one of
@@ -20,6 +22,17 @@ const (
 
 	likely = 0.4 // fraction of the required evidence that triggers a warning
 )
+
+// logarithm is a function that computes log10.
+type logarithm func(float64) float64
+
+// logarithmOf returns the logarithm of a numerics version. The last bit of math.Log10 may depend on the processor.
+func logarithmOf(version int) logarithm {
+	if numerics.Of(version) > numerics.V4 {
+		return func(x float64) float64 { return fmath.Log(x) / math.Ln10 }
+	}
+	return math.Log10
+}
 
 // numbers describes the numbers of a column in some rows.
 type numbers struct {
@@ -121,7 +134,7 @@ const (
 )
 
 // judge compares a row with a block.
-func (b *block) judge(row []cell, name label) verdict {
+func (b *block) judge(row []cell, name label, log10 logarithm) verdict {
 	if b.rows < 2 {
 		return noTotal
 	}
@@ -132,7 +145,7 @@ func (b *block) judge(row []cell, name label) verdict {
 		if !c.number {
 			continue
 		}
-		m := b.columns[k].match(c, name)
+		m := b.columns[k].match(c, name, log10)
 		switch m.fit {
 		case misfit:
 			if misfits++; name == ordinary {
@@ -207,7 +220,7 @@ type match struct {
 }
 
 // match compares a number with the sum and the mean of the column.
-func (c *blockColumn) match(v cell, name label) match {
+func (c *blockColumn) match(v cell, name label, log10 logarithm) match {
 	for r := range c.read {
 		s, x := &c.read[r], v.value[r]
 		if s.n == 0 {
@@ -226,15 +239,15 @@ func (c *blockColumn) match(v cell, name label) match {
 			m.fit = fitsBoth
 			if x != 0 && s.n > 1 && (named || math.Abs(x) > most*(1+1e-9)) { // else it may be the only number that is not 0
 				m.fit = fitsSum
-				m.proof = math.Log10(spread*perUnit/float64(max(1, s.step)) + 1)
-				m.growth = max(0, math.Log10(math.Abs(x)/most))
+				m.proof = log10(spread*perUnit/float64(max(1, s.step)) + 1)
+				m.growth = max(0, log10(math.Abs(x)/most))
 			}
 			return m
 		case named && s.n > 2 && x == float64(s.n): // a count
 			m.fit, m.proof = fitsSum, 1
 			return m
 		case name == onlyMean && math.Abs(x-mean) <= max(exact, 1e-3*math.Abs(mean)), !named && v.places > 1 && math.Abs(x-mean) <= exact:
-			m.fit, m.proof = fitsMean, math.Log10(float64(spread*math.Pow10(v.places))+1)
+			m.fit, m.proof = fitsMean, log10(float64(spread*math.Pow10(v.places))+1)
 			return m
 		}
 	}

@@ -92,7 +92,7 @@ func (f *totalFinder) read(i int) (name label) {
 
 // find compares each row with the blocks before it. at(i) is the i-th row in scan order.
 func (f *totalFinder) find(at func(i int) int) {
-	p := &history{now: newBlock(f.width), all: newBlock(f.width)}
+	p := &history{now: newBlock(f.width), all: newBlock(f.width), log10: logarithmOf(f.version)}
 	left := len(f.only)
 	for i := range f.Len() {
 		row := at(i)
@@ -122,6 +122,7 @@ type history struct {
 	now    *block   // since the last total
 	closed []*block // between earlier totals
 	all    *block
+	log10  logarithm
 }
 
 func (p *history) close() {
@@ -133,11 +134,11 @@ func (p *history) close() {
 
 // judge compares a row with the rows since the last total, with them and the block before, and so on, and with all.
 func (p *history) judge(row []cell, name label) verdict {
-	v := p.now.judge(row, name)
+	v := p.now.judge(row, name, p.log10)
 	if v == isTotal || len(p.closed) == 0 {
 		return v
 	}
-	if v = max(v, p.all.judge(row, name)); v == isTotal || name == ordinary && !row[0].empty {
+	if v = max(v, p.all.judge(row, name, p.log10)); v == isTotal || name == ordinary && !row[0].empty {
 		return v
 	}
 	const most = 64 // maximum number of blocks in a partial total
@@ -145,7 +146,7 @@ func (p *history) judge(row []cell, name label) verdict {
 	sum.merge(p.now)
 	for _, b := range slices.Backward(p.closed[max(0, len(p.closed)-most):]) {
 		sum.merge(b)
-		if v = max(v, sum.judge(row, name)); v == isTotal {
+		if v = max(v, sum.judge(row, name, p.log10)); v == isTotal {
 			return v
 		}
 	}
