@@ -67,7 +67,7 @@ func FitHead(j *job.Job, data dataset.Info) *job.Job {
 		return j
 	}
 	fitted, top := *j, *published
-	top.Activation = outputActivation(j.Loss)
+	top.Activation, top.KernelRegularizer.L2 = outputActivation(j.Loss), j.Pretrained.HeadL2
 	if j.Weights != nil && j.Weights.From != "" {
 		if top.Units = data.Target; top.Activation == "softmax" {
 			top.Units = max(data.Classes, data.Target)
