@@ -38,7 +38,7 @@ func checkFamily(t *testing.T, name string) {
 	data, err := dataset.DecodePreprocessing(snap.Data)
 	must(t, err)
 	exported := t.TempDir()
-	_, err = (&Run{m.Origin, maths, data, snap.Model}).Export(exported)
+	_, err = (&Run{Origin: m.Origin, Job: maths, Preprocessing: data, Weights: snap.Model}).Export(exported)
 	must(t, err)
 	want, got := readTensors(t, dir), readTensors(t, exported)
 	for _, row := range m.Tensors {

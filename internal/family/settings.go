@@ -21,11 +21,13 @@ type settings struct {
 	path   string // precedes a key in messages: "config.json: " or "config.json: rope_scaling."
 	values map[string]json.RawMessage
 	known  map[string]bool
+
+	assumed map[string]any // the defaults that were used for absent keys; an export writes them out
 }
 
 // parse returns the settings in a JSON object.
 func (d *directory) parse(path string, object []byte) *settings {
-	s := &settings{dir: d, path: path, known: map[string]bool{}}
+	s := &settings{dir: d, path: path, known: map[string]bool{}, assumed: map[string]any{}}
 	if object != nil {
 		if err := json.Unmarshal(object, &s.values); err != nil {
 			d.fail(fmt.Errorf("%s: expected a JSON object: %w", cmp.Or(strings.TrimRight(path, ":. "), ConfigFile), err))
@@ -52,6 +54,7 @@ func get[T any](s *settings, key string, fallback T) T {
 	s.known[key] = true
 	var v T
 	if !s.has(key) {
+		s.assumed[key] = fallback
 		return fallback
 	}
 	if json.Unmarshal(s.values[key], &v) != nil {
