@@ -43,11 +43,18 @@ func (f File) Apply(dir string, from, to uint64) error {
 	if from >= to {
 		return fmt.Errorf("brake: there is no step between %d and %d", from, to)
 	}
+	return f.set(dir, from, min(maxDelay, grace/time.Duration(to-from)))
+}
+
+// Slow is like Apply, but makes every computation of the run longer by the given time.
+func (f File) Slow(dir string, by time.Duration) error { return f.set(dir, 0, by) }
+
+func (f File) set(dir string, from uint64, delay time.Duration) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(setting{dir, from, min(maxDelay, grace/time.Duration(to-from))})
+	text, err := json.Marshal(setting{dir, from, delay})
 	if err != nil {
 		return err
 	}
@@ -89,7 +96,7 @@ func (f File) For(dir string) (Wait, error) {
 			return
 		}
 		for end := time.Now().Add(s.Delay); f.applied() && ctx.Err() == nil && time.Now().Before(end); {
-			time.Sleep(poll)
+			time.Sleep(max(poll, s.Delay/1000))
 		}
 	}, nil
 }
