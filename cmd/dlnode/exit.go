@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/rundir"
@@ -49,7 +50,7 @@ func codeOf(err error) int {
 		return codeFailed
 	case is[*agent.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err), is[predict.UnknownDataError](err):
 		return codeUsage
-	case is[startup.DataError](err), is[startup.StateError](err):
+	case is[startup.DataError](err), is[startup.StateError](err), is[task.SampleError](err):
 		return codeData
 	case is[*train.StrangerError](err), is[*train.OtherTrajectoryError](err), is[tuner.MismatchError](err),
 		errors.Is(err, cluster.ErrSecret), errors.Is(err, infer.ErrIncompatible):

@@ -222,10 +222,16 @@ func (t *Task) StepsPerEpoch() uint64 {
 // TotalSteps returns the number of optimizer steps of the job, if it doesn't stop early.
 func (t *Task) TotalSteps() uint64 { return t.StepsPerEpoch() * uint64(t.Job.Epochs) }
 
-// CheckSample returns an error if a sample or its label is invalid for the model.
+// SampleError reports a sample or a label that is invalid for the model. Unlike a failed read, it occurs again in every attempt.
+type SampleError struct{ error }
+
+// Unwrap returns the cause.
+func (e SampleError) Unwrap() error { return e.error }
+
+// CheckSample returns a SampleError if a sample or its label is invalid for the model.
 func (t *Task) CheckSample(x, y []float32) error {
-	if err := t.Model.CheckInput(x); err != nil {
-		return err
+	if err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTarget(y)); err != nil {
+		return SampleError{err}
 	}
-	return t.Model.CheckTarget(y)
+	return nil
 }
