@@ -152,17 +152,24 @@ type OtherRunError struct {
 	Reason      string   // why the run can't be resumed although the job differs only in when it ends; "" if it differs in more
 }
 
+// lengthMatters ends the difference in epochs of two runs whose learning rates differ from the first step on.
+const lengthMatters = " (the learning rate schedule depends on the length of the run)"
+
 func (e *OtherRunError) Error() string {
 	differences := strings.Join(e.Differences, "\n  ")
 	kept := "these weights and the optimizer state"
 	if slices.ContainsFunc(e.Differences, func(d string) bool { return strings.HasPrefix(d, "sync") }) { // rounds have a different optimizer state
 		kept = "these weights"
 	}
-	fork := "for a new run with " + kept + ", add --fork " + e.Dir + " and a different --dir"
-	if e.Reason != "" {
-		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\nTo train from scratch, choose another directory with --dir; %s", e.Dir, differences, e.Reason, fork)
+	choices := "To train from scratch, choose another directory with --dir; for a new run with " + kept + ", add --fork " + e.Dir + " and a different --dir"
+	switch {
+	case e.Reason != "":
+		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\n%s", e.Dir, differences, e.Reason, choices)
+	case strings.Contains(differences, lengthMatters):
+		return fmt.Sprintf("the run in %s can't be extended:\n  %s\nA fork (--fork) trains further. It keeps %s, and restarts the schedule;\n"+
+			"its epochs are in addition to those of this run.", e.Dir, differences, kept)
 	}
-	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. To train from scratch, choose another directory with --dir; %s", e.Dir, differences, fork)
+	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. %s", e.Dir, differences, choices)
 }
 
 // differences lists how the task's run differs from one in a store. It omits the fields that may change after a run has started.
@@ -182,7 +189,7 @@ func differences(t *step.Task, other checkpoint.Run) []string {
 	diff := here.Differences("here", "there", there)
 	for i, d := range diff {
 		if strings.HasPrefix(d, "epochs: ") {
-			diff[i] += " (the learning rate schedule depends on the length of the run)"
+			diff[i] += lengthMatters
 		}
 	}
 	return diff
