@@ -277,8 +277,11 @@ type Checkpoint struct {
 	// The checkpoint directory, relative to the node's run directory. With s3://BUCKET/PREFIX, checkpoints are copied to
 	// that bucket.
 	Dir string `yaml:"dir"`
-	// The number of steps between checkpoints. 0 writes only a final checkpoint.
+	// The number of steps between checkpoints. 0 writes only a final checkpoint, whatever every_minutes is.
 	EverySteps int `yaml:"every_steps"`
+	// A checkpoint is also written after this many minutes, or after 50 times the duration of the last one if that is longer. 0 disables
+	// this, and is the default in a job file that sets every_steps.
+	EveryMinutes int `yaml:"every_minutes"`
 	// The number of most recent checkpoints to keep. 0 keeps all.
 	Keep int `yaml:"keep"`
 	// The number of nodes that write each checkpoint to their own directory, at least 1.
@@ -310,7 +313,7 @@ func (r Registry) Default() *Job {
 			OnNonfinite: "stop",
 		},
 		Running: Running{
-			Checkpoint: Checkpoint{Dir: "checkpoints", EverySteps: 100, Keep: 3, Replicas: 2},
+			Checkpoint: Checkpoint{Dir: "checkpoints", EverySteps: 100, EveryMinutes: 5, Keep: 3, Replicas: 2},
 			MinNodes:   1,
 		},
 	}

@@ -113,6 +113,9 @@ func (d *decoder) validate(j *Job, exempt func(field string) bool) {
 	if _, given := d.lines["batch.microbatch"]; !given && j.Batch.Global > 0 {
 		j.Batch.Microbatch = j.Sync.microbatch(j.Batch.Global, min(j.Batch.Microbatch, j.Batch.Global))
 	}
+	if d.lines["checkpoint.every_steps"] > 0 && d.lines["checkpoint.every_minutes"] == 0 {
+		j.Checkpoint.EveryMinutes = 0
+	}
 	c := &checker{reg: d.reg, skip: func(path string) bool {
 		for _, e := range broken {
 			if within(e.Field, path) || within(path, e.Field) && e.Field != "" {

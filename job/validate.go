@@ -193,6 +193,7 @@ func (c *checker) running(r *Running) {
 	c.check("checkpoint",
 		field.Check(r.Checkpoint.Dir != "", "dir", r.Checkpoint.Dir, "a directory"),
 		field.AtLeast("every_steps", r.Checkpoint.EverySteps, 0),
+		field.AtLeast("every_minutes", r.Checkpoint.EveryMinutes, 0),
 		field.AtLeast("keep", r.Checkpoint.Keep, 0),
 		field.AtLeast("replicas", r.Checkpoint.Replicas, 1))
 	c.check("", field.AtLeast("min_nodes", r.MinNodes, 1))

@@ -107,7 +107,7 @@ var mutants = []mutant{
 		`(final || n.snapshots.policy.Writes(n.gen.rank) && !n.snapshots.writing) {`,
 		`(final || n.snapshots.policy.Writes(n.gen.rank)) && !n.snapshots.writing {`,
 	}}},
-	{"leaves-without-saving", "internal/node/replica/end.go", []edit{{
+	{"leaves-without-saving", "internal/node/replica/leave.go", []edit{{
 		`checkpoint.Moment{Step: n.state.Step, Stopping: true}`,
 		`checkpoint.Moment{Step: n.state.Step}`,
 	}}},

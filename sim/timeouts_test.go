@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/job"
 )
 
 // Timeouts adapt to the speed of the nodes; none is configured. These schedules have clusters of very different speeds.
@@ -88,6 +89,78 @@ func TestANodeThatPausesOftenIsLostOnce(t *testing.T) {
 			}
 		})
 	})
+}
+
+// withSlowSteps runs a script in clusters of three nodes whose steps or rounds take minutes, in the middle of one.
+func withSlowSteps(t *testing.T, script func(c *Cluster)) {
+	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+		o := quietOptions(seed, workloadNamed(t, []string{"plain", "rounds"}[seed%2]), 3)
+		o.Compute, o.Large, o.FormBound, o.EndBound = 3*time.Minute, seed/2 == 1, time.Hour, time.Hour
+		mustRun(t, o, func(c *Cluster) {
+			c.startNodes()
+			c.steps(1)
+			c.run(time.Minute)
+			script(c)
+			c.speedUp()
+		})
+	})
+}
+
+func TestSlowStepsSurviveAHiccupAndAJoinInOneViewChange(t *testing.T) {
+	withSlowSteps(t, func(c *Cluster) {
+		before := c.generation()
+		c.process("node-2").freeze()
+		c.run(5 * time.Second)
+		c.process("node-2").thaw()
+		c.join()
+		c.await(20*time.Minute, "a view of four", c.inOneView)
+		if n := c.generation() - before; n != 1 || count(c.trace.lines, " lost") > 0 {
+			c.failf("%d views begin, or a node is lost", n)
+		}
+	})
+}
+
+func TestLeavingAbandonsASlowStepAndKeepsTheCompletedOnes(t *testing.T) {
+	withSlowSteps(t, func(c *Cluster) {
+		for _, ids := range [][]string{{"node-1"}, {"node-2", "node-3"}} {
+			done := c.maxVersion()
+			for _, id := range ids {
+				c.process(id).leave()
+			}
+			c.run(4 * time.Second)
+			for _, id := range ids {
+				if c.process(id) != nil || c.diskOf(id).durable < done {
+					c.failf("%s still runs, or has saved version %d of %d", id, c.diskOf(id).durable, done)
+				}
+			}
+		}
+		if count(c.trace.lines, " left at step ") != 2 {
+			c.failf("the others did not report that node-1 left")
+		}
+	})
+}
+
+// The first checkpoint is written at the end of the step in which five minutes pass, unless the job asks for none.
+func TestCheckpointsFollowTime(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		nodes, everySteps int
+		want              uint64
+	}{{1, 100, 2}, {2, 100, 1}, {1, 0, 0}} {
+		w, err := newWorkload(plain, func(j *job.Job) { j.Epochs, j.Checkpoint.EverySteps = 1, tc.everySteps })
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustRun(t, quietOptions(1, w, tc.nodes), func(c *Cluster) {
+			c.unitTime = func(*process) time.Duration { return time.Duration(tc.nodes) * 20 * time.Second } // an attempt takes 2 min, and the first step two
+			c.startNodes()
+			c.run(6*time.Minute + 5*time.Second)
+			if got := c.diskOf("node-1").durable; got != tc.want {
+				c.failf("%+v: version %d is saved, and %d complete", tc, got, c.maxVersion())
+			}
+			c.unitTime, c.opt.FormBound, c.opt.EndBound = nil, time.Hour, time.Hour
+		})
+	}
 }
 
 // A data read never returns. The others detect it, identify the node and continue without it, and the node exits.

@@ -163,6 +163,20 @@ func rounds(j *job.Job) {
 	j.Checkpoint.EverySteps = 12
 }
 
+// sometimesSlow gives one schedule in sixteen steps of minutes, as a language model has. Packets are not lost at random then: at these
+// rates no such step would ever end.
+func (o *Options) sometimesSlow() {
+	if o.Flip || o.Standby || newRand(o.Seed, 0x5107).IntN(10) > 0 {
+		return
+	}
+	f := &o.Faults
+	o.Compute, f.Last = 3*time.Minute, 15*time.Minute
+	f.Tail, f.Drop, f.HalfDone, f.Reset, f.Weights.Slow = 0, 0, 0, 0, 0
+	alone := 3 * o.Compute // a step of a single node
+	o.FormBound += 5 * alone
+	o.EndBound += alone
+}
+
 // taskFor returns the workload's task with datasets that record what a process reads.
 func (w *Workload) taskFor(who *process) *step.Task {
 	t := *w.Task

@@ -35,6 +35,7 @@ numerics: 5
 checkpoint:
   dir: checkpoints
   every_steps: 100
+  every_minutes: 5
   keep: 3
   replicas: 2
 min_nodes: 1

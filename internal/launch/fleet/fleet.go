@@ -367,7 +367,7 @@ func (f *Fleet) outcome(reports []supervise.Report) (Outcome, error) {
 	for _, n := range reports {
 		if r := f.out.Result(n.ID); r != nil {
 			results[n.ID] = r
-			if r.Transition >= farthest.Transition {
+			if cmp.Or(cmp.Compare(r.Transition, farthest.Transition), cmp.Compare(r.Checkpoint, farthest.Checkpoint)) >= 0 { // one that has saved it
 				farthest = *r
 			}
 		}

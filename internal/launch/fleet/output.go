@@ -236,7 +236,7 @@ func (o *Output) Process(now time.Time, e supervise.Event) {
 	case supervise.Leaving:
 		if !o.leaving {
 			o.leaving = true
-			o.Print("stopping after the current step; press Ctrl-C again to kill the nodes")
+			o.Print("stopping after the current step, or without it if it takes long; press Ctrl-C again to kill the nodes")
 		}
 	default:
 		o.Print("%v", e)

@@ -18,7 +18,8 @@ type Policy struct {
 	Backoff, MaxBackoff time.Duration
 	// Healthy is how long a node has to run until its next wait is Backoff again. Default: 30 s.
 	Healthy time.Duration
-	// LeaveGrace is the time between SIGTERM and SIGKILL. Default: 30 s.
+	// LeaveGrace is the time between SIGTERM and SIGKILL. Default: 30 s for Leave, and 10 minutes for Interrupt,
+	// after which the last node may have to write and upload a checkpoint of gigabytes.
 	LeaveGrace time.Duration
 	// Permanent lists the exit statuses after which a restart would fail in the same way.
 	Permanent []int
@@ -28,7 +29,6 @@ func (p Policy) withDefaults() Policy {
 	p.Backoff = cmp.Or(p.Backoff, 250*time.Millisecond)
 	p.MaxBackoff = cmp.Or(p.MaxBackoff, 10*time.Second)
 	p.Healthy = cmp.Or(p.Healthy, 30*time.Second)
-	p.LeaveGrace = cmp.Or(p.LeaveGrace, 30*time.Second)
 	return p
 }
 
@@ -293,7 +293,10 @@ func (m *machine) finish() {
 }
 
 // leave asks a node to leave.
-func (m *machine) leave(now time.Time, id string) {
+func (m *machine) leave(now time.Time, id string) { m.terminate(now, id, 30*time.Second) }
+
+// terminate asks a node to leave within Policy.LeaveGrace, whose default is grace.
+func (m *machine) terminate(now time.Time, id string, grace time.Duration) {
 	n := m.node(id)
 	if n.outcome != Running || n.leaving {
 		return
@@ -303,7 +306,7 @@ func (m *machine) leave(now time.Time, id string) {
 		n.outcome = Left
 		return
 	}
-	n.deadline = now.Add(m.policy.LeaveGrace)
+	n.deadline = now.Add(cmp.Or(m.policy.LeaveGrace, grace))
 	m.do(terminate, n)
 	m.report(Event{Kind: Leaving, ID: id, PID: n.pid})
 }
@@ -315,7 +318,7 @@ func (m *machine) interrupt(now time.Time) {
 		return
 	}
 	for _, n := range m.nodes {
-		m.leave(now, n.id)
+		m.terminate(now, n.id, 10*time.Minute)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -31,7 +30,8 @@ func newFitter(t *testing.T, task *step.Task, incarnation uint64) *fitter {
 
 func newNode(task *step.Task, id string, incarnation uint64) *Node {
 	cfg := view.DefaultConfig(view.Fact{ID: id, Incarnation: incarnation, Trajectory: task.Trajectory})
-	return NewNode(task, task.Start(), false, cfg, checkpoint.Policy{Replicas: 1}, time.Now())
+	task.Job.Checkpoint.EverySteps = 0
+	return NewNode(task, task.Start(), false, cfg, time.Now())
 }
 
 // advance trains for some versions.
@@ -71,7 +71,7 @@ func (f *fitter) do(e Effect) {
 	case Reduce:
 		f.reduce(e)
 	case Save:
-		f.node.Saved(now, nil) // the state stays in memory
+		f.node.Saved(now, 0, nil) // the state stays in memory
 	case Exit:
 		f.exit = &e
 	}

@@ -57,9 +57,6 @@ func (n *Node) Ended() bool { return n.ended != nil }
 
 // exitOnceSaved ends the node as soon as its state is on disk, if it should be there.
 func (n *Node) exitOnceSaved(e Exit) {
-	if n.leaving && n.state.Transition > 0 && n.state.Next != step.Done {
-		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
-	}
 	if n.proof.sound != n.state.Transition {
 		n.snapshots.due = false // the state is not confirmed; an older one is on disk or on other nodes
 	}
@@ -69,6 +66,9 @@ func (n *Node) exitOnceSaved(e Exit) {
 
 // tryExit ends the node if that is due and nothing is left to do.
 func (n *Node) tryExit(now time.Time) {
+	if n.gen != nil && n.health.work.closingFor < cancelWait {
+		return
+	}
 	if n.exiting == nil || n.snapshots.writing || n.snapshots.due || n.isNeeded(now) {
 		return
 	}

@@ -475,9 +475,8 @@ func (n *Node) settle(now time.Time) {
 	case n.expel(now, g):
 	case n.state.Next == step.Done && g.cause == view.Cause{} && g.inClosingReduce() && g.faults == nil:
 		n.end(now)
-	case n.leaving && !n.views.Bound():
-		n.exitOnceSaved(Exit{Reason: "left"})
-		n.drain(now)
+	case n.exiting != nil, n.leaving && !n.views.Bound():
+		n.drain(now) // see tryLeave
 	default:
 		if g.alone {
 			n.proof.proved = n.state.Transition

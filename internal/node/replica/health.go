@@ -47,6 +47,7 @@ const (
 	deafLimit            = 30 * time.Second
 	minStuck             = 10 * time.Second
 	stuckBeforeFirstStep = 10 * time.Minute // while the time of a step is unknown
+	maxExtraPatience     = 15 * time.Second
 	maxDoublings         = 6
 )
 
@@ -56,6 +57,16 @@ func (n *Node) stuckLimit() time.Duration {
 		return stuckBeforeFirstStep
 	}
 	return max(n.views.Fact().Stretch(minStuck), usualSteps*n.health.stepTime) << min(n.health.falseAlarms, maxDoublings)
+}
+
+// extraPatience returns how much longer than usual a node may take to answer a ping. To lose a member is to lose the running attempt, so a
+// hiccup of the network is worth waiting for in proportion to the time that this has taken.
+func (n *Node) extraPatience(now time.Time, to view.Node) time.Duration {
+	g := n.gen
+	if g == nil || g.closing || g.attempt == nil || g.view.Rank(to) < 0 {
+		return 0
+	}
+	return min(max(now.Sub(g.started), 0)/10, maxExtraPatience).Truncate(time.Second)
 }
 
 // pingAwaited pings the members that the group has waited for too long. A node of a large group waits for many that themselves wait, and
@@ -181,7 +192,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		}
 	} else if !g.closing {
 		o.closingFor = 0
-	} else if o.closingFor += passed; o.closingFor > HangLimit && o.work.since > HangLimit {
+	} else if o.closingFor += passed; o.closingFor > HangLimit && o.work.since > HangLimit && n.exiting == nil {
 		n.exit(Exit{Err: fmt.Errorf("the computation did not stop within %s after its group was closed: %s", HangLimit, doing)})
 		return
 	}
@@ -189,8 +200,6 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		o.disk = standstill{number: s.Disk}
 	}
 	switch limit := n.stuckLimit(); {
-	case n.leaving && g != nil && !g.closing && o.work.since > HangLimit:
-		n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: "it is leaving and has stalled: " + doing})
 	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no other member can remove it
 		n.exit(Exit{Err: fmt.Errorf("no progress for %s: %s; exiting so that the standby nodes can take over", o.work.since.Round(time.Second), doing)})
 		return

@@ -90,9 +90,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
 	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView && !large
-	c := cfg.Task.Job.Checkpoint
-	policy := checkpoint.Policy{EverySteps: uint64(c.EverySteps), Keep: c.Keep, Replicas: c.Replicas}
-	n := NewNode(cfg.Task, s, large, vc, policy, w.Now())
+	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
 	if cfg.Each != nil {
 		n.parallel = cfg.Each
@@ -434,6 +432,7 @@ func (h *Host) cancelPiece(number uint64) {
 }
 
 func (h *Host) save(e Save) {
+	began := h.world.Now()
 	h.world.Save(e.Snapshot, func(r checkpoint.Result) {
 		h.event(func(now time.Time) {
 			s := r.Snapshot
@@ -445,7 +444,7 @@ func (h *Host) save(e Save) {
 				h.saved, h.savedVersion = r.Saved, s.Transition
 				h.world.Record(report.Event{Time: now, Kind: string(report.EventCheckpoint), Step: s.Step, Text: r.Saved.Path, Millis: Millis(r.Took)})
 			}
-			h.node.Saved(now, r.Err)
+			h.node.Saved(now, now.Sub(began), r.Err)
 		})
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/train/report"
@@ -45,11 +44,12 @@ type Node struct {
 	copies   int
 	evenPace bool // see HostConfig.Even
 
-	leaving bool   // it has announced its exit
-	stays   bool   // see HostConfig.Stay
-	ended   *ended // set once the run is finished and this node has the final state
-	exiting *Exit  // the process ends with it when the last checkpoint is written and no other node needs this one; nil before
-	over    bool   // the process has ended
+	leaving bool      // it has announced its exit
+	leaveBy time.Time // when it stops waiting for the end of a step then
+	stays   bool      // see HostConfig.Stay
+	ended   *ended    // set once the run is finished and this node has the final state
+	exiting *Exit     // the process ends with it when the last checkpoint is written and no other node needs this one; nil before
+	over    bool      // the process has ended
 
 	previous *generation // the last one that ended, until the next view is reported
 	phases   Phases
@@ -66,11 +66,11 @@ type Phases struct {
 }
 
 // NewNode returns a node with state s, which belongs to the node from then on. It never copies a large state.
-func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, policy checkpoint.Policy, now time.Time) *Node {
+func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.Time) *Node {
 	n := &Node{
 		task: t, state: s,
 		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
-		snapshots: snapshots{policy: policy, version: noVersion},
+		snapshots: snapshots{policy: newCadence(t, now), version: noVersion},
 		health:    health{stuck: map[view.Node]bool{}},
 		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
 	}
@@ -238,9 +238,7 @@ func (n *Node) drain(now time.Time) {
 			n.perform(now, e)
 		}
 	}
-	if n.leaving && n.gen == nil && n.exiting == nil && !n.views.Bound() {
-		n.exitOnceSaved(Exit{Reason: "left"})
-	}
+	n.tryLeave(now)
 	n.tryExit(now)
 }
 
@@ -253,7 +251,12 @@ func (n *Node) perform(now time.Time, e view.Effect) {
 	case view.Halt:
 		n.closeGroup(now, e.Cause)
 	case view.Install:
-		n.install(now, e)
+		if n.exiting == nil {
+			n.install(now, e)
+		}
+	case view.Ping:
+		e.Timeout += n.extraPatience(now, e.To)
+		n.emit(e)
 	case view.Fail:
 		n.exit(Exit{Err: &step.FatalError{Err: e.Err}})
 	case view.Expelled:

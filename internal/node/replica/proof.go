@@ -33,6 +33,14 @@ func (p *proof) trust(version uint64, sums step.Checksums) {
 	p.compared, p.sound, p.proved, p.sums = version, version, version, sums
 }
 
+// assumeSound lets the state be saved without an audit. Other nodes can't take it for confirmed: proved stays as it is.
+func (n *Node) assumeSound() {
+	if n.proof.compared != n.state.Transition {
+		n.proof.compared, n.proof.sums = n.state.Transition, step.ChecksumsOf(n.state, n.parallel)
+	}
+	n.proof.sound = n.state.Transition
+}
+
 // compareDone records that the headers of all ranks had equal checksums. If these covered the whole state and it is sound, it may be kept,
 // saved and served to learners. A state with a flipped bit never gets that far.
 func (n *Node) compareDone() {

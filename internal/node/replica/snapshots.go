@@ -12,7 +12,7 @@ import (
 // snapshots holds a copy of the last sound state. Checkpoints are written from it, and a rollback returns to it. Of a large state
 // it has only the version: see large.go.
 type snapshots struct {
-	policy  checkpoint.Policy
+	policy  cadence
 	spare   *step.State    // the copy; nil for a large state
 	source  *step.State    // of the last Save: spare, or a large state itself; it may not change while writing is set
 	version uint64         // of the copy; noVersion if there is none
@@ -28,34 +28,38 @@ func (k *snapshots) large() bool { return k.spare == nil }
 
 func (k *snapshots) isDue(m checkpoint.Moment) bool { return k.policy.Due(m) != "" }
 
-// planSave decides after a state change whether a checkpoint is due. It is written once the state is sound.
+// planSave decides after a state change whether a checkpoint is due. It is written once the state is sound, which the next attempt shows.
+// A node that trains alone has no other to compare with, so it does not wait for a slow attempt.
 func (n *Node) planSave() {
 	final := n.state.Next == step.Done
-	due := n.dueAfter(n.gen.attempt) || n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: final})
+	due := n.dueAfterAttempt() || n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: final})
 	// If the last checkpoint is still being written, this one is skipped.
 	if due && (final || n.snapshots.policy.Writes(n.gen.rank) && !n.snapshots.writing) {
 		n.snapshots.due = true
+	}
+	if n.snapshots.due && !final && n.gen.view.World() == 1 && n.hasSlowSteps() {
+		n.assumeSound()
+		n.trySave()
 	}
 }
 
 // willSave reports whether the next state must be compared, because this node will write it or give it to learners.
 func (n *Node) willSave() bool {
 	k := &n.snapshots
-	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfter(n.gen.attempt)
+	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfterAttempt()
 }
 
-// dueAfter reports whether an update is followed by a checkpoint, because one is due after any of its steps.
-func (n *Node) dueAfter(a *step.Attempt) bool {
+// dueAfterAttempt reports whether the running attempt is an update that is followed by a checkpoint.
+func (n *Node) dueAfterAttempt() bool {
+	g, a := n.gen, n.gen.attempt
 	if a.Kind != step.Update {
 		return false
 	}
-	end := a.Step + step.UpdateSteps(n.task, a.Step)
-	for at := a.Step + 1; at <= end; at++ {
-		if n.snapshots.isDue(checkpoint.Moment{Step: at, Update: true}) {
-			return true
-		}
+	written := g.computed
+	if g.view.World() > 1 { // after the next update
+		written = written.Add(max(n.health.stepTime, g.computed.Sub(g.started)))
 	}
-	return false
+	return n.snapshots.policy.periodic(n.state, a.Step, a.Step+step.UpdateSteps(n.task, a.Step), written)
 }
 
 // trySave starts to write the state if that is due and the state is sound.
@@ -113,8 +117,8 @@ func (n *Node) restoreSound() bool {
 }
 
 // Saved reports that a snapshot was written, or why not.
-func (n *Node) Saved(now time.Time, err error) {
-	n.snapshots.writing = false
+func (n *Node) Saved(now time.Time, took time.Duration, err error) {
+	n.snapshots.writing, n.snapshots.policy.last, n.snapshots.policy.took = false, now, took
 	if n.over {
 		return
 	}

@@ -246,8 +246,7 @@ func (r *rehearsal) timed(d time.Duration) (again bool) {
 // adopt installs the state of a rehearsal in which this node computed the given number of samples. The state is as sound as after an audit.
 func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 	s, r, k := &n.standby, n.standby.rehearsal, &n.snapshots
-	every := k.policy.EverySteps
-	due := every > 0 && r.state.Step/every > n.state.Step/every && k.policy.Writes(r.head.World) // if too few members write one
+	due := k.policy.periodic(r.state, n.state.Step, r.state.Step, now) && k.policy.Writes(r.head.World) // if too few members write one
 	n.replaceState(r.state)
 	n.proof.trust(r.state.Transition, sumsOf(r.head.State))
 	n.proof.rollback = r.head.Rollback

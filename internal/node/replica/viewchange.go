@@ -23,14 +23,10 @@ func (n *Node) reportView(now time.Time) {
 		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
-	if old.cause == (view.Cause{}) { // the members ended it together, and some may have been asked to leave since
-		for _, m := range old.view.Members {
-			if n.views.Leaves(m.Node()) {
-				old.leaving = append(old.leaving, m.Node())
-			}
-		}
-	}
 	for _, m := range old.view.Members {
+		if n.views.Leaves(m.Node()) { // it may have abandoned a step, or been asked to leave since the view ended
+			old.leaving = append(old.leaving, m.Node())
+		}
 		if g.view.Rank(m.Node()) < 0 && n.views.StandsBy(m.Node()) {
 			old.resting = append(old.resting, m.Node())
 		}

@@ -1,0 +1,54 @@
+package replica
+
+import (
+	"math/bits"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+)
+
+// cadence decides when the periodic checkpoints are due: after a number of steps, and after some time. It affects no result.
+type cadence struct {
+	checkpoint.Policy
+	every time.Duration // between two checkpoints; 0 if they follow only the steps
+	last  time.Time     // when the last one was complete, or the node started
+	took  time.Duration // to write that one
+
+	// fixedBytes is the cost of a checkpoint without its history; 0 if the number of steps is exactly that of the Policy.
+	fixedBytes int64
+}
+
+const (
+	restPerWrite = 50       // checkpoints that follow time take at most a fiftieth of it
+	epochBytes   = 160      // of a typical entry of the history
+	filesBytes   = 16 << 10 // the cost of a checkpoint's files, however small they are
+)
+
+func newCadence(t *step.Task, now time.Time) cadence {
+	c := t.Job.Checkpoint
+	k := cadence{Policy: checkpoint.Policy{EverySteps: uint64(c.EverySteps), Keep: c.Keep, Replicas: c.Replicas}, last: now}
+	if c.EverySteps > 0 {
+		k.every = time.Duration(c.EveryMinutes) * time.Minute
+	}
+	if k.every > 0 && c.EverySteps == job.Default().Checkpoint.EverySteps {
+		k.fixedBytes = int64(t.StateBytes()) + filesBytes
+	}
+	return k
+}
+
+// steps returns the number of steps between two checkpoints of a state, or 0. Every checkpoint is complete in itself, so it has the history
+// of all epochs. Once that outweighs the rest, the default interval doubles whenever the history does, and the cost per step stays constant.
+func (c *cadence) steps(s *step.State) uint64 {
+	if c.fixedBytes == 0 {
+		return c.EverySteps
+	}
+	return c.EverySteps << bits.Len(uint(int64(len(s.History))*epochBytes/c.fixedBytes))
+}
+
+// periodic reports whether a checkpoint is due for the steps from one count to another, if it is written at the given time.
+func (c *cadence) periodic(s *step.State, from, to uint64, at time.Time) bool {
+	steps := c.steps(s)
+	return steps > 0 && to/steps > from/steps || c.every > 0 && at.Sub(c.last) >= max(c.every, restPerWrite*c.took)
+}

@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/cluster/view"
+)
+
+// A node that is asked to leave loses no completed step, and exits within seconds however long a step takes:
+//
+//	Leave ─► [handover] ─► announce ─┬─ the step and the closing all-reduce end within leaveWait ─┬─► Save ─► Exit
+//	                                 └─ or the node closes the group, and the step is recomputed ─┘
+const (
+	leaveWait     = 3 * time.Second
+	cancelWait    = 2 * time.Second  // for the abandoned computation to end; the checkpoint is written meanwhile
+	handoverLimit = 20 * time.Second // leaves time for a checkpoint within the usual 30 s between SIGTERM and SIGKILL
+	callAgain     = time.Second
+)
+
+// handover lets the last member leave while standby nodes have an older state. It calls one of them, announces its exit once their view has
+// started, and leaves after the first step of that view, by which time the other node has copied the state. Slow steps leave no time for that.
+type handover struct {
+	until    time.Time // deadline for leaving; zero without a handover
+	nextCall time.Time
+}
+
+func (n *Node) hasSlowSteps() bool { return n.health.stepTime > leaveWait }
+
+// Leave starts an orderly exit, with a checkpoint of the last completed step.
+func (n *Node) Leave(now time.Time) {
+	if n.leaving || n.over || !n.handover.until.IsZero() {
+		return
+	}
+	if n.isLastMember() && len(n.views.Standbys()) > 0 && !n.hasSlowSteps() {
+		n.handover.until = now.Add(handoverLimit)
+	} else {
+		n.announceLeave(now)
+	}
+	n.drain(now)
+}
+
+func (n *Node) announceLeave(now time.Time) {
+	n.leaving, n.leaveBy = true, now.Add(max(leaveWait, n.handover.until.Sub(now)))
+	n.views.Leave(now)
+}
+
+// tryLeave saves the state of a leaving node, once that is in no view or has waited long enough. If the closing all-reduce has not audited
+// the state, it is saved all the same, unless it is under suspicion: this may be the last node that has it.
+func (n *Node) tryLeave(now time.Time) {
+	g := n.gen
+	switch {
+	case !n.leaving, n.exiting != nil:
+		return
+	case (g != nil || n.views.Bound()) && now.Before(n.leaveBy):
+		return
+	case g != nil && g.paused != nil && !g.closing: // a completed step waits for the disk
+		return
+	}
+	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
+	if n.state.Transition > 0 && (g == nil || g.faults == nil && !g.rollback) {
+		n.assumeSound()
+		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
+	}
+	n.exitOnceSaved(Exit{Reason: "left"})
+}
+
+// isLastMember reports whether this node trains, and all other members leave.
+func (n *Node) isLastMember() bool {
+	g, self := n.gen, n.views.Fact()
+	if g == nil {
+		g = n.previous
+	}
+	if g == nil || n.ended != nil || self.Entry == 0 || self.Standby {
+		return false
+	}
+	return !slices.ContainsFunc(g.view.Members, func(m view.Member) bool { return m.Node() != self.Node() && !n.views.Leaves(m.Node()) })
+}
+
+// handOver advances a handover.
+func (n *Node) handOver(now time.Time) {
+	h := &n.handover
+	if h.until.IsZero() || n.leaving || n.over {
+		return
+	}
+	switch standbys := n.views.Standbys(); {
+	case !now.Before(h.until), !n.isLastMember(), len(standbys) == 0 && !n.views.Joining():
+		n.announceLeave(now)
+	case !n.views.Joining() && !now.Before(h.nextCall):
+		h.nextCall = now.Add(callAgain)
+		n.views.CallAtOnce(standbys[0], "the last training node is about to leave")
+	}
+}
