@@ -32,18 +32,25 @@ type Model struct {
 	repo *repository // nil for a local directory
 }
 
-const configFile = "config.json"
+// A model has one of these files.
+const (
+	configFile  = "config.json"
+	adapterFile = "adapter_config.json" // of a PEFT adapter
+)
 
 // settingsFiles are the patterns of the files that Open downloads.
 var settingsFiles = []string{
-	configFile, "generation_config.json", "preprocessor_config.json", "processor_config.json",
+	configFile, adapterFile, "labels.json", "generation_config.json", "preprocessor_config.json", "processor_config.json",
 	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja",
 	"vocab.txt", "vocab.json", "merges.txt", "tokenizer.model", "sentencepiece.bpe.model",
 	"modules.json", "sentence_bert_config.json", "config_sentence_transformers.json", "[0-9]*_*/config.json",
 }
 
 // weightsFiles lists the names of a model's weights in order of preference. An index lists the shards of a large model.
-var weightsFiles = []string{"model.safetensors", "model.safetensors.index.json", "pytorch_model.bin", "pytorch_model.bin.index.json"}
+var weightsFiles = []string{
+	"model.safetensors", "model.safetensors.index.json", "pytorch_model.bin", "pytorch_model.bin.index.json",
+	"adapter_model.safetensors", "adapter_model.bin",
+}
 
 var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
 
@@ -81,7 +88,7 @@ func openLocal(name, base string) (*Model, error) {
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(base, dir)
 	}
-	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil && !exists(filepath.Join(dir, adapterFile)) {
 		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)
 	}
 	return &Model{Dir: dir, Name: name}, nil
@@ -101,6 +108,22 @@ func (m *Model) Weights(ctx context.Context) (string, error) {
 	return filepath.Join(m.Dir, weightsFiles[at]), nil
 }
 
+// Files downloads the files that match some patterns, and returns the names of those that are then in Dir, also after an error.
+func (m *Model) Files(ctx context.Context, patterns ...string) (names []string, err error) {
+	for _, pattern := range patterns {
+		if m.repo != nil {
+			for name := range m.repo.files {
+				if ok, _ := path.Match(pattern, name); ok && err == nil {
+					err = m.repo.fetch(ctx, name)
+				}
+			}
+		}
+		found, _ := fs.Glob(os.DirFS(m.Dir), pattern) // the patterns are valid
+		names = append(names, found...)
+	}
+	return names, err
+}
+
 // has reports whether a file is in the directory, or can be downloaded to it.
 func (m *Model) has(name string) bool {
 	return exists(filepath.Join(m.Dir, name)) || m.repo != nil && m.repo.lists(name)
@@ -111,13 +134,13 @@ func (r *repository) open(ctx context.Context, revision string) error {
 	if err := r.resolve(ctx, revision); err != nil {
 		return err
 	}
-	if err := r.list(ctx); errors.As(err, new(unreachableError)) && exists(r.snapshot(configFile)) {
+	if err := r.list(ctx); errors.As(err, new(unreachableError)) && (exists(r.snapshot(configFile)) || exists(r.snapshot(adapterFile))) {
 		r.env.Log.Warn("cannot check that the cached model is complete", "model", r.id, "error", err)
 		return nil
 	} else if err != nil {
 		return err
 	}
-	if !r.lists(configFile) {
+	if !r.lists(configFile) && !r.lists(adapterFile) {
 		return fmt.Errorf("the repository has no %s; expected a model for Transformers, Sentence Transformers or timm", configFile)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.files)) {
