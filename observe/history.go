@@ -27,6 +27,7 @@ type merged struct {
 	steps    curve
 	epochs   epochs
 	events   events
+	activity journal.Record // the latest progress record
 
 	known Run // what Poll has returned, without lists
 	clock clock
@@ -97,6 +98,10 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 	case "assessment":
 		if j.Run == h.merger.Fingerprint() {
 			h.result.Assessment = r.Assessment
+		}
+	case "progress":
+		if r.Activity != nil && !r.Time.Before(h.activity.Time) {
+			h.activity = *r
 		}
 	case "event":
 		h.events.add(j.Node, r)

@@ -113,8 +113,11 @@ func (h *History) progress(clock clock, state string) *Progress {
 	}
 	_, newest := h.steps.newest()
 	p.Rate, p.World = newest.rate(), h.steps.world
-	if p.Steps > p.Step {
-		p.Left = h.steps.left(clock, p.Steps-p.Step)
+	if r := h.activity; r.Time.After(h.start.Time) {
+		p.Rate, p.Left = r.Activity.Rate, max(0, r.Activity.Left-h.newest.Sub(r.Time).Seconds())
+		if r.Time.Equal(h.newest) {
+			p.Doing, p.Part = r.Activity.Doing, r.Activity.Part
+		}
 	}
 	return p
 }

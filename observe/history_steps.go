@@ -179,15 +179,6 @@ func (c *curve) stepTime() time.Duration {
 	return time.Duration(sum.seconds / float64(max(1, sum.steps)) * float64(time.Second))
 }
 
-// left estimates the seconds for a number of further steps, including the work between steps.
-func (c *curve) left(clock clock, steps uint64) float64 {
-	first, last := c.newest()
-	if first.last == last.last {
-		return 0
-	}
-	return (clock.at(last.at) - clock.at(first.at)) / float64(last.last-first.last) * float64(steps)
-}
-
 // begin returns when the first step began, if a journal has it.
 func (c *curve) begin(clock clock) (at float64, known bool) {
 	if c.first == 0 {

@@ -48,7 +48,9 @@ type Progress struct {
 	At     float64 `json:"at"`             // elapsed time
 	Left   float64 `json:"left,omitempty"` // estimated remaining time; 0 if unknown
 	Rate   float64 `json:"samples_per_second"`
-	World  int     `json:"world"` // number of nodes that train together
+	World  int     `json:"world"`           // number of nodes that train together
+	Doing  string  `json:"doing,omitempty"` // as in report.Activity
+	Part   float64 `json:"part,omitempty"`  // likewise
 }
 
 // Result is the outcome of a finished run.

@@ -161,12 +161,9 @@ func allEpochs(known []observe.Epoch, s *train.Status) (all []observe.Epoch) {
 func progressOf(s *train.Status, past *observe.Progress) *observe.Progress {
 	p := s.Progress
 	now := &observe.Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Rate: s.Rate, World: p.World, At: time.Since(s.Since).Seconds()}
+	now.Left, now.Doing, now.Part = p.Left, p.Doing, p.Part
 	if past != nil {
 		now.At = past.At
-	}
-	if s.Rate > 0 && p.Step > 0 {
-		perStep := float64(p.Samples) / float64(p.Step)
-		now.Left = float64(p.Steps-min(p.Step, p.Steps)) * perStep / s.Rate
 	}
 	return now
 }

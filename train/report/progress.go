@@ -25,7 +25,19 @@ type Progress struct {
 	Samples     uint64  `json:"samples"`           // number of samples that all nodes have trained on since step 0
 	Values      []Value `json:"values"`            // running means of loss and metrics in this epoch, followed by the last validation results
 	Waiting     string  `json:"waiting,omitempty"` // what the node is waiting for; absent if it is not waiting
+	Activity
 }
+
+// Activity describes the work between two steps, and estimates how long the run will take.
+type Activity struct {
+	Doing string  `json:"doing,omitempty"`              // training, validating, copying the state or saving the model; absent in steps of less than a second
+	Part  float64 `json:"part,omitempty"`               // the fraction of that step, validation or copy that is done on this node
+	Left  float64 `json:"seconds_left,omitempty"`       // estimated time until the last step is done and validated; absent if it is not known
+	Rate  float64 `json:"samples_per_second,omitempty"` // training throughput of the whole cluster over the last seconds, or the last steps if they are slow
+}
+
+// Training is the value of [Activity.Doing] during a step.
+const Training = "training"
 
 // EpochEnd reports an epoch that has ended, including its validation if the job has one.
 type EpochEnd struct {

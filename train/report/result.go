@@ -30,7 +30,7 @@ type Result struct {
 	ClassNames  []string    `json:"class_names,omitempty"` // labels of the rows and columns of the confusion matrices
 	Repeats     uint64      `json:"repeated_attempts"`     // number of retries of steps in the whole run
 	Phases      PhaseMillis `json:"phases_ms"`             // mean time per step in this process, by phase
-	Speedup     *Speedup    `json:"speedup,omitempty"`     // the last measurement; nil for a single node
+	Speedup     *Speedup    `json:"speedup,omitempty"`     // of the whole run if it is finished, else the last measurement; nil for a single node
 	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
 
 	// PositiveClass names the positive class of metrics such as recall, as in "fraud (precision, recall)". It is empty if there are none.

@@ -11,7 +11,7 @@ type Status struct {
 	View       string         `json:"view"`                     // name of the current view, in hex; "" between views
 	Members    []MemberStatus `json:"members"`                  // nodes in the current view
 	Others     []MemberStatus `json:"others"`                   // live nodes outside the view
-	Rate       float64        `json:"samples_per_second"`       // throughput of the whole cluster over the last 3 seconds
+	Rate       float64        `json:"samples_per_second"`       // throughput of the whole cluster, as in Progress
 	Speedup    *Speedup       `json:"speedup,omitempty"`        // relative to the fastest node alone; absent for one node, and in the first second
 	LR         Number         `json:"learning_rate"`            // learning rate of the last step
 	Phases     PhaseMillis    `json:"phases_ms"`                // mean time per step in this process, by phase

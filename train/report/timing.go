@@ -42,6 +42,10 @@ type Speedup struct {
 	Reason   string  `json:"reason"`              // human-readable description of Bound, with measurements
 	Sync     string  `json:"sync,omitempty"`      // a sync section that would speed up the job; absent if there is none
 	SyncGain float64 `json:"sync_gain,omitempty"` // expected throughput with that section divided by the current throughput
+
+	// In a finished run, Factor covers all steps after From, pauses included, and the other fields describe the last measurement.
+	From   uint64  `json:"from_step,omitempty"`     // step since which the reporting node has trained without interruption
+	Recent float64 `json:"recent_factor,omitempty"` // Factor of the last measurement alone; absent until the run is finished
 }
 
 // Summary describes the speedup and the bottleneck in one sentence.
@@ -50,7 +54,14 @@ func (r *Speedup) Summary() string {
 	if r.Standby > 0 {
 		nodes = fmt.Sprintf("%d of %d nodes, the others on standby", r.Training, r.Training+r.Standby)
 	}
-	return fmt.Sprintf("%.2f times as fast as %s alone (%s); %s", r.Factor, r.Fastest, nodes, r.Reason)
+	text := fmt.Sprintf("%.2f times as fast as %s alone (%s); %s", r.Factor, r.Fastest, nodes, r.Reason)
+	switch {
+	case r.Recent == 0:
+		return text
+	case r.From > 0:
+		return fmt.Sprintf("%s; that covers the run from step %d on, and the last steps on these nodes had %.2f", text, r.From, r.Recent)
+	}
+	return fmt.Sprintf("%s; that covers the whole run, and the last steps on these nodes had %.2f", text, r.Recent)
 }
 
 // Advice recommends the Sync section in one sentence. It returns "" if there is none.

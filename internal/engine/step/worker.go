@@ -46,6 +46,7 @@ type worker struct {
 	roundTime   atomic.Int64
 	work        atomic.Uint64 // total operations computed and samples loaded
 	loading     atomic.Bool   // waiting for samples
+	meter       passMeter
 }
 
 func newWorker(e *Engine, index int) *worker {
@@ -80,7 +81,9 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 }
 
 func (w *worker) begin(a *Attempt) {
-	w.count, w.idSum = 0, 0
+	w.count, w.idSum, w.meter.attempt = 0, 0, a
+	w.meter.done.Store(0)
+	w.meter.from.Store(0)
 	if s := w.scalars[a.Kind]; s != nil {
 		s.Reset(a.ScalarExps)
 	}
@@ -161,10 +164,11 @@ func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microb
 // pass computes a microbatch and adds its losses and metrics to the sums. In an update, ready receives the gradient as in
 // nn.Workspace.BackwardInParts.
 func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready func(lo int, g []float32)) error {
+	began := w.beginPass()
 	if err := w.fetch(mb, then); err != nil {
 		return err
 	}
-	train := mb.kind == Update
+	train, loaded := mb.kind == Update, w.backboneClock()
 	w.sparse = w.sparse[:0]
 	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: mb.step}, train)
 	if train {
@@ -180,6 +184,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
+	w.endPass(mb.kind, began, loaded)
 	return nil
 }
 

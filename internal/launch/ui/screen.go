@@ -28,8 +28,8 @@ type Config struct {
 type Screen struct {
 	cfg      Config
 	progress Progress
-	samples  Meter
-	steps    Meter
+	steps    Meter            // of a progress with a Title
+	began    time.Time        // the first progress
 	ended    *report.EpochEnd // the last epoch, if it has no plain line yet
 	complete bool             // the last epoch has ended
 	started  bool             // Progress was called
@@ -56,8 +56,15 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 	if s.closed {
 		return nil
 	}
-	s.samples.Add(now, p.Samples)
-	s.steps.Add(now, p.Step)
+	if !s.started {
+		s.began = now
+	}
+	if p.Title != "" {
+		s.steps.Add(now, p.Step)
+		if rate := s.steps.Rate(now); rate > 0 && p.Steps > p.Step {
+			p.Left = time.Duration(float64(p.Steps-p.Step) / rate * float64(time.Second))
+		}
+	}
 	s.progress, s.started, s.stale = p, true, true
 	return s.Tick(now, width)
 }
@@ -73,24 +80,29 @@ func (s *Screen) EndEpoch(now time.Time, e report.EpochEnd, width int) []byte {
 		s.ended = &e
 		return s.Tick(now, width)
 	}
-	out := append(s.erase(), EpochText(e, s.samples.Rate(now), s.progress.World, width-1)+"\n"...)
+	out := append(s.erase(), EpochText(e, s.progress.Rate, s.progress.World, width-1)+"\n"...)
 	if s.started && !s.complete {
 		out = append(out, s.redraw(now, width)...)
 	}
 	return out
 }
 
-// Tick is to be called regularly. It shows what was not shown yet, and updates the rate.
+// Tick is to be called regularly. It shows what was not shown yet.
 func (s *Screen) Tick(now time.Time, width int) []byte {
 	switch {
 	case s.closed:
 		return nil
 	case s.cfg.Live && s.started && (s.last.IsZero() || now.Sub(s.last) >= s.cfg.RedrawEvery):
 		return s.redraw(now, width)
-	case !s.cfg.Live && (s.last.IsZero() || now.Sub(s.last) >= s.cfg.LineEvery):
+	case !s.cfg.Live && (s.last.IsZero() || now.Sub(s.last) >= s.lineInterval(now)):
 		return s.line(now)
 	}
 	return nil
+}
+
+// lineInterval returns the time between two plain lines. It grows to a minute, or the log of a run of days would be too long to read.
+func (s *Screen) lineInterval(now time.Time) time.Duration {
+	return max(s.cfg.LineEvery, min(now.Sub(s.began)/100, time.Minute))
 }
 
 // Event writes lines above the live line. On a terminal they are wrapped between words.
@@ -132,7 +144,7 @@ func (s *Screen) Close(now time.Time, width int) []byte {
 // wrap there.
 func (s *Screen) redraw(now time.Time, width int) []byte {
 	s.drawn, s.stale, s.last = true, false, now
-	return []byte(lineStart + Line(s.progress, s.samples.Rate(now), s.eta(now), width-1, s.cfg.ASCII) + eraseLine)
+	return []byte(lineStart + Line(s.progress, width-1, s.cfg.ASCII) + eraseLine)
 }
 
 // erase removes the live line, if there is one.
@@ -149,25 +161,16 @@ func (s *Screen) line(now time.Time) []byte {
 	text := ""
 	switch {
 	case s.ended != nil:
-		text = EpochText(*s.ended, s.samples.Rate(now), s.progress.World, 0)
+		text = EpochText(*s.ended, s.progress.Rate, s.progress.World, 0)
 		s.stale = s.stale && s.progress.Step > s.ended.Step
 	case s.stale:
-		text = join(partsOf(s.progress, s.samples.Rate(now), s.eta(now)), gap)
+		text = join(partsOf(s.progress), gap)
 		s.stale = false
 	default:
 		return nil
 	}
 	s.ended, s.last = nil, now
 	return []byte(text + "\n")
-}
-
-// eta returns the remaining time at the present speed, 0 if it is not known.
-func (s *Screen) eta(now time.Time) time.Duration {
-	rate := s.steps.Rate(now)
-	if p := s.progress; rate > 0 && p.Steps > p.Step {
-		return time.Duration(float64(p.Steps-p.Step) / rate * float64(time.Second))
-	}
-	return 0
 }
 
 // Clean replaces control characters, since events contain names and texts from other machines.

@@ -37,24 +37,32 @@ type Progress struct {
 	Epoch, Epochs int            // current epoch, from 1, and their number
 	Step, Steps   uint64         // completed steps of the whole run, and their number
 	Values        []report.Value // losses and metrics, the most important first
-	Samples       uint64         // processed since the start of the run; its growth is the rate
+	Rate          float64        // samples per second
+	Left          time.Duration  // the ETA; with a Title, a Screen derives it from the steps
 	World         int            // nodes that train together
 	Note          string         // such as "waiting for 2 more nodes"
 }
 
 // ProgressOf returns the progress that a node reports.
 func ProgressOf(p *report.Progress) Progress {
-	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: p.Values, Samples: p.Samples, World: p.World}
-	if p.Waiting != "" {
+	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: p.Values, World: p.World}
+	shown.Rate, shown.Left = p.Rate, time.Duration(p.Left*float64(time.Second))
+	switch {
+	case p.Part > 0:
+		shown.Note = fmt.Sprintf("%s %2d%%", strings.Replace(p.Doing, report.Training, "next step", 1), int(100*p.Part))
+	case p.Doing != report.Training:
+		shown.Note = p.Doing
+	}
+	if p.Waiting != "" && (p.Part == 0 || p.World > 0) { // a node that copies the state also waits to be admitted
 		shown.Note = "waiting for " + p.Waiting
 	}
 	return shown
 }
 
 // Line writes progress in at most width columns. It omits the least important parts that don't fit; the
-// bar takes the remaining columns. rate is in samples per second, eta the remaining time; 0 hides them.
-func Line(p Progress, rate float64, eta time.Duration, width int, ascii bool) string {
-	parts := partsOf(p, rate, eta)
+// bar takes the remaining columns.
+func Line(p Progress, width int, ascii bool) string {
+	parts := partsOf(p)
 	if p.Steps > 0 {
 		parts = slices.Insert(parts, 1, part{strings.Repeat(" ", barMin), barRank})
 	}
@@ -84,7 +92,7 @@ const (
 )
 
 // partsOf returns the parts without the bar, from left to right.
-func partsOf(p Progress, rate float64, eta time.Duration) []part {
+func partsOf(p Progress) []part {
 	parts := []part{{epochText(p), 1}}
 	add := func(rank int, text string) {
 		if text != "" {
@@ -100,10 +108,10 @@ func partsOf(p Progress, rate float64, eta time.Duration) []part {
 		}
 		add(rank, valueOf(v).String())
 	}
-	add(8, rateText(rate))
+	add(8, rateText(p.Rate))
 	add(7, worldText(p.World))
-	if eta > 0 {
-		add(5, "ETA "+Span(eta))
+	if p.Left > 0 {
+		add(5, "ETA "+Span(p.Left))
 	}
 	return parts
 }
@@ -226,6 +234,8 @@ func SI(x float64) string {
 	digits := 0
 	switch {
 	case unit == "" && x >= 9.95:
+	case x > 0 && x < 0.0995:
+		digits = 4
 	case x < 9.995:
 		digits = 2
 	case x < 99.95:

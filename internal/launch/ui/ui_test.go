@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func sample() Progress {
 	return Progress{
-		Epoch: 2, Epochs: 5, Step: 812, Steps: 2110, Samples: 103936, World: 3,
+		Epoch: 2, Epochs: 5, Step: 812, Steps: 2110, Rate: 18324, Left: 65 * time.Second, World: 3,
 		Values: []report.Value{{Name: "loss", Value: 0.23412}, {Name: "val_loss", Value: 0.2011}, {Name: "val_accuracy", Value: 0.94321}},
 	}
 }
@@ -46,7 +46,7 @@ func TestTheLineFitsItsWidthAndKeepsTheMostImportantParts(t *testing.T) {
 		{0, ""},
 		{-1, ""},
 	} {
-		got := Line(sample(), 18324, 65*time.Second, c.width, false)
+		got := Line(sample(), c.width, false)
 		if got != c.want {
 			t.Errorf("width %d:\ngot  %q\nwant %q", c.width, got, c.want)
 		}
@@ -62,7 +62,7 @@ func TestTheLineShowsOnlyWhatIsKnown(t *testing.T) {
 		{Progress{Note: "waiting for 2 more nodes", World: 1}, "starting  waiting for 2 more nodes  1 node"},
 		{Progress{Epoch: 1, Epochs: 1, Step: 5, Steps: 10}, "epoch 1/1  ====================....................   5/10"},
 	} {
-		if got := Line(c.p, 0, 0, 80, true); got != c.want {
+		if got := Line(c.p, 80, true); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -79,7 +79,8 @@ func TestTheLineNeverExceedsItsWidth(t *testing.T) {
 			p.Values = append(p.Values, report.Value{Name: "m", Value: report.Number(rapid.Float64().Draw(t, "value"))})
 		}
 		width := rapid.IntRange(-1, 200).Draw(t, "width")
-		line := Line(p, rapid.Float64().Draw(t, "rate"), time.Duration(rapid.Int64().Draw(t, "eta")), width, false)
+		p.Rate, p.Left = rapid.Float64().Draw(t, "rate"), time.Duration(rapid.Int64().Draw(t, "eta"))
+		line := Line(p, width, false)
 		if n := utf8.RuneCountInString(line); n > max(width, 0) {
 			t.Fatalf("%d columns of %d: %q", n, width, line)
 		}
@@ -220,7 +221,7 @@ func TestEventsScrollAboveTheLiveLine(t *testing.T) {
 	must(&screen, s.Progress(now, Progress{Epoch: 1, Epochs: 2, Step: 10, Steps: 100}, 60))
 	must(&screen, s.Event(now, "node-1 lost\n3 nodes go on", 60))
 	now = now.Add(time.Second)
-	must(&screen, s.Progress(now, Progress{Epoch: 1, Epochs: 2, Step: 50, Steps: 100, Samples: 640}, 45))
+	must(&screen, s.Progress(now, Progress{Epoch: 1, Epochs: 2, Step: 50, Steps: 100, Rate: 640, Left: time.Second}, 45))
 	want := []string{"4 nodes joined", "node-1 lost", "3 nodes go on"}
 	if diff := cmp.Diff(want, screen.scrolled); diff != "" {
 		t.Error(diff)
@@ -312,6 +313,7 @@ func plain(epochs, steps int, each time.Duration) string {
 	now := time.Unix(1000, 0)
 	for step := range epochs * steps {
 		p := Progress{Epoch: step/steps + 1, Epochs: epochs, Step: uint64(step), Steps: uint64(epochs * steps)}
+		p.Left = time.Duration(p.Steps-p.Step) * each
 		must(&out, s.Progress(now, p, 80))
 		now = now.Add(each)
 		if (step+1)%steps == 0 {
@@ -326,7 +328,7 @@ func plain(epochs, steps int, each time.Duration) string {
 }
 
 func TestALogHasALineEveryFewSeconds(t *testing.T) {
-	want := `epoch 1/2   0/24
+	want := `epoch 1/2   0/24  ETA 24s
 epoch 1/2   4/24  ETA 20s
 epoch 1/2   9/24  ETA 15s
 epoch 1/2  12/24  val_loss 1.0000
@@ -465,9 +467,15 @@ func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
 	}
 }
 
-func TestTheProgressOfANodeSaysWhatItWaitsFor(t *testing.T) {
-	got := ProgressOf(&report.Progress{Epoch: 2, Step: 7, World: 3, Waiting: "data"})
-	if diff := cmp.Diff(Progress{Epoch: 2, Step: 7, World: 3, Note: "waiting for data"}, got); diff != "" {
-		t.Error(diff)
+func TestTheProgressOfANodeSaysWhatItDoes(t *testing.T) {
+	for want, p := range map[string]report.Progress{
+		"waiting for data  3 nodes":                  {World: 3, Waiting: "data", Activity: report.Activity{Doing: report.Training, Part: 0.5}},
+		"next step 42%  0.0444 samples/s  ETA 3d00h": {Activity: report.Activity{Doing: report.Training, Part: 0.42, Rate: 8.0 / 180, Left: 72 * 3600}},
+		"copying the state  7%":                      {Waiting: "admission", Activity: report.Activity{Doing: "copying the state", Part: 0.07}},
+		"saving the model":                           {Activity: report.Activity{Doing: "saving the model"}},
+	} {
+		if got := Line(ProgressOf(&p), 80, true); got != "starting  "+want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -49,8 +49,8 @@ func (w *epochWatcher) catchUp(all []report.Epoch) {
 	w.seen = len(all)
 }
 
-// ended passes on an epoch that has just ended, with a copy of the parameters if there is memory for it. all lists the epochs
-// of the run, this one included.
+// ended passes on an epoch that has just ended, with a copy of the parameters if there is memory for it or if it is the last.
+// all lists the epochs of the run, this one included.
 func (w *epochWatcher) ended(e step.EpochState, all []report.Epoch) {
 	w.catchUp(all[:len(all)-1])
 	select {
@@ -60,10 +60,15 @@ func (w *epochWatcher) ended(e step.EpochState, all []report.Epoch) {
 			w.call(e)
 			w.free <- memory
 		})
-		w.seen = len(all)
 	default:
-		w.catchUp(all)
+		if !e.Last() {
+			w.catchUp(all)
+			return
+		}
+		e = new(step.EpochMemory).Copy(e, w.parallel) // observers must not miss the final model
+		w.queue.post(func() { w.call(e) })
 	}
+	w.seen = len(all)
 }
 
 // call calls Config.Epoch. A panic must not stop the node: it would recur on all nodes at the same epoch, and after each restart.

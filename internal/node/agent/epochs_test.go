@@ -103,8 +103,8 @@ func TestTrainingDoesNotWaitForConfigEpoch(t *testing.T) {
 		}
 	}
 	r, err := Run(ctx, c)
-	if all := counting(len(r.History)); err != nil || !slices.Equal(w.epochs, all) || len(w.sums) != maxEpochCopies {
-		t.Errorf("epochs %v, want %v; %d with parameters, want %d (%v)", w.epochs, all, len(w.sums), maxEpochCopies, err)
+	if all := counting(len(r.History)); err != nil || !slices.Equal(w.epochs, all) || len(w.sums) != maxEpochCopies+1 || w.sums[len(all)] == 0 {
+		t.Errorf("epochs %v, want %v; %d with parameters, want %d and the last (%v)", w.epochs, all, len(w.sums), maxEpochCopies, err)
 	}
 }
 

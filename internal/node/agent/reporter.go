@@ -24,6 +24,7 @@ type reporter struct {
 	epochs        map[int]bool   // numbers of the epochs in the journal
 	epochTime     epochTime
 	wait          wait
+	activity      activity
 	journalFailed bool // the journal cannot be written at present, and the error is in the log
 }
 

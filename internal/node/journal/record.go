@@ -28,6 +28,7 @@ const MaxLine = 1 << 20
 //	event  Kind, Text, About, Generation, View, Step, Millis; Run before a start that continues or replaces another run
 //	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Repeat, Nonfinite, Doubted,
 //	       Samples, Millis, Waited, Read, Loss, Watch; for an update also Gradient and Own
+//	progress  written every few seconds, also within a step: Activity, Transition, Step
 //	missed losses of steps that this node did not take part in, which another node had: Step (the first), Losses, Times. Without
 //	       losses: all nodes were asked for those up to Step
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
@@ -78,6 +79,7 @@ type Record struct {
 
 	PositiveClass string             `json:"positive_class,omitempty"` // see report.Status
 	Assessment    *report.Assessment `json:"assessment,omitempty"`
+	Activity      *report.Activity   `json:"activity,omitempty"`
 
 	Number uint64 `json:"n,omitempty"`   // sequence number, starting at 1
 	Sum    string `json:"sum,omitempty"` // checksum, chained to that of the previous line; always the last field

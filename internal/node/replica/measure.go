@@ -57,6 +57,7 @@ type measured struct {
 	alone   price           // when it last trained alone; zero if it has not
 	windows int             // since it last returned from standby
 	undone  undoneRest      // the last one of this node as the coordinator
+	whole   wholeRun
 }
 
 // undoneRest is a choice that was reverted because the members were slower without some nodes.
@@ -67,11 +68,18 @@ type undoneRest struct {
 }
 
 // Speedup compares the cluster with its fastest node. It returns nil if there is only one node, or nothing is measured yet.
-func (n *Node) Speedup() *report.Speedup { return n.measured.report }
+// Once the run is finished, it covers all steps that this node has taken part in.
+func (n *Node) Speedup() *report.Speedup {
+	if w := n.measured.whole; n.state.Next == step.Done && w.last != nil && w.to == n.state.Step {
+		return w.report()
+	}
+	return n.measured.report
+}
 
 // measure records the times of a committed attempt, and lets the coordinator choose at the end of a window.
 func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	g, m := n.gen, &n.gen.meter
+	n.measured.whole.commit(g.attempt, g.started, now, n.state.Step)
 	if g.attempt.Kind != step.Update || g.attempt.Retries > 0 {
 		return
 	}
@@ -103,6 +111,10 @@ func (n *Node) assess(g *generation) {
 	if m.window.updates == 0 {
 		return
 	}
+	whole := &n.measured.whole
+	window, _ := n.model(g, &m.window)
+	whole.perStep, whole.factor = window.Alone(g.rank)/window.Steps, window.Alone(g.rank)/window.Took
+	whole.price()
 	m.all.add(m.window, windowWeight)
 	m.window = timing{}
 	if g.view.World() == 1 {
@@ -111,6 +123,9 @@ func (n *Node) assess(g *generation) {
 	model, _ := n.model(g, &m.all)
 	own := model.Nodes[g.rank]
 	n.measured.report = model.Report()
+	if r := n.measured.report; r != nil {
+		whole.last, whole.fastest = r, r.Factor*model.Took/model.Alone(g.rank)
+	}
 	n.measured.own = view.Reserve{
 		SampleTime: float32(own.Speed.Wave / m.all.unitSamples()), Threads: uint16(own.Speed.Threads), LinkTime: float32(own.Link),
 	}

@@ -1,5 +1,6 @@
 // Package speedup is the cost model of a cluster. From measured times it predicts how long an update takes on any subset of the
-// nodes. [Model.Choose] says which nodes should train, and [Model.Report] how much faster they are than the fastest one alone.
+// nodes. [Model.Choose] says which nodes should train, and [Model.Report] how much faster they are than the fastest one alone. A
+// [Forecast] estimates the remaining time of the run.
 //
 // An update is a step, or a round of local steps. On n nodes it takes
 //
@@ -86,6 +87,9 @@ func (m *Model) cost(nodes []Node) cost {
 	}
 	return c
 }
+
+// Alone predicts an update on Nodes[i] alone.
+func (m *Model) Alone(i int) float64 { return m.cost(m.Nodes[i : i+1]).total() }
 
 // aloneShare returns the ratio of a member's time per unit alone to that in a group, and whether a member has measured it. Alone, a node
 // doesn't pack sums while it computes, return to cold caches after waiting, or share processors with other members.

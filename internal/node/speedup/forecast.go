@@ -1,0 +1,122 @@
+package speedup
+
+import "time"
+
+// Forecast estimates the remaining time of a run. It measures separate prices for three kinds of work: training on a sample, validating a
+// sample, and computing the features of a sample in a frozen backbone, which is due only until they are cached.
+type Forecast struct {
+	Features float64 // samples whose features the cache lacks at the start; 0 without a frozen backbone
+	Spill    float64 // the fraction of them that doesn't fit into the cache, and is computed in every epoch
+
+	last              Point
+	most              float64 // samples that were left at the start
+	nodes             int     // on which the tallies were measured
+	train, validation tally
+	recent            tally // like train, but over a short time
+}
+
+// Point is the progress of a run at some time.
+type Point struct {
+	At                time.Time
+	Nodes             int     // that train; 0 during a pause
+	Train, Validation float64 // samples that are left, including those of the current step that are not computed yet
+	Update            float64 // training samples in the current step or round
+	Validating        bool
+
+	// Busy is the time that this node has spent on microbatches, and Backbone the part of it spent waiting for features. Both are summed
+	// over threads.
+	Busy, Backbone time.Duration
+}
+
+// tally holds sums over time, in which the past has less weight.
+type tally struct {
+	age               float64 // seconds, all with the same weight
+	seconds           float64
+	samples, features float64
+	busy, backbone    float64 // see Point
+}
+
+// Times in seconds. Prices are averaged over a third of the time measured so far, so that the ETA of a long run is steady.
+const (
+	minHorizon, maxHorizon = 5, 3600
+	rateHorizon            = 3    // of Rate, unless two updates take longer
+	minMeasured            = 0.15 // before there is an estimate
+
+	// forwardShare is the price of validation relative to training, until it is measured: about a third if all weights are trained, and a
+	// half with adapters.
+	forwardShare = 0.4
+)
+
+// Observe records a point. It should be called several times a second.
+func (f *Forecast) Observe(p Point) {
+	last := f.last
+	f.last, f.most = p, max(f.most, p.Train+p.Validation)
+	if p.Nodes == 0 || last.Nodes == 0 {
+		return
+	}
+	features := f.featuresLeft(last) - f.featuresLeft(p)
+	if cached := features > 0 && f.featuresLeft(p) == 0; cached || p.Nodes != f.nodes {
+		f.nodes, f.train, f.validation, f.recent = p.Nodes, tally{}, tally{}, tally{}
+		return
+	}
+	// The work that is left grows if a step is retried.
+	train, validation := tally{samples: max(0, last.Train-p.Train)}, tally{samples: max(0, last.Validation-p.Validation)}
+	spent := &train
+	if last.Validating {
+		spent = &validation
+	}
+	spent.seconds, spent.features = p.At.Sub(last.At).Seconds(), max(0, features)
+	spent.busy, spent.backbone = (p.Busy - last.Busy).Seconds(), (p.Backbone - last.Backbone).Seconds()
+	f.train.add(train, f.train.horizon())
+	f.validation.add(validation, f.validation.horizon())
+	f.recent.add(train, max(rateHorizon, 2*p.Update*f.train.seconds/max(f.train.samples, 1e-9)))
+}
+
+// featuresLeft returns the number of times that the backbone still has to compute a sample.
+func (f *Forecast) featuresLeft(p Point) float64 {
+	left := p.Train + p.Validation
+	unseen := min(max(f.Features-(f.most-left), 0), left)
+	return unseen + float64(f.Spill*(left-unseen))
+}
+
+// Left returns the remaining time in seconds, or 0 if it is not known.
+func (f *Forecast) Left() float64 {
+	p, t, features := f.last, f.train, f.featuresLeft(f.last)
+	if p.Nodes == 0 || t.age < minMeasured || t.samples == 0 || features > 0 && t.busy == 0 {
+		return 0
+	}
+	train, feature := t.prices()
+	validation := forwardShare * train
+	if f.validation.samples >= 1 {
+		validation, _ = f.validation.prices()
+	}
+	return float64(p.Train*train) + float64(p.Validation*validation) + float64(features*feature)
+}
+
+// Rate returns the training samples per second, or 0 during a pause.
+func (f *Forecast) Rate() float64 {
+	if f.last.Nodes == 0 || f.recent.age < minMeasured {
+		return 0
+	}
+	return f.recent.samples / f.recent.seconds
+}
+
+// prices returns the seconds for a sample whose features are cached, and those for the features of a sample.
+func (t tally) prices() (sample, feature float64) {
+	if t.features == 0 || t.busy == 0 {
+		return t.seconds / t.samples, 0
+	}
+	backbone := t.seconds * t.backbone / t.busy
+	return (t.seconds - backbone) / t.samples, backbone / t.features
+}
+
+func (t tally) horizon() float64 { return min(max(t.age/3, minHorizon), maxHorizon) }
+
+// add adds an interval. The weight of the past decays exponentially, with a time constant of horizon seconds.
+func (t *tally) add(o tally, horizon float64) {
+	sum := func(past, x float64) float64 { return past/(1+o.seconds/horizon) + x }
+	*t = tally{
+		t.age + o.seconds, sum(t.seconds, o.seconds), sum(t.samples, o.samples), sum(t.features, o.features),
+		sum(t.busy, o.busy), sum(t.backbone, o.backbone),
+	}
+}
