@@ -46,17 +46,32 @@ type Progress struct {
 // ProgressOf returns the progress that a node reports.
 func ProgressOf(p *report.Progress) Progress {
 	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: p.Values, World: p.World}
-	shown.Rate, shown.Left = p.Rate, time.Duration(p.Left*float64(time.Second))
-	switch {
-	case p.Part > 0:
-		shown.Note = fmt.Sprintf("%s %2d%%", strings.Replace(p.Doing, report.Training, "next step", 1), int(100*p.Part))
-	case p.Doing != report.Training:
-		shown.Note = p.Doing
-	}
+	shown.Rate, shown.Left, shown.Note = p.Rate, time.Duration(p.Left*float64(time.Second)), doingText(p.Activity)
 	if p.Waiting != "" && (p.Part == 0 || p.World > 0) { // a node that copies the state also waits to be admitted
 		shown.Note = "waiting for " + p.Waiting
 	}
 	return shown
+}
+
+func doingText(a report.Activity) string {
+	switch {
+	case a.Part > 0:
+		return fmt.Sprintf("%s %2d%%", strings.Replace(a.Doing, report.Training, "next step", 1), int(100*a.Part))
+	case a.Doing == report.Training:
+		return ""
+	}
+	return a.Doing
+}
+
+// ActivityText returns what a node is doing and the ETA, as far as they are known, each after a comma.
+func ActivityText(a report.Activity) (text string) {
+	if doing := doingText(a); doing != "" {
+		text = ", " + doing
+	}
+	if a.Left > 0 {
+		text += ", ETA " + Span(time.Duration(a.Left*float64(time.Second)))
+	}
+	return text
 }
 
 // Line writes progress in at most width columns. It omits the least important parts that don't fit; the
