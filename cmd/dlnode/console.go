@@ -17,8 +17,10 @@ import (
 type console struct {
 	log     *slog.Logger
 	display *ui.Display // nil with --events
-	live    bool        // the display is a terminal, and shows the log
+	live    bool        // the display shows the log as plain messages
+	alone   atomic.Bool // it omits what concerns a cluster, until there is one
 	events  *printer    // nil without --events
+	loaded  func()      // ends the line that shows the time of loading
 }
 
 // openConsole validates the logging flags. The caller must close the console.
@@ -27,10 +29,13 @@ func (cmd *runCommand) openConsole() (*console, error) {
 	if err := level.UnmarshalText([]byte(cmd.logLevel)); err != nil {
 		return nil, usage("--log-level: %q is not allowed (want debug, info, warn or error)", cmd.logLevel)
 	}
-	c, o := &console{live: !cmd.events && !cmd.logFormatSet && cmd.stderr.interactive()}, &slog.HandlerOptions{Level: level}
+	c, o := &console{live: !cmd.events && !cmd.logFormatSet && (cmd.solo || cmd.stderr.interactive())}, &slog.HandlerOptions{Level: level}
+	c.alone.Store(cmd.solo)
+	c.loaded = func() {}
 	switch {
 	case c.live:
 		c.display, c.log = cmd.stderr.display(), slog.New(plainHandler{level: level, handle: c.show})
+		c.loaded = cmd.meter.loading()
 		return c, nil
 	case cmd.logFormat == "json":
 		c.log = slog.New(slog.NewJSONHandler(cmd.stderr, o))
@@ -59,11 +64,18 @@ func (l logLines) Write(lines []byte) (int, error) {
 
 // line writes what the node reports.
 func (c *console) line(l train.Line) {
+	c.loaded()
 	switch {
 	case c.display == nil:
 		c.events.jsonLine(l)
 	case l.Progress != nil:
-		c.display.Progress(ui.ProgressOf(l.Progress))
+		p := ui.ProgressOf(l.Progress)
+		if p.World > 1 {
+			c.alone.Store(false)
+		} else if c.alone.Load() {
+			p.World = 0
+		}
+		c.display.Progress(p)
 	case l.Epoch != nil:
 		c.display.EndEpoch(*l.Epoch)
 	}
@@ -71,6 +83,7 @@ func (c *console) line(l train.Line) {
 
 // close ends the progress and returns the first error of writing. The log can still be written to. It may be called again.
 func (c *console) close() error {
+	c.loaded()
 	if c.display != nil {
 		return c.display.Close()
 	}
@@ -112,7 +125,8 @@ func (c *console) show(r slog.Record) {
 	for a := range r.Attrs {
 		switch a.Key {
 		case "event": // its text is complete
-			if a.Value.String() != string(report.EventViewRejected) { // a normal part of the protocol
+			kind := report.EventKind(a.Value.String())
+			if kind != report.EventViewRejected && (kind != report.EventView || !c.alone.Load()) { // normal parts of the protocol
 				c.display.Event(text)
 			}
 			return

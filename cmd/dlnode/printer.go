@@ -35,7 +35,7 @@ func (m *Main) newPrinter(w io.Writer) *printer {
 	if f := asTerminal(w); f != nil && m.getenv("TERM") != "dumb" {
 		locale := strings.ToLower(cmp.Or(m.getenv("LC_ALL"), m.getenv("LC_CTYPE"), m.getenv("LANG")))
 		utf8 := strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8")
-		p.terminal, p.look = f, ui.Config{ASCII: !utf8, Color: m.getenv("NO_COLOR") == ""}
+		p.terminal, p.look = f, ui.Config{Live: true, ASCII: !utf8, Color: m.getenv("NO_COLOR") == ""}
 	}
 	return p
 }
@@ -153,7 +153,7 @@ func cellText(cell any) string {
 // display returns a display, which redraws its last line on a terminal. The caller must close it.
 func (p *printer) display() *ui.Display {
 	if p.meter.end(); p.interactive() {
-		return ui.Open(p.terminal, p.look)
+		return ui.Start(p, p.look, func() int { return ui.TerminalWidth(p.terminal) })
 	}
 	return plainDisplay(p)
 }

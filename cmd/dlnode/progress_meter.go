@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // progressMeter shows the progress of a download, decoding or recomputation: on a terminal in one line
@@ -18,6 +21,7 @@ type progressMeter struct {
 	file, source string    // of the last call of show
 	drawn        time.Time // when a line was last written
 	open         bool      // the line has no line end yet
+	transient    bool      // it is erased instead of ended
 }
 
 func (m *progressMeter) show(p dataset.Progress) {
@@ -37,8 +41,39 @@ func (m *progressMeter) show(p dataset.Progress) {
 		m.drawn = time.Now()
 		m.printf("%s\n", progressLine(p))
 	case terminal && (changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond):
-		m.drawn, m.open = time.Now(), true
+		m.drawn, m.open, m.transient = time.Now(), true, false
 		m.printf("\r\x1b[K%s", progressLine(p))
+	}
+}
+
+// loading shows the elapsed time whenever there is no other progress to show, until stop is called. stop may be called again.
+func (m *progressMeter) loading() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	began := time.Now()
+	running.Go(func() {
+		for notify.Wait(ctx, nil, time.Second); ctx.Err() == nil; notify.Wait(ctx, nil, time.Second) {
+			m.showElapsed(began)
+		}
+	})
+	return sync.OnceFunc(func() {
+		cancel()
+		running.Wait()
+		m.end()
+	})
+}
+
+func (m *progressMeter) showElapsed(began time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	text, quiet := "loading the data and the model: "+ui.Span(time.Since(began)), min(time.Since(m.drawn), time.Since(began))
+	switch {
+	case m.out.interactive() && quiet > 2*time.Second:
+		m.open, m.transient = true, true
+		m.printf("\r\x1b[K%s", text)
+	case quiet > 15*time.Second:
+		m.drawn = time.Now()
+		m.printf("%s\n", text)
 	}
 }
 
@@ -59,10 +94,12 @@ func progressLine(p dataset.Progress) string {
 func (m *progressMeter) end() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.open {
+	if m.open && m.transient {
+		m.printf("\r\x1b[K")
+	} else if m.open {
 		m.printf("\n")
-		m.open = false
 	}
+	m.open = false
 }
 
 // byteCount writes a size in decimal units: "812 B", "9.9 MB".

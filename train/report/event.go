@@ -56,6 +56,7 @@ const (
 	EventEpoch       EventKind = "epoch"      // an epoch ended
 	EventEarlyStop   EventKind = "early stop" // early stopping ended training
 	EventFinished    EventKind = "finished"   // the run is finished, and the node stays up to serve the final state
+	EventStopped     EventKind = "stopped"    // "dlnode stop" has stopped the run; Step is that of this node's newest checkpoint
 	EventSkipped     EventKind = "skipped"    // an update was skipped because its gradient was not finite
 	EventNonfinite   EventKind = "nonfinite"  // a result was NaN or infinite; the step is retried
 	EventSumMismatch EventKind = "sums"       // the all-reduce failed its integrity check; the step is retried

@@ -30,9 +30,9 @@ type Progress struct {
 
 // Activity describes the work between two steps, and estimates how long the run will take.
 type Activity struct {
-	Doing string  `json:"doing,omitempty"`              // training, validating, copying the state or saving the model; absent in steps of less than a second
+	Doing string  `json:"doing,omitempty"`              // "training", or a text such as "validating" or "copying the state"; absent in steps of less than a second
 	Part  float64 `json:"part,omitempty"`               // the fraction of that step, validation or copy that is done on this node
-	Left  float64 `json:"seconds_left,omitempty"`       // estimated time until the last step is done and validated; absent if it is not known
+	Left  float64 `json:"seconds_left,omitempty"`       // estimated time until the last step is validated, or until the model is copied; absent if it is not known
 	Rate  float64 `json:"samples_per_second,omitempty"` // training throughput of the whole cluster over the last seconds, or the last steps if they are slow
 }
 

@@ -430,7 +430,7 @@ func TestAPipeGetsPlainLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "epoch 2/5   812/2110  loss 0.2341  val_loss 0.2011  val_accuracy 0.9432  3 nodes\na log line\n"
+	want := "epoch 2/5   812/2110  loss 0.2341  val_loss 0.2011  val_accuracy 0.9432  18.3k samples/s  3 nodes  ETA 1m05s\na log line\n"
 	if diff := cmp.Diff(want, string(got)); diff != "" {
 		t.Error(diff)
 	}
@@ -457,7 +457,7 @@ func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
 	if got := EpochText(report.EpochEnd{Values: values}, 0, 1, 200); !strings.Contains(got, "loss NaN") || !strings.Contains(got, "precision undefined") {
 		t.Errorf("the line of an epoch: %q", got)
 	}
-	if got := partsOf(Progress{Values: values}, 0, 0); !strings.Contains(fmt.Sprint(got), "precision undefined") {
+	if got := partsOf(Progress{Values: values}); !strings.Contains(fmt.Sprint(got), "precision undefined") {
 		t.Errorf("the progress line: %v", got)
 	}
 	var text strings.Builder

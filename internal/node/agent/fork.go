@@ -134,3 +134,34 @@ func withPeersStart(ctx context.Context, t *step.Task, others dataset.Source) (*
 	}
 	return t.WithStart(start)
 }
+
+// watchedStart is a source that reports the progress of CopyStart, which takes minutes for a large model on a slow link.
+type watchedStart struct {
+	dataset.Source
+	agent *agent
+	began time.Time
+	size  int64 // 0 if it is not known
+}
+
+// Part implements dataset.Source.
+func (w *watchedStart) Part(ctx context.Context, name string, offset int64, dst []byte, check func(int) error) (int, error) {
+	if name != pull.Start.Name {
+		return w.Source.Part(ctx, name, offset, dst, check)
+	}
+	asked := time.Now()
+	n, err := w.Source.Part(ctx, name, offset, dst, check)
+	if offset == 0 {
+		w.began = asked
+		w.size, _ = checkpoint.BlobSize(dst[:n]) // the caller reports an invalid blob
+	}
+	if done := offset + int64(n); err == nil && w.size > int64(len(dst)) {
+		p := report.Progress{Node: w.agent.self.ID, Activity: report.Activity{Doing: "loading the model"}}
+		if done < w.size {
+			p.Doing, p.Part = fmt.Sprintf("copying the model (%d MB)", w.size/1e6), float64(done)/float64(w.size)
+			p.Left = time.Since(w.began).Seconds() * (1/p.Part - 1)
+		}
+		w.agent.server.status.Store(&report.Status{Ready: w.agent.ready(), Job: w.agent.cfg.FromPeers.Job.Name, State: "starting", Since: w.agent.started, Progress: p})
+		w.agent.report.parent.send(report.Line{Progress: &p})
+	}
+	return n, err
+}

@@ -36,11 +36,12 @@ type tally struct {
 	busy, backbone    float64 // see Point
 }
 
-// Times in seconds. Prices are averaged over a third of the time measured so far, so that the ETA of a long run is steady.
+// Times in seconds. Prices are averaged over the time measured so far, up to an hour, so that the ETA of a long run is steady.
 const (
 	minHorizon, maxHorizon = 5, 3600
 	rateHorizon            = 3    // of Rate, unless two updates take longer
 	minMeasured            = 0.15 // before there is an estimate
+	minValidated           = 2    // before the price of validation counts as measured
 
 	// forwardShare is the price of validation relative to training, until it is measured: about a third if all weights are trained, and a
 	// half with adapters.
@@ -81,16 +82,16 @@ func (f *Forecast) featuresLeft(p Point) float64 {
 
 // Left returns the remaining time in seconds, or 0 if it is not known.
 func (f *Forecast) Left() float64 {
-	p, t, features := f.last, f.train, f.featuresLeft(f.last)
-	if p.Nodes == 0 || t.age < minMeasured || t.samples == 0 || features > 0 && t.busy == 0 {
+	p, t := f.last, f.train
+	if p.Nodes == 0 || t.age < minMeasured || !t.known() {
 		return 0
 	}
 	train, feature := t.prices()
 	validation := forwardShare * train
-	if f.validation.samples >= 1 {
+	if f.validation.age >= minValidated && f.validation.known() {
 		validation, _ = f.validation.prices()
 	}
-	return float64(p.Train*train) + float64(p.Validation*validation) + float64(features*feature)
+	return float64(p.Train*train) + float64(p.Validation*validation) + float64(f.featuresLeft(p)*feature)
 }
 
 // Rate returns the training samples per second, or 0 during a pause.
@@ -101,16 +102,19 @@ func (f *Forecast) Rate() float64 {
 	return f.recent.samples / f.recent.seconds
 }
 
+// known reports whether there are prices. With a backbone, that takes a complete microbatch.
+func (t tally) known() bool { return t.samples > 0 && (t.features == 0 || t.busy > 0) }
+
 // prices returns the seconds for a sample whose features are cached, and those for the features of a sample.
 func (t tally) prices() (sample, feature float64) {
-	if t.features == 0 || t.busy == 0 {
+	if t.features == 0 {
 		return t.seconds / t.samples, 0
 	}
 	backbone := t.seconds * t.backbone / t.busy
 	return (t.seconds - backbone) / t.samples, backbone / t.features
 }
 
-func (t tally) horizon() float64 { return min(max(t.age/3, minHorizon), maxHorizon) }
+func (t tally) horizon() float64 { return min(max(t.age, minHorizon), maxHorizon) }
 
 // add adds an interval. The weight of the past decays exponentially, with a time constant of horizon seconds.
 func (t *tally) add(o tally, horizon float64) {
