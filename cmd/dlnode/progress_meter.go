@@ -52,7 +52,7 @@ func (m *progressMeter) loading() (stop func()) {
 	var running sync.WaitGroup
 	began := time.Now()
 	running.Go(func() {
-		for notify.Wait(ctx, nil, time.Second); ctx.Err() == nil; notify.Wait(ctx, nil, time.Second) {
+		for notify.Wait(ctx, nil, time.Second) {
 			m.showElapsed(began)
 		}
 	})

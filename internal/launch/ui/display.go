@@ -25,13 +25,6 @@ type Display struct {
 	once sync.Once
 }
 
-// Open returns a display on a file. It redraws its last line if the file is a terminal. The caller has
-// to close it.
-func Open(f *os.File, cfg Config) *Display {
-	cfg.Live = term.IsTerminal(int(f.Fd()))
-	return Start(f, cfg, func() int { return TerminalWidth(f) })
-}
-
 // fallbackWidth is for terminals that don't report their width.
 const fallbackWidth = 80
 

@@ -420,7 +420,7 @@ func TestAPipeGetsPlainLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := Open(w, Config{})
+	d := Start(w, Config{}, func() int { return TerminalWidth(w) })
 	d.Progress(sample())
 	d.Event("a log line")
 	if err := errors.Join(d.Close(), d.Close(), w.Close()); err != nil {
