@@ -61,9 +61,10 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	if err == nil {
 		opening, opened := context.WithCancel(ctx)
 		a.calls.Go(func() { a.followJob(opening) })
-		a.task, err = from.Open(ctx, a.peers)
+		others := &watchedStart{Source: a.peers, agent: a}
+		a.task, err = from.Open(ctx, others)
 		if err == nil && a.task.LacksWeights() {
-			a.task, err = withPeersStart(ctx, a.task, a.peers)
+			a.task, err = withPeersStart(ctx, a.task, others)
 		}
 		opened()
 	}

@@ -20,28 +20,21 @@ import (
 const (
 	progressInterval = 200 * time.Millisecond // between two Progress lines
 	maxBacklog       = 1000                   // lines that the parent has not read; with more, Progress lines are dropped
-	rateWindow       = 3 * time.Second        // over which Status.Rate is measured
+	maxStatusAge     = 3 * time.Second        // in a large cluster
 )
 
 // statusDue reports whether to update the Status in this tick. A Status lists all nodes, so a large cluster updates it less often.
 func (a *agent) statusDue(now time.Time) bool {
 	nodes := a.knownNodes()
-	return nodes <= 8 || a.host.Node().Ended() || now.Sub(a.statusAt) >= min(time.Duration(nodes)*10*time.Millisecond, rateWindow)
+	return nodes <= 8 || a.host.Node().Ended() || now.Sub(a.statusAt) >= min(time.Duration(nodes)*10*time.Millisecond, maxStatusAge)
 }
 
 // updateStatus replaces the Status that the server returns.
 func (a *agent) updateStatus(now time.Time) {
 	s, events := a.host.Node().State(), a.report.events
-	a.speed.measure(now, samplesTrained(s))
-	if a.host.Node().OnStandby() { // it sees only occasional states
-		a.speed.skip()
-		a.speed.rate = 0
-		for _, f := range a.host.Node().Views().Peers() {
-			a.speed.rate += float64(f.Speed)
-		}
-	}
+	progress := a.progress(now)
 	status := &report.Status{
-		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: a.progress(now), Rate: a.speed.rate,
+		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: progress, Rate: progress.Rate,
 		Speedup: a.host.Node().Speedup(),
 		LR:      report.Number(step.LearningRate(a.task, s)), Phases: phaseMeans(a.phaseTotals()), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
@@ -92,6 +85,7 @@ func (a *agent) progress(now time.Time) report.Progress {
 	if v, _ := n.View(); v != nil {
 		p.World = v.World()
 	}
+	p.Activity = a.activity(now, p.World)
 	return p
 }
 
@@ -210,45 +204,30 @@ func phaseMeans(t report.PhaseTotals) report.PhaseMillis {
 	}
 }
 
-// speed measures samples per second: of the run, for display, and of this node, for load balancing.
+// speed measures the samples per second of this node, for display.
 type speed struct {
-	points []ratePoint // of the last rateWindow
-	rate   float64     // of the run
+	computed uint64    // samples that this node has computed
+	askedAt  time.Time // of the last call of ofNode
 
-	computed   uint64 // samples that this node has computed
-	measured   uint64 // value of computed at the last call of ofNode
+	measured   uint64 // value of computed when it was last seen to grow
 	measuredAt time.Time
+	rate       float64       // in the interval that ended then
+	interval   time.Duration // its length
 }
-
-// ratePoint is the number of samples that the run had at some time.
-type ratePoint struct {
-	at      time.Time
-	samples uint64
-}
-
-// measure updates rate.
-func (s *speed) measure(now time.Time, samples uint64) {
-	s.points = append(s.points, ratePoint{now, samples})
-	for len(s.points) > 2 && now.Sub(s.points[1].at) > rateWindow {
-		s.points = s.points[1:]
-	}
-	first := s.points[0]
-	if took := now.Sub(first.at).Seconds(); took > 0 && samples >= first.samples {
-		s.rate = float64(samples-first.samples) / took
-	}
-}
-
-// skip excludes the samples since the last call of measure, after the node has copied a later state.
-func (s *speed) skip() { s.points = nil }
 
 // due reports whether a second has passed since the last call of ofNode.
-func (s *speed) due() bool { return time.Since(s.measuredAt) >= time.Second }
+func (s *speed) due() bool { return time.Since(s.askedAt) >= time.Second }
 
-// ofNode returns the samples per second that this node has computed since the last call. All units of work of an update
+// ofNode returns the samples per second of this node's last steps, or 0 if the next one is long overdue. All units of work of an update
 // count alike.
 func (s *speed) ofNode() float64 {
-	now := time.Now()
-	rate := float64(s.computed-s.measured) / now.Sub(s.measuredAt).Seconds()
-	s.measured, s.measuredAt = s.computed, now
-	return rate
+	s.askedAt = time.Now()
+	switch idle := s.askedAt.Sub(s.measuredAt); {
+	case s.computed > s.measured || s.measuredAt.IsZero():
+		s.rate, s.interval = float64(s.computed-s.measured)/idle.Seconds(), idle
+		s.measured, s.measuredAt = s.computed, s.askedAt
+	case idle > 3*s.interval:
+		s.rate = 0
+	}
+	return s.rate
 }

@@ -139,7 +139,6 @@ func (a *agent) Report(e report.Event) {
 	a.report.event(e)
 	switch e.EventKind() {
 	case report.EventCopied:
-		a.speed.skip()
 		a.freeMemory()
 	case report.EventRollback:
 		a.freeMemory()
