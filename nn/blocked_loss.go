@@ -15,6 +15,7 @@ type blockedLoss struct {
 	kernel, bias  Tensor // bias has Len 0 if there is none
 	table         int    // of a tied embedding, whose kernel is transposed, in Workspace.written; -1: none
 	inner, frozen bool
+	tokens        tokenAdapter
 
 	loss          sparseCrossEntropy
 	block, logits []float32
@@ -51,9 +52,9 @@ func blockedLossOf(m *Model) *blockedLoss {
 		if p.relu || p.adapter.rank > 0 {
 			return nil
 		}
-		l.in, l.kernel, l.bias, l.inner, l.frozen = p.in, p.kernel, p.bias, p.inner, p.frozen
+		l.in, l.kernel, l.bias, l.inner, l.frozen, l.tokens = p.in, p.kernel, p.bias, p.inner, p.frozen, p.tokens
 	case tiedProjection:
-		l.in, l.kernel, l.table, l.inner, l.frozen = p.d, p.table, p.slot, p.inner, p.frozen
+		l.in, l.kernel, l.table, l.inner, l.frozen, l.tokens = p.d, p.table, p.slot, p.inner, p.frozen, p.tokens
 	default:
 		return nil
 	}
@@ -123,6 +124,7 @@ func (l *blockedLoss) forward(w *Workspace, x []float32) {
 	} else {
 		kernel.GemmNT(&w.scratch, rows, l.units, l.in, l.block, l.kernel.of(w.params), l.logits, false)
 	}
+	l.tokens.project(w, l.block[:rows*l.in], l.logits, l.units)
 	if rows > 0 {
 		l.loss.end.forward(w, l.logits[:rows*l.units])
 	}
@@ -188,6 +190,7 @@ func (l *blockedLoss) backward(w *Workspace, dx []float32, more bool) {
 	})
 	switch {
 	case l.frozen:
+		l.tokens.weightGradient(w, l.block, d, l.units)
 	case l.table >= 0:
 		kernel.GemmTN(&w.scratch, l.units, l.in, rows, d, l.block, l.kernel.of(w.grads), w.written[l.table])
 		w.written[l.table] = true
@@ -205,6 +208,7 @@ func (l *blockedLoss) backward(w *Workspace, dx []float32, more bool) {
 	} else {
 		kernel.GemmNN(&w.scratch, rows, l.in, l.units, d, l.kernel.of(w.params), l.block, false)
 	}
+	l.tokens.inputGradient(w, l.block, d, l.units)
 	for k, c := range l.counted {
 		copy(row(dx, c.row, l.in), row(l.block, k, l.in))
 	}

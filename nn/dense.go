@@ -56,6 +56,11 @@ func (d *Dense) add(b *builder) error {
 	if a.adapter, err = b.adapt(d.Adapted, a.kernel, a.in); err != nil {
 		return err
 	}
+	if b.predictsTokens(d) {
+		if a.tokens, err = b.adaptTokens(a.kernel, true); err != nil {
+			return err
+		}
+	}
 	err = b.push(operation{
 		plan: a, name: "dense without an activation", shape: append(slices.Clone(b.shape[:last]), d.Units), reusable: true, ownGradient: true, keepsTime: last > 0, packed: true,
 		flops: int64(a.rows)*(2*int64(a.in)*int64(a.units)+int64(a.bias.Len)) + a.adapter.flops(a.rows),
@@ -78,6 +83,7 @@ type affine struct {
 	inner     bool // see builder.inner
 	frozen    bool
 	adapter   adapter
+	tokens    tokenAdapter
 
 	band int // elements of dW that are computed at a time, if the workspace takes bands; 0: all
 	x, y []float32
@@ -96,6 +102,7 @@ func (a *affine) forward(w *Workspace, x []float32) []float32 {
 	a.y = w.output(rows * a.units)
 	kernel.Affine(&w.scratch, rows, a.units, a.in, x, a.kernel.of(w.params), a.bias.orNil(w.params), a.y, a.relu)
 	a.adapter.forward(w, rows, x, a.y, a.units)
+	a.tokens.project(w, x, a.y, a.units)
 	return a.y
 }
 
@@ -116,10 +123,12 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 			w.final(a.kernel)
 		}
 	}
+	a.tokens.weightGradient(w, a.x, dy, a.units)
 	var dx []float32
 	if a.inner {
 		dx = w.otherGrad(rows * a.in)
 		kernel.GemmNT(&w.scratch, rows, a.in, a.units, dy, a.kernel.of(w.params), dx, false)
+		a.tokens.inputGradient(w, dx, dy, a.units)
 	}
 	if a.adapter.rank > 0 {
 		a.adapter.backward(w, rows, a.x, dy, a.units, dx)

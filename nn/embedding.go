@@ -61,6 +61,9 @@ func (e *Embedding) add(b *builder) error {
 		return err
 	}
 	p := embedding{timeAxis: timeAxis{-1, b.width}, size: e.InputDim, d: e.OutputDim, table: t, place: b.m.tableSlot(t), frozen: b.frozen, padding: float32(e.PaddingID)}
+	if p.tokens, err = b.adaptTokens(t, false); err != nil {
+		return err
+	}
 	if e.MaskZero {
 		p.slot = b.newMask(b.width)
 	}
@@ -81,6 +84,7 @@ type embedding struct {
 	place    int // of the table in Workspace.written
 	frozen   bool
 	padding  float32
+	tokens   tokenAdapter
 
 	x    []float32
 	ids  []float32 // x, packed
@@ -127,6 +131,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 			}
 		}
 	})
+	e.tokens.embed(w, x, y)
 	return y
 }
 
@@ -153,6 +158,7 @@ func (e *embedding) index(v float32) (int, bool) {
 // added to the gradient from a tied output projection, if there is one.
 func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	if e.frozen {
+		e.tokens.embedBackward(w, e.x, dy)
 		return nil
 	}
 	grads := e.table.of(w.grads)

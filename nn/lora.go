@@ -30,6 +30,10 @@ type Lora struct {
 	Layers []string `yaml:"layers,omitempty" json:"layers,omitempty"`
 	// Names of layers that stay fully trainable, such as a new classification head.
 	Trainable []string `yaml:"trainable,omitempty" json:"trainable,omitempty"`
+	// IDs of tokens whose embeddings are trained, as in PEFT, such as the chat template's tokens, which a base model has never seen.
+	// The rest of the embedding matrix stays frozen. The same tokens are trained in the output projection, whether it is tied or not.
+	// The changes are stored in tensors named lora_kernel_tokens, with one row per token.
+	TrainableTokenIndices []int `yaml:"trainable_token_indices,later,omitempty" json:"trainable_token_indices,omitempty"`
 }
 
 // targets returns Layers or their default.
@@ -42,7 +46,9 @@ func (l *Lora) targets() []string {
 
 // Validate returns one error per invalid field, joined by errors.Join.
 func (l *Lora) Validate() error {
+	ids := slices.Compact(slices.Sorted(slices.Values(l.TrainableTokenIndices)))
 	return errors.Join(Adapted{l.Rank, l.Alpha}.validate(""),
+		field.Check(len(ids) == len(l.TrainableTokenIndices) && (len(ids) == 0 || ids[0] >= 0), "trainable_token_indices", l.TrainableTokenIndices, "distinct token IDs"),
 		field.Check(l.Rank != 0, "rank", l.Rank, "at least 1"),
 		checkPatterns("layers", l.Layers), checkPatterns("trainable", l.Trainable))
 }
@@ -94,6 +100,9 @@ func (l *Lora) freezeUnused(layers []namedLayer, used []bool) {
 func (b *builder) checkAdapters() error {
 	if b.lora == nil {
 		return nil
+	}
+	if ids := b.lora.TrainableTokenIndices; len(ids) > 0 && !slices.ContainsFunc(b.m.adapted, func(t adapted) bool { return t.rank == 0 }) {
+		return field.Check(false, "lora.trainable_token_indices", ids, "none, since the model has no frozen token embedding")
 	}
 	for _, p := range b.lora.targets() {
 		if !slices.ContainsFunc(b.adaptable, func(name string) bool { return matches(p, name) }) {
@@ -167,15 +176,17 @@ func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
 		o.b, err = b.tensor(loraB, "zeros", o.rank, units)
 	}
 	if b.reused == nil {
-		b.m.adapted = append(b.m.adapted, adapted{o, kernel})
+		b.m.adapted = append(b.m.adapted, adapted{adapter: o, kernel: kernel})
 	}
 	return o, err
 }
 
-// adapted is an adapter and the kernel that it belongs to.
+// adapted is a low-rank adapter or a token adapter, and the kernel or table that it belongs to.
 type adapted struct {
 	adapter
-	kernel Tensor
+	tokens     tokenAdapter
+	kernel     Tensor
+	transposed bool // a token is a column of the kernel
 }
 
 // HasAdapters reports whether the model has LoRA adapters: see [Lora].
@@ -184,6 +195,7 @@ func (m *Model) HasAdapters() bool { return len(m.adapted) > 0 }
 // MergeAdapters merges the adapters into their kernels and zeroes them. The model's output is unchanged, up to rounding.
 func (m *Model) MergeAdapters(params []float32) {
 	for _, t := range m.adapted {
+		t.tokens.merge(params, t.kernel.of(params), t.transposed)
 		a, b, w := t.a.of(params), t.b.of(params), t.kernel.of(params)
 		for i := range t.in {
 			for j := range t.units {

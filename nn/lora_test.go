@@ -150,6 +150,7 @@ func TestInvalidAdaptersAreExplained(t *testing.T) {
 		{func(l *Lora) { l.Layers = []string{"query", "qery"} }, `lora.layers: "qery" is not allowed (want names of dense layers, convolutions or attention projections: attention_output, dense, dense_1, key, query or value)`},
 		{func(l *Lora) { l.Trainable = []string{"head"} }, `lora.trainable: "head" is not allowed (want the name of a layer)`},
 		{func(l *Lora) { l.Layers, l.Trainable = []string{"dense_1"}, []string{"dense*"} }, "dense_1 is trainable, so it needs no adapter"},
+		{func(l *Lora) { l.TrainableTokenIndices = []int{1} }, "the model has no frozen token embedding"},
 	} {
 		l := &Lora{Rank: 2}
 		c.change(l)
@@ -157,7 +158,7 @@ func TestInvalidAdaptersAreExplained(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", l, err, c.want)
 		}
 	}
-	for _, l := range []*Lora{{}, {Rank: -1, Layers: []string{"a"}}, {Rank: 1, Layers: []string{"["}}, {Rank: 1, Alpha: -1, Layers: []string{"a"}}} {
+	for _, l := range []*Lora{{}, {Rank: 1, TrainableTokenIndices: []int{2, 2}}, {Rank: 1, TrainableTokenIndices: []int{-1}}, {Rank: -1, Layers: []string{"a"}}, {Rank: 1, Layers: []string{"["}}, {Rank: 1, Alpha: -1, Layers: []string{"a"}}} {
 		if l.Validate() == nil {
 			t.Errorf("%+v is valid", l)
 		}

@@ -20,7 +20,7 @@ func (b *builder) reverse(l namedLayer) error {
 		return fmt.Errorf("got input shape %s, but the last axis must be %d, the embedding dimension of %s", shapeString(b.shape), t.Shape[1], l.name)
 	}
 	p := tiedProjection{rows: b.width / t.Shape[1], d: t.Shape[1], units: rows, table: t, slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
-	if !l.frozen {
+	if p.tokens = b.m.tokensOf(t); !l.frozen || p.tokens.ids != nil {
 		b.chain.learn()
 	}
 	return b.push(operation{
@@ -83,6 +83,7 @@ type tiedProjection struct {
 	table          Tensor
 	slot           int // in Workspace.written
 	inner, frozen  bool
+	tokens         tokenAdapter
 
 	x []float32
 }
@@ -97,6 +98,7 @@ func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 	rows := len(x) / r.d
 	y := w.output(rows * r.units)
 	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), y, false)
+	r.tokens.project(w, x, y, r.units)
 	return y
 }
 
@@ -108,10 +110,12 @@ func (r *tiedProjection) backward(w *Workspace, dy []float32) []float32 {
 		kernel.GemmTN(&w.scratch, r.units, r.d, rows, dy, r.x, r.table.of(w.grads), w.written[r.slot])
 		w.written[r.slot] = true
 	}
+	r.tokens.weightGradient(w, r.x, dy, r.units)
 	if !r.inner {
 		return nil
 	}
 	dx := w.otherGrad(rows * r.d)
 	kernel.GemmNN(&w.scratch, rows, r.d, r.units, dy, r.table.of(w.params), dx, false)
+	r.tokens.inputGradient(w, dx, dy, r.units)
 	return dx
 }
