@@ -35,7 +35,8 @@ const (
 	maxGap = 0.1
 )
 
-// Assess compares each output of a model with its baseline. If one doesn't beat it, the warnings include the likely causes.
+// Assess compares each output of a model with its baseline. If one doesn't beat it, the warnings include the likely causes. For a chat
+// model, it measures whether the answers end.
 func Assess(ctx context.Context, s Subject) *report.Assessment {
 	a := &report.Assessment{}
 	if err := guarded(func() error { return s.assess(ctx, a) }); err != nil {
@@ -45,6 +46,9 @@ func Assess(ctx context.Context, s Subject) *report.Assessment {
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
+	if info := s.Task.Train.Info(); info.Padded && info.Sequence { // any pretrained language model beats the most frequent token
+		return s.assessEnd(ctx, a)
+	}
 	train, err := draw(ctx, s.Task, s.Task.Train, maxSamples)
 	held := train
 	if err == nil && s.Split != "train" {

@@ -13,7 +13,7 @@ import (
 )
 
 // checks look for reasons why a model can't learn. Each receives some training samples, and returns the reason and its remedy, or "".
-var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding, smallMicrobatch, unreachableTargets}
+var checks = []func(*task.Task, *sample) string{identicalInputs, averagedPadding, smallMicrobatch, unreachableTargets, notCausal}
 
 // Causes warns of everything that will keep the model of a task from learning. It does not read a remote dataset.
 func Causes(ctx context.Context, t *task.Task) (notes []dataset.Note) {

@@ -45,11 +45,8 @@ type output struct {
 	padding      []int            // the input tokens whose timesteps have no label
 }
 
-// outputsOf returns the outputs that have a baseline. Chats have none, since any pretrained language model beats the most frequent token.
+// outputsOf returns the outputs that have a baseline.
 func outputsOf(t *task.Task) (all []output) {
-	if info := t.Train.Info(); info.Padded && info.Sequence {
-		return nil
-	}
 	for i, spec := range t.Objectives() {
 		k, builtIn := kinds[spec.Loss]
 		o := output{kind: k, index: i, metric: "accuracy", rule: "most frequent class", decision: t.Decision(i)}

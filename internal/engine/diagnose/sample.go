@@ -74,14 +74,20 @@ func (s *sample) first(n int) *sample {
 
 // affordable returns the number of samples that the model may be run on. A sequence counts for as many samples as it has labels.
 func affordable(t *task.Task) int {
-	flops, least := int64(1), minSamples
-	for _, layer := range t.Model.Summary() {
-		flops += layer.FLOPs
-	}
+	least := minSamples
 	if info := t.Train.Info(); info.Sequence {
 		least = max(2, minSamples/info.Target)
 	}
-	return max(least, int(min(maxFLOPs/flops, maxSamples)))
+	return max(least, int(min(maxFLOPs/sampleFLOPs(t), maxSamples)))
+}
+
+// sampleFLOPs returns the operations of a forward pass over one sample without padding, at least 1.
+func sampleFLOPs(t *task.Task) int64 {
+	flops := int64(1)
+	for _, layer := range t.Model.Summary() {
+		flops += layer.FLOPs
+	}
+	return flops
 }
 
 // modelError runs the model on the samples and returns the error of an output.
