@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"iter"
+	"slices"
 )
 
 // Message is one turn of a chat.
@@ -16,6 +18,8 @@ type Message struct {
 // Chat returns a language model's answer to a chat, which it formats with the model's chat template. A model without a template accepts
 // a single message from the user, and continues it as plain text. The answer ends at the end of the model's turn, or after s.MaxTokens
 // tokens. If ctx is done first, Chat returns the text so far with the error.
+//
+// If all training chats had the same system prompt, it is added to a chat that has none.
 func (m *Model) Chat(ctx context.Context, messages []Message, s Sampling) (string, error) {
 	return collect(m.StreamChat(ctx, messages, s))
 }
@@ -24,6 +28,15 @@ func (m *Model) Chat(ctx context.Context, messages []Message, s Sampling) (strin
 func (m *Model) StreamChat(ctx context.Context, messages []Message, s Sampling) iter.Seq2[string, error] {
 	ids, err := m.chatTokens(messages)
 	return m.stream(ctx, ids, err, s)
+}
+
+// ChatTo is like [Model.Chat], but writes the answer to w as it is generated, and returns why it ended.
+func (m *Model) ChatTo(ctx context.Context, w io.Writer, messages []Message, s Sampling) (FinishReason, error) {
+	ids, err := m.chatTokens(messages)
+	if err != nil {
+		return "", err
+	}
+	return m.write(ctx, w, ids, s)
 }
 
 // CheckChat returns a warning if a chat exceeds the model's sequence length, and an error if the chat template rejects it. The error
@@ -40,6 +53,10 @@ func (m *Model) chatTokens(messages []Message) ([]int32, error) {
 	w, err := m.language()
 	if err != nil {
 		return nil, err
+	}
+	instructs := func(m Message) bool { return m.Role == "system" || m.Role == "developer" }
+	if w.Model != nil && w.Model.System != "" && !slices.ContainsFunc(messages, instructs) {
+		messages = append([]Message{{"system", w.Model.System}}, messages...)
 	}
 	text, err := json.Marshal(messages)
 	if err != nil {

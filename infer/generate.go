@@ -1,9 +1,11 @@
 package infer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -44,10 +46,33 @@ func collect(pieces iter.Seq2[string, error]) (string, error) {
 
 // Stream is like [Model.Generate], but yields the text piece by piece as it is generated. An error ends the iteration.
 func (m *Model) Stream(ctx context.Context, prompt string, s Sampling) iter.Seq2[string, error] {
-	if _, err := m.CheckPrompt(prompt); err != nil {
-		return m.stream(ctx, nil, err, s)
+	ids, err := m.promptTokens(prompt)
+	return m.stream(ctx, ids, err, s)
+}
+
+// FinishReason says why a generated text ended. The values are those of OpenAI's API.
+type FinishReason string
+
+// The reasons for which a text ends.
+const (
+	FinishStop   FinishReason = "stop"   // the model generated an end token
+	FinishLength FinishReason = "length" // the text was cut at Sampling.MaxTokens
+)
+
+// GenerateTo is like [Model.Generate], but writes the text to w as it is generated, and returns why it ended.
+func (m *Model) GenerateTo(ctx context.Context, w io.Writer, prompt string, s Sampling) (FinishReason, error) {
+	ids, err := m.promptTokens(prompt)
+	if err != nil {
+		return "", err
 	}
-	return m.stream(ctx, m.preprocess().Windows.Begin(prompt), nil, s)
+	return m.write(ctx, w, ids, s)
+}
+
+func (m *Model) promptTokens(prompt string) ([]int32, error) {
+	if _, err := m.CheckPrompt(prompt); err != nil {
+		return nil, err
+	}
+	return m.preprocess().Windows.Begin(prompt), nil
 }
 
 // stream yields the continuation of ids, or only invalid if that is not nil.
@@ -61,6 +86,26 @@ func (m *Model) stream(ctx context.Context, ids []int32, invalid error, s Sampli
 			inference.Continue(ctx, network, ids, inference.Sampling(s))(yield)
 		}
 	}
+}
+
+// write writes the continuation of ids.
+func (m *Model) write(ctx context.Context, w io.Writer, ids []int32, s Sampling) (FinishReason, error) {
+	network, err := m.networkFor(m.pre.Input)
+	if err != nil {
+		return "", err
+	}
+	var notWritten error
+	ended, err := inference.Complete(ctx, network, ids, inference.Sampling(s), func(piece string) bool {
+		_, notWritten = io.WriteString(w, piece)
+		return notWritten == nil
+	})
+	switch err = cmp.Or(err, notWritten); {
+	case err != nil:
+		return "", err
+	case ended:
+		return FinishStop, nil
+	}
+	return FinishLength, nil
 }
 
 // language returns the preprocessing of a language model.

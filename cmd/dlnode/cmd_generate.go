@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
 // generateCommand is dlnode generate.
@@ -39,13 +39,13 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	cmd.given = fl.Changed
 	fl.StringVar(&cmd.prompt, "prompt", "", "`text` to continue, or - for standard input (default: a newline)")
 	fl.StringVar(&cmd.chat, "chat", "", "`message` to answer, or - for standard input")
-	fl.StringVar(&cmd.system, "system", "", "system `prompt` for --chat (default: that of the chat template)")
+	fl.StringVar(&cmd.system, "system", "", "system `prompt` for --chat (default: the one that all training chats shared, or else that of the chat template)")
 	fl.Float64Var(&cmd.sampling.Temperature, "temperature", 1, "sampling temperature: 0 always picks the most probable token, 1 samples from the unmodified distribution")
 	fl.IntVar(&cmd.sampling.TopK, "top-k", 0, "sample from this `number` of most probable tokens; 0 is all")
 	fl.Float64Var(&cmd.sampling.TopP, "top-p", 1, "sample from the most probable tokens that reach this cumulative `probability`")
 	fl.IntVar(&cmd.sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens to generate; 0 is no limit")
 	fl.Uint64Var(&cmd.sampling.Seed, "seed", 1, "random `seed` for sampling")
-	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt and text")
+	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt, text and finish_reason (stop or length)")
 	return c
 }
 
@@ -82,22 +82,24 @@ func (cmd *generateCommand) useDefaults(model infer.Sampling) {
 	}
 }
 
-// start checks the prompt or the chat message, and returns the text that the model generates for it.
-func (cmd *generateCommand) start(ctx context.Context, model *infer.Model, prompt string) (pieces iter.Seq2[string, error], warnings []string, err error) {
-	defaults, ignored := model.DefaultSampling()
-	cmd.useDefaults(defaults)
-	if !cmd.given("chat") {
-		warnings, err = model.CheckPrompt(prompt)
-		return model.Stream(ctx, prompt, cmd.sampling), append(warnings, ignored...), err
-	}
+// messages returns the chat of --chat.
+func (cmd *generateCommand) messages(prompt string) []infer.Message {
 	messages := []infer.Message{{Role: "system", Content: cmd.system}, {Role: "user", Content: prompt}}
 	if !cmd.given("system") {
-		messages = messages[1:]
+		return messages[1:]
 	}
-	if warnings, err = model.CheckChat(messages); err != nil && !errors.Is(err, infer.ErrIncompatible) {
+	return messages
+}
+
+// checkPrompt checks the prompt or the chat message.
+func (cmd *generateCommand) checkPrompt(model *infer.Model, prompt string) (warnings []string, err error) {
+	if !cmd.given("chat") {
+		return model.CheckPrompt(prompt)
+	}
+	if warnings, err = model.CheckChat(cmd.messages(prompt)); err != nil && !errors.Is(err, infer.ErrIncompatible) {
 		err = fmt.Errorf("chat: %w", err)
 	}
-	return model.StreamChat(ctx, messages, cmd.sampling), append(warnings, ignored...), err
+	return warnings, err
 }
 
 func (cmd *generateCommand) run(ctx context.Context, args []string) error {
@@ -118,20 +120,22 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	pieces, warnings, err := cmd.start(ctx, model, prompt)
+	warnings, err := cmd.checkPrompt(model, prompt)
 	if errors.Is(err, infer.ErrIncompatible) {
 		return &exitError{codeUsage, err}
 	} else if err != nil {
 		return usage("--%w", err)
 	}
-	for _, text := range warnings {
+	defaults, ignored := model.DefaultSampling()
+	cmd.useDefaults(defaults)
+	for _, text := range append(warnings, ignored...) {
 		cmd.notef("warning: %s", text)
 	}
-	return cmd.print(prompt, pieces)
+	return cmd.print(ctx, model, prompt)
 }
 
 // print prints a text as it is generated. In a chat, it prints only the answer.
-func (cmd *generateCommand) print(prompt string, pieces iter.Seq2[string, error]) error {
+func (cmd *generateCommand) print(ctx context.Context, model *infer.Model, prompt string) (err error) {
 	var text strings.Builder
 	out := io.Writer(&text)
 	if cmd.format == "text" {
@@ -139,18 +143,28 @@ func (cmd *generateCommand) print(prompt string, pieces iter.Seq2[string, error]
 			cmd.stdout.printf("%s", prompt)
 		}
 	}
-	for piece, err := range pieces {
-		if err == nil {
-			_, err = io.WriteString(out, piece)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if cmd.format == "text" {
-		cmd.stdout.lines("")
+	var reason infer.FinishReason
+	if cmd.given("chat") {
+		reason, err = model.ChatTo(ctx, out, cmd.messages(prompt), cmd.sampling)
 	} else {
-		cmd.stdout.jsonLine(map[string]string{"prompt": prompt, "text": text.String()})
+		reason, err = model.GenerateTo(ctx, out, prompt, cmd.sampling)
+	}
+	switch {
+	case err != nil:
+		return err
+	case cmd.format == "json":
+		cmd.stdout.jsonLine(generateResult{prompt, text.String(), reason})
+	default:
+		if cmd.stdout.lines(""); reason == infer.FinishLength {
+			cmd.notef("the text was cut after %s, before an end token (--max-tokens sets the limit)", ui.Plural(cmd.sampling.MaxTokens, "token"))
+		}
 	}
 	return nil
+}
+
+// generateResult is the output of --format json.
+type generateResult struct {
+	Prompt string             `json:"prompt"`
+	Text   string             `json:"text"`
+	Reason infer.FinishReason `json:"finish_reason"`
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -25,43 +26,51 @@ func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampli
 	return Continue(ctx, p, ids, sampling)
 }
 
-// Continue is like [Predictor.Generate] for the tokens of a prompt. It uses all cores.
+// Continue is like [Predictor.Generate] for the tokens of a prompt.
 func Continue(ctx context.Context, p *Predictor, prompt []int32, sampling Sampling) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		g, err := p.newGenerator(slices.Clone(prompt), sampling)
-		if err != nil {
+		if _, err := Complete(ctx, p, prompt, sampling, func(piece string) bool { return yield(piece, nil) }); err != nil {
 			yield("", err)
-			return
-		}
-		threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
-		defer threads.Close()
-		threads.Linger(true)
-		g.decoder.ShareWith(threads.Submitter(0))
-		ends := p.text.Ends()
-		for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
-			id, err := g.next(ctx)
-			if err != nil {
-				yield("", err)
-				return
-			}
-			if slices.Contains(ends, id) {
-				break
-			}
-			if piece := g.write(id); piece != "" && !yield(piece, nil) {
-				return
-			}
-		}
-		if rest := g.rest(); rest != "" {
-			yield(rest, nil)
 		}
 	}
+}
+
+// Complete passes the continuation of a prompt to emit, piece by piece, until emit returns false. It reports whether the model ended the
+// text with an end token. It uses all cores.
+func Complete(ctx context.Context, p *Predictor, prompt []int32, sampling Sampling, emit func(string) bool) (ended bool, err error) {
+	g, err := p.newGenerator(slices.Clone(prompt), sampling)
+	if err != nil {
+		return false, err
+	}
+	threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
+	defer threads.Close()
+	threads.Linger(true)
+	g.threads = threads.Submitter(0)
+	ends := p.text.Ends()
+	for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
+		id, err := g.next(ctx)
+		if err != nil {
+			return false, err
+		}
+		if ended = slices.Contains(ends, id); ended {
+			break
+		}
+		if piece := g.write(id); piece != "" && !emit(piece) {
+			return false, nil
+		}
+	}
+	if rest := g.rest(); rest != "" {
+		emit(rest)
+	}
+	return ended, nil
 }
 
 // generator holds the state of one call of Generate.
 type generator struct {
 	*Predictor
 	sampling Sampling
-	decoder  *nn.Decoder
+	threads  kernel.Team
+	decoder  *nn.Decoder // nil before the first token
 	ids      []int32 // the prompt and the generated tokens
 	begin    int     // index in ids of the start of the context window
 	drawn    uint64  // number of tokens generated
@@ -80,22 +89,34 @@ func (p *Predictor) newGenerator(ids []int32, sampling Sampling) (*generator, er
 	if err := sampling.Validate(); err != nil {
 		return nil, fmt.Errorf("generate: %w", err)
 	}
-	decoder, err := nn.NewDecoder(p.spec, []int{p.text.Length}, 1)
-	if err != nil {
-		return nil, fmt.Errorf("generate: %w", err)
-	}
 	if len(ids) == 0 {
 		return nil, errors.New("generate: the prompt is empty, or all its tokens are out of vocabulary")
 	}
-	return &generator{Predictor: p, sampling: sampling, decoder: decoder, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
+	return &generator{Predictor: p, sampling: sampling, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
+}
+
+// fitWindow moves the context window so that it ends with the last token, and makes the KV cache large enough for it. A cache for the
+// whole context of a published model could take gigabytes, so it grows fourfold when it is full, and the tokens are read again.
+func (g *generator) fitWindow() (err error) {
+	window := g.text.Length
+	if g.decoder == nil || g.decoder.Cap() < min(window, len(g.ids)) {
+		if g.decoder, err = nn.NewDecoder(g.spec, []int{min(window, 4*len(g.ids))}, 1); err != nil {
+			return fmt.Errorf("generate: %w", err)
+		}
+		g.decoder.ShareWith(g.threads)
+	}
+	if len(g.ids)-g.begin > window { // at the same positions for prompt tokens and generated ones
+		quarter := max(1, window/4)
+		g.begin += (len(g.ids) - g.begin - window + quarter - 1) / quarter * quarter
+		g.decoder.Truncate(0)
+	}
+	return nil
 }
 
 // next chooses the next token.
 func (g *generator) next(ctx context.Context) (int32, error) {
-	if window := g.decoder.Cap(); len(g.ids)-g.begin > window { // at the same positions for prompt tokens and generated ones
-		quarter := max(1, window/4)
-		g.begin += (len(g.ids) - g.begin - window + quarter - 1) / quarter * quarter
-		g.decoder.Truncate(0)
+	if err := g.fitWindow(); err != nil {
+		return 0, err
 	}
 	var out []float32
 	for ids := range slices.Chunk(g.ids[g.begin+g.decoder.Len():], nn.DecoderSteps) {
