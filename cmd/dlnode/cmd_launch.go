@@ -49,7 +49,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 		Short: "Train with several processes on this machine",
 		Long: "Start several nodes as local processes for data-parallel training. A node that dies is restarted\n" +
 			"and rejoins the others. Logs, checkpoints and journals are written to the run directory.\n\n" +
-			"On Ctrl-C all nodes complete the current step, save a checkpoint and exit. The same command\n" +
+			"On Ctrl-C all nodes save a checkpoint of the last completed step and exit. The same command\n" +
 			"with --dir resumes from there, with any number of nodes.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("http") {
@@ -73,7 +73,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others use the following ports. Port 0 selects free ones, 'off' disables the pages")
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
 	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
-	fl.DurationVar(&cmd.leaveGrace, "leave-grace", 30*time.Second, "grace period for a node to shut down before it is killed")
+	fl.DurationVar(&cmd.leaveGrace, "leave-grace", 0, "grace period for a node to shut down before it is killed (default 10m after Ctrl-C, 30s after the end of the run)")
 	return c
 }
 
@@ -227,6 +227,9 @@ func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d 
 	cmd.printStart(d, j)
 	o, err := fleet.Run(ctx, cfg)
 	if failed, ok := errors.AsType[*fleet.Failure](err); ok {
+		if failed.Status == codeForeign {
+			err = withForkCommand(err, append([]string{"launch", "-n", strconv.Itoa(cmd.nodes)}, cmd.others...), cmd.dir, cmd.dir, path)
+		}
 		return o, exit(failed.Status, fmt.Errorf("%w\nLogs: %s", err, cfg.Dir.Logs()))
 	}
 	return o, err

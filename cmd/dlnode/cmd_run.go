@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/train"
 )
 
 // runCommand is dlnode run.
@@ -48,12 +50,17 @@ func newRunCommand(m *Main) *cobra.Command {
 			"other nodes join it. With --join, the first step of a run waits until another node responds.\n\n" +
 			"With --listen, the node prints the 'dlnode join' command for other machines, which then need neither the\n" +
 			"job nor the data.\n\n" +
-			"On SIGTERM or Ctrl-C the node completes the current step, saves a checkpoint and exits with code 0\n" +
+			"On SIGTERM or Ctrl-C the node saves a checkpoint of the last completed step and exits with code 0\n" +
 			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
 			"copies the final state from the others, if one is still running: see --after-end.",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.resolve(c.Flags())
-			return cmd.end.exit(cmd.run(c.Context(), args[0]))
+			err := cmd.run(c.Context(), args[0])
+			if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok && !cmd.supervised {
+				words := append([]string{"run"}, givenFlags(c, "dir", "checkpoints", "fork")...)
+				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.dir, filepath.Dir(other.Dir)), args[0])
+			}
+			return cmd.end.exit(err)
 		},
 	}
 	cmd.add(c)

@@ -147,7 +147,7 @@ func (n *node) announce(ctx context.Context) (stop func() bool) {
 	}
 	return context.AfterFunc(ctx, func() {
 		if !n.ended.Load() {
-			log.Info("stopping after the current step")
+			log.Info("stopping after the current step, or without it if it takes long")
 		}
 	})
 }

@@ -40,6 +40,10 @@ func (o outcome) print(w *printer) {
 	row("best epoch", bestEpoch(o.job, r))
 	row("positive class", r.PositiveClass)
 	row("stopped early", stoppedEarly(o.job, r))
+	if !o.Finished && r.Checkpoint == "" {
+		w.messagef("left at step %d after %s, without a checkpoint\n", r.Step, took(o.Took))
+		return
+	}
 	if !o.Finished {
 		w.messagef("left at step %d after %s; to resume:\n  %s\n", r.Step, took(o.Took), o.resume)
 		return

@@ -71,9 +71,9 @@ type generator struct {
 	sampling Sampling
 	threads  kernel.Team
 	decoder  *nn.Decoder // nil before the first token
-	ids      []int32 // the prompt and the generated tokens
-	begin    int     // index in ids of the start of the context window
-	drawn    uint64  // number of tokens generated
+	ids      []int32     // the prompt and the generated tokens
+	begin    int         // index in ids of the start of the context window
+	drawn    uint64      // number of tokens generated
 	input    []float32
 	scratch  []candidate
 
