@@ -58,6 +58,14 @@ func TestMicrobatchDefaultFitsSmallBatches(t *testing.T) {
 	}
 }
 
+func TestCheckpointsFollowTimeUnlessOnlyStepsAreGiven(t *testing.T) {
+	for text, want := range map[string]int{"keep: 2": 5, "every_steps: 100": 0, "every_steps: 7, every_minutes: 9": 9} {
+		if got := parse(t, small+"checkpoint: {"+text+"}\n").Checkpoint.EveryMinutes; got != want {
+			t.Errorf("%s: every_minutes is %d, want %d", text, got, want)
+		}
+	}
+}
+
 func TestAnchorsAndMergesAreResolved(t *testing.T) {
 	j := parse(t, `
 data: mnist

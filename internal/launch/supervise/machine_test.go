@@ -177,6 +177,14 @@ func TestANodeThatDoesNotLeaveInTimeIsKilled(t *testing.T) {
 	}
 }
 
+func TestAnInterruptLeavesTimeForALargeCheckpoint(t *testing.T) {
+	y := newPlay(Policy{}, "a")
+	y.m.interrupt(y.now)
+	y.note()
+	y.wait(9 * time.Minute)
+	y.expect(t, "start a 1\nterminate a")
+}
+
 // TestAllNodesEndAfterAnySequenceOfEvents plays random events, and then only lets processes end.
 func TestAllNodesEndAfterAnySequenceOfEvents(t *testing.T) {
 	ends := []Exit{{}, killed, {Status: 1}, {Status: 2}}

@@ -173,7 +173,7 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 		return nil, err
 	}
 	if !strings.Contains("\n"+string(text), "\ncheckpoint:") {
-		text = fmt.Appendf(text, "checkpoint: {every_steps: %d, keep: 1}\n", checkpointEvery(task.StepsPerEpoch()))
+		text = fmt.Appendf(text, "checkpoint: {every_steps: %d, every_minutes: 5, keep: 1}\n", checkpointEvery(task.StepsPerEpoch()))
 	}
 	r.t.mu.Lock() // nobody writes its result meanwhile
 	err = r.t.cfg.Dir.saveJob(r.number, text)

@@ -14,6 +14,7 @@ type Timeline struct {
 	Records  []*Record // of all processes, by time; Node is the node that wrote the record
 	Begin    time.Time // of the first record
 	End      time.Time // of the last record
+	advanced time.Time // of the last record of a step or of an end
 	sessions []session
 	openings map[generation]*Record // for each generation, the event that best explains why it started
 }
@@ -47,6 +48,9 @@ func readTimeline(dir string, keep func(*Record) bool) (*Timeline, error) {
 	t := &Timeline{Merger: NewMerger(dir), openings: map[generation]*Record{}}
 	runs := map[*Process]string{}
 	if err := t.ReadAll(func(s *Source, r *Record) {
+		if (r.T == "step" || r.T == "end") && r.Time.After(t.advanced) {
+			t.advanced = r.Time
+		}
 		if runs[s.Process] = s.Run; keep(r) {
 			s.Process.Records = append(s.Process.Records, new(*r))
 		}
@@ -117,13 +121,13 @@ func (t *Timeline) sessionAt(at time.Time) int {
 	return n
 }
 
-// silentFor is how long before the end of the journals a process must have stopped writing to count as dead. A node that trains
-// writes every few milliseconds.
+// silentFor is how long before the last step or exit of any node a process must have stopped writing to count as dead. All
+// members record a step at about the same time, however long it took.
 const silentFor = 2 * time.Second
 
 // Died reports whether a process ended without an end record: its node was restarted, or the journals continue without it.
 func (t *Timeline) Died(p *Process) bool {
-	return !p.Ended && (p != p.Source.Process || t.End.Sub(p.Last) > silentFor)
+	return !p.Ended && (p != p.Source.Process || t.advanced.Sub(p.Last) > silentFor)
 }
 
 // eventKey is equal for the records that several nodes have of one event.

@@ -39,7 +39,8 @@
 //	What does a node on standby do?           standby.go; standby_donor.go on the other side
 //	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback
-//	When is a checkpoint written?             snapshots.go; load.go reads it at the start
+//	When is a checkpoint written?             cadence.go and snapshots.go; load.go reads it at the start
+//	What happens on Ctrl-C?                   leave.go
 //	What happens after the end of the run?    end.go
 //	What is reported about a new view?        viewchange.go
 //	What do other nodes ask this one?         requests.go

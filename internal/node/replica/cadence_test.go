@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+func TestTheCostOfCheckpointsPerStepDoesNotGrowWithTheHistory(t *testing.T) {
+	t.Parallel()
+	task := simTask(t)
+	task.Job.Checkpoint = job.Default().Checkpoint
+	automatic := newCadence(task, time.Time{})
+	task.Job.Checkpoint.EveryMinutes = 0
+	explicit := newCadence(task, time.Time{})
+	s := task.Start()
+	for _, epochs := range []int{0, 100, 600, 6000, 20000} {
+		for len(s.History) < epochs {
+			values := []report.Number{1. / 3, 2. / 3}
+			s.History = append(s.History, report.Epoch{Epoch: len(s.History) + 1, Train: values, Validation: values})
+		}
+		steps := automatic.steps(s)
+		if perStep := uint64(len(step.Snapshot(task, s).Meta)) / steps; perStep > 250 || epochs <= 100 && steps != 100 || explicit.steps(s) != 100 {
+			t.Errorf("%d epochs: %d bytes per step, every %d steps, or %d if explicit", epochs, perStep, steps, explicit.steps(s))
+		}
+	}
+}
+
+func TestASlowCheckpointPostponesTheNext(t *testing.T) {
+	t.Parallel()
+	c := cadence{every: 5 * time.Minute, took: time.Minute}
+	if c.periodic(nil, 1, 2, c.last.Add(49*time.Minute)) || !c.periodic(nil, 1, 2, c.last.Add(50*time.Minute)) {
+		t.Error("a checkpoint of one minute must be followed by the next after 50")
+	}
+}
