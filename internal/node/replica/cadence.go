@@ -14,7 +14,7 @@ type cadence struct {
 	checkpoint.Policy
 	every time.Duration // between two checkpoints; 0 if they follow only the steps
 	last  time.Time     // when the last one was complete, or the node started
-	took  time.Duration // to write that one
+	took  time.Duration // to audit and write that one
 
 	// fixedBytes is the cost of a checkpoint without its history; 0 if the number of steps is exactly that of the Policy.
 	fixedBytes int64

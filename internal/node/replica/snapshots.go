@@ -118,6 +118,9 @@ func (n *Node) restoreSound() bool {
 
 // Saved reports that a snapshot was written, or why not.
 func (n *Node) Saved(now time.Time, took time.Duration, err error) {
+	if n.gen != nil && n.gen.view.World() > 1 { // a spot check can take much of a step
+		took += n.proof.auditTook
+	}
 	n.snapshots.writing, n.snapshots.policy.last, n.snapshots.policy.took = false, now, took
 	if n.over {
 		return
