@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,8 +90,10 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	ctx, stop := untilInterrupted(c.Context())
 	defer stop()
 	if err = n.train(ctx); is[*train.OtherTrajectoryError](err) {
-		again := slices.Concat([]string{"dlnode", "train", n.jobFile, "--dir", unusedPath(filepath.Clean(n.dir), "")}, givenFlags(c, append(trainInitFlags, "dir")...))
-		err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo train %s as it is now, and keep the earlier run:\n  %s", err, n.jobFile, shellText(again))
+		words := append([]string{"train"}, givenFlags(c, append(trainInitFlags, "dir", "fork")...)...)
+		again := slices.Concat([]string{"dlnode"}, words, []string{"--dir", unusedPath(filepath.Clean(n.dir), ""), n.jobFile})
+		err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo start again, and keep the earlier run:\n  %s", err, shellText(again))
+		err = withForkCommand(err, words, n.dir, n.dir, n.jobFile)
 	}
 	return n.end.exit(err)
 }
@@ -129,11 +132,29 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 	return err
 }
 
-// announceNeeds makes a node log the memory that its run needs, as soon as the model is built.
+// warmUp is the time of training after which the estimate of a long run is reliable.
+const warmUp = 5 * time.Second
+
+// announceNeeds makes a node log the memory that its run needs when the model is built, and the time when the first steps are done.
 func announceNeeds(c *startup.Config, log *slog.Logger) {
-	built, threads := c.Built, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
+	built, line, threads := c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
 	c.Built = func(t *step.Task) {
 		built(t)
-		log.Info(fmt.Sprintf("memory: about %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
+		log.Info(fmt.Sprintf("estimated memory: %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
+	}
+	var began time.Time
+	first, said := uint64(0), false
+	c.Line = func(l train.Line) {
+		switch p := l.Progress; {
+		case said || p == nil || p.World != 1:
+		case began.IsZero():
+			began, first = time.Now(), p.Step
+		case p.Step > first && p.Left > 0:
+			left := time.Duration(p.Left * float64(time.Second))
+			if said = time.Since(began) >= warmUp || left < 4*warmUp; said {
+				log.Info(fmt.Sprintf("estimated time: up to %s on this machine", roundedUp(left)))
+			}
+		}
+		line(l)
 	}
 }

@@ -220,7 +220,7 @@ func (n *node) observer() train.Observer {
 			switch {
 			case l.Ready != nil:
 				kernels()
-				logReady(log, l.Ready)
+				n.logReady(l.Ready)
 				if n.listen {
 					n.logHowToJoin(log, l.Ready.GRPC)
 				}
@@ -280,8 +280,11 @@ func logResult(log *slog.Logger, j *job.Job, r train.Result) {
 }
 
 // logReady logs the addresses of a node.
-func logReady(log *slog.Logger, r *train.Ready) {
-	log.Info("listening", "gossip", r.Gossip, "grpc", r.GRPC)
+func (n *node) logReady(r *train.Ready) {
+	log := n.out.log
+	if !n.solo {
+		log.Info("listening", "gossip", r.Gossip, "grpc", r.GRPC)
+	}
 	if r.HTTP != "" {
 		log.Info("live page", "url", r.HTTP)
 	}
