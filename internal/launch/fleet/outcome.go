@@ -92,7 +92,7 @@ func failure(reports []supervise.Report, result func(id string) *train.Result) e
 		switch {
 		case n.Starts == 0:
 			continue
-		case n.Outcome == supervise.Left && n.Last.OK():
+		case n.Last.OK() && (n.Outcome == supervise.Left || result(n.ID) != nil && result(n.ID).Reason == "stopped"): // by dlnode stop
 			return nil
 		}
 		text := endReason(n, result(n.ID))

@@ -88,9 +88,9 @@ func (n *node) joinedTask(ctx context.Context, others dataset.Source, start *che
 	return t, nil
 }
 
-// removeCopiedData frees the disk of a joined node whose run is finished.
+// removeCopiedData deletes the node's copy of the data of a run that is over. A directory that the caller has chosen is not touched.
 func (n *node) removeCopiedData() {
-	if err := os.RemoveAll(n.Loader.Env.KeepDir); err != nil {
+	if err := os.RemoveAll(DataEnv(dataset.Env{}, n.Dir, true).KeepDir); err != nil {
 		n.Log.Warn("cannot remove the copy of the data", "error", err)
 	}
 }
