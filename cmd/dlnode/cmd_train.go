@@ -135,21 +135,24 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 // warmUp is the time of training after which the estimate of a long run is reliable.
 const warmUp = 5 * time.Second
 
-// announceNeeds makes a node log the memory that its run needs when the model is built, and the time when the first steps are done.
+// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, and the time that it needs
+// when the first steps are done.
 func announceNeeds(c *startup.Config, log *slog.Logger) {
 	built, line, threads := c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
 	c.Built = func(t *step.Task) {
 		built(t)
-		log.Info(fmt.Sprintf("estimated memory: %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
+		log.Info(fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
 	}
 	var began time.Time
 	first, said := uint64(0), false
 	c.Line = func(l train.Line) {
 		switch p := l.Progress; {
-		case said || p == nil || p.World != 1:
+		case said || p == nil:
 		case began.IsZero():
-			began, first = time.Now(), p.Step
-		case p.Step > first && p.Left > 0:
+			if began, first = time.Now(), p.Step; first > 0 {
+				log.Info(fmt.Sprintf("resuming at step %d of %d", first, p.Steps))
+			}
+		case p.Step > first && p.Left > 0 && p.World == 1:
 			left := time.Duration(p.Left * float64(time.Second))
 			if said = time.Since(began) >= warmUp || left < 4*warmUp; said {
 				log.Info(fmt.Sprintf("estimated time: up to %s on this machine", roundedUp(left)))
