@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/exchange/onnx"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/predict"
 )
@@ -21,6 +23,7 @@ type exportCommand struct {
 	*Main
 	onnx.Options
 	adapter bool
+	dtype   string
 }
 
 func newExportCommand(m *Main) *cobra.Command {
@@ -33,24 +36,26 @@ func newExportCommand(m *Main) *cobra.Command {
 			"                    of pixels and numeric columns\n" +
 			"  FILE.safetensors  the weights without the graph\n" +
 			"  DIR/              a fine-tuned published model (a job with pretrained), in the format in which\n" +
-			"                    transformers, sentence-transformers or timm loads it\n\n" +
+			"                    transformers, sentence-transformers or timm loads it; a chat model has a Modelfile for Ollama\n\n" +
 			"The weights of a published model keep their original names and layouts. Other files store the preprocessing\n" +
 			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
+	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, or auto for the published one")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
 }
 
-func (cmd *exportCommand) run(_ context.Context, args []string) error {
+func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	to := args[1]
-	var write func(run *predict.Run, to string) error
-	switch ext := filepath.Ext(to); {
+	ext := filepath.Ext(to)
+	switch {
+	case !slices.Contains([]string{"float32", "bfloat16", "float16", family.PublishedDType}, cmd.dtype):
+		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16 or auto)", cmd.dtype)
 	case ext == "":
-		write = cmd.writeDirectory
 	case cmd.adapter:
 		return usage("%s: --adapter writes a directory; end its name with /", to)
 	case ext == ".gguf":
@@ -59,37 +64,47 @@ func (cmd *exportCommand) run(_ context.Context, args []string) error {
 		return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", to)
 	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
 		return usage("--opset: %d is not allowed (want %d to %d)", cmd.Opset, onnx.OldestOpset, onnx.NewestOpset)
-	case ext == ".onnx":
-		write = cmd.writeONNX
-	default:
-		write = cmd.writeWeights
 	}
 	run, err := cmd.openRun(args[0])
 	if err != nil {
 		return err
 	}
-	if err = write(run, to); errors.Is(err, onnx.ErrShape) {
+	tuned, err := family.Restore(run.Snapshot)
+	switch {
+	case cmd.dtype != "float32" && (err != nil || cmd.adapter || ext == ".onnx"):
+		return usage("--dtype applies only to the merged weights of a published model; adapters and other files are float32")
+	case ext == ".onnx":
+		err = cmd.writeONNX(run, to)
+	case err == nil:
+		return cmd.writePublished(ctx, run, tuned, to)
+	case ext != "":
+		err = cmd.writeWeights(run, to)
+	case errors.Is(err, family.ErrNoOrigin):
+		return usage("%s: %w, so the file name must end in .onnx, or in .safetensors to export only the weights", run.Path, err)
+	default:
+		return exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
+	}
+	if errors.Is(err, onnx.ErrShape) {
 		return fmt.Errorf("%w (specify it with --shape, such as 28,28,1)", err)
 	}
 	return err
 }
 
-// writeDirectory writes a fine-tuned published model, or its adapters.
-func (cmd *exportCommand) writeDirectory(run *predict.Run, dir string) error {
-	tuned, err := family.Restore(run.Snapshot)
-	switch {
-	case errors.Is(err, family.ErrNoOrigin):
-		return usage("%s: %w, so the file name must end in .onnx, or in .safetensors to export only the weights", run.Path, err)
-	case err != nil:
-		return exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
-	case cmd.adapter:
-		return cmd.writePublished(run, tuned.Name, dir, tuned.ExportAdapter)
+// writePublished writes a fine-tuned published model, its adapters or its weights, and prints what was written.
+func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, tuned *family.Run, to string) error {
+	write, directory := tuned.Export, filepath.Ext(to) == ""
+	if tuned.DType = cmd.dtype; cmd.adapter {
+		write = tuned.ExportAdapter
+	} else if !directory {
+		write = tuned.ExportWeights
 	}
-	return cmd.writePublished(run, tuned.Name, dir, tuned.Export)
-}
-
-// writePublished exports the fine-tuned model of the given name with write, and prints what was written.
-func (cmd *exportCommand) writePublished(run *predict.Run, name, to string, write func(to string) (notes []string, err error)) error {
+	if directory || cmd.dtype == family.PublishedDType {
+		if err := locate.ReadBase(ctx, tuned, run.Path, cmd.dataEnv()); ctx.Err() != nil {
+			return dataError(ctx, ctx.Err())
+		} else if err != nil {
+			cmd.notef("warning: the export may lack published files that a run does not store, such as LICENSE and tokenizer.model: %v", err)
+		}
+	}
 	notes, err := write(to)
 	if err != nil {
 		return err
@@ -97,14 +112,11 @@ func (cmd *exportCommand) writePublished(run *predict.Run, name, to string, writ
 	for _, note := range notes {
 		cmd.notef("%s", note)
 	}
-	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, name, run.Path)
+	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, tuned.Name, run.Path)
 	return nil
 }
 
 func (cmd *exportCommand) writeWeights(run *predict.Run, file string) error {
-	if tuned, err := family.Restore(run.Snapshot); err == nil {
-		return cmd.writePublished(run, tuned.Name, file, tuned.ExportWeights)
-	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), family.ConfigFile)); err == nil {
 		cmd.notef("warning: %s has dlnode's tensor names, which transformers and sentence-transformers do not load "+
 			"(to export a model for them, train a job with pretrained, and export it to a directory)", file)

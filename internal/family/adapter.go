@@ -1,12 +1,11 @@
 package family
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -18,98 +17,157 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// peftPrefix precedes the published name of each tensor in an adapter.
-const peftPrefix = "base_model.model."
+// The names in an adapter's directory.
+const (
+	AdapterFile = "adapter_config.json"
+	labelsFile  = "labels.json" // as arguments of from_pretrained; with a config.json, transformers would expect a whole model
+
+	peftPrefix   = "base_model.model." // precedes the published name of each tensor
+	tokensKey    = "trainable_token_indices"
+	tokensSuffix = ".token_adapter.trainable_tokens_delta" // follows the name of a module; despite the name, it holds whole rows
+)
+
+// labelKeys are the keys of config.json that describe the outputs of a classifier.
+var labelKeys = []string{"id2label", "label2id", "problem_type", "num_classes", "label_names"}
 
 // peftConfig is the content of adapter_config.json.
 type peftConfig struct {
 	Type         string             `json:"peft_type"`
 	Task         string             `json:"task_type,omitempty"`
+	Class        map[string]string  `json:"auto_mapping,omitempty"` // loads the base model if PEFT has no task for it
 	Base         string             `json:"base_model_name_or_path"`
+	Revision     string             `json:"revision,omitempty"`
 	Rank         int                `json:"r"`
 	Alpha        float64            `json:"lora_alpha"`
 	Ranks        map[string]int     `json:"rank_pattern"`  // of the modules that hold several adapters
 	Alphas       map[string]float64 `json:"alpha_pattern"` // likewise
 	Targets      []string           `json:"target_modules"`
-	Saved        []string           `json:"modules_to_save"` // the layers of a head
-	InputsAsRows bool               `json:"fan_in_fan_out"`  // the weights are stored as [in, out]
+	Saved        []string           `json:"modules_to_save"`                   // the layers of a head
+	InputsAsRows bool               `json:"fan_in_fan_out"`                    // the weights are stored as [in, out]
+	Tokens       map[string][]int   `json:"trainable_token_indices,omitempty"` // by module
 }
 
-// ExportAdapter writes the LoRA adapters and the trained head in the format of PEFT. The notes say how to load them.
+// ExportAdapter writes the LoRA adapters and the head in the format of PEFT, with the tokenizer or the image processor. The notes say
+// how to load them.
 func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	spec, err := r.Job.Network()
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if spec.Lora == nil {
+	case spec.Lora == nil:
 		return nil, errors.New("the run has no adapters, since its job does not set lora (export the whole model instead)")
+	case r.Merged:
+		return nil, fmt.Errorf("the run started from the merged weights of %s, which PEFT cannot load as a base model (export the whole model instead)", r.Name)
 	}
-	c := &peftConfig{
-		Type: "LORA", Base: r.Name, Rank: spec.Lora.Rank, Alpha: cmp.Or(spec.Lora.Alpha, float64(spec.Lora.Rank)),
-		Ranks: map[string]int{}, Alphas: map[string]float64{},
-	}
-	head, err := r.trainedHead(c, nn.Spec{Layers: spec.Layers, Lora: spec.Lora})
+	all, err := r.inputFiles()
 	if err != nil {
 		return nil, err
 	}
-	switch r.Head {
-	case Language:
-		c.Task = "CAUSAL_LM"
+	c := r.peftConfig(spec.Lora)
+	tensors, err := r.adapterHead(c, nn.Spec{Layers: spec.Layers, Lora: spec.Lora})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range r.Tensors {
+		if !t.isNew() {
+			tensors = slices.Concat(tensors, c.adapter(r.loaded(t), r.Weights), c.tokens(t, r.Weights, spec.Lora.TrainableTokenIndices))
+		}
+	}
+	if all["adapter_model.safetensors"], err = safetensors.NewEncoderWithMetadata(tensors, map[string]string{"format": "pt"}); err != nil {
+		return nil, err
+	}
+	objects := map[string]any{AdapterFile: c}
+	switch labels := r.headSettings(); r.Head {
 	case Classifier:
-		bias, _ := checkpoint.Find(r.Weights, OutputLayer+"/bias")
-		notes = append(notes, fmt.Sprintf("load the adapter into %s with a head of %d outputs", r.Name, len(bias.Data)))
+		maps.DeleteFunc(labels, func(key string, _ any) bool { return !slices.Contains(labelKeys, key) })
+		objects[labelsFile] = labels
+		notes = append(notes, "in Python, pass the values in "+labelsFile+" to from_pretrained, so that the base model gets a head of the right size")
 	case Embedding:
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the adapted model computes embeddings")
 	}
-	var adapters []checkpoint.Tensor
-	for _, t := range r.Tensors {
-		if !t.isNew() {
-			adapters = append(adapters, c.adapter(r.loaded(t), r.Weights)...)
-		}
+	for name, object := range objects {
+		text, _ := json.Marshal(object) // can't fail for a validated job
+		all[name] = indented(string(text))
 	}
-	tensors, err := safetensors.NewEncoderWithMetadata(append(adapters, head...), map[string]string{"format": "pt"})
-	if err != nil {
-		return nil, err
-	}
-	config, err := json.MarshalIndent(c, "", "  ")
-	if err != nil {
-		return nil, err
-	}
-	return notes, writeDirectory(dir, map[string]io.WriterTo{"adapter_config.json": bytes.NewReader(append(config, '\n')), "adapter_model.safetensors": tensors})
+	return notes, writeDirectory(dir, all)
 }
 
-// trainedHead returns the published tensors that were trained in full, and lists their modules. They must belong to the head.
-func (r *Run) trainedHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor, err error) {
+// peftConfig returns the configuration of an adapter without its modules.
+func (r *Run) peftConfig(l *nn.Lora) *peftConfig {
+	c := &peftConfig{
+		Type: "LORA", Base: r.base.dir, Rank: l.Rank, Alpha: cmp.Or(l.Alpha, float64(l.Rank)),
+		Ranks: map[string]int{}, Alphas: map[string]float64{}, Tokens: map[string][]int{},
+	}
+	if c.Base == "" {
+		c.Base, c.Revision, _ = strings.Cut(r.Name, "@")
+	}
+	var config struct{ Architectures []string }
+	if r.Preprocessing.Preprocess.Image == nil {
+		c.Task = map[Head]string{Language: "CAUSAL_LM", Classifier: "SEQ_CLS", Embedding: "FEATURE_EXTRACTION"}[r.Head]
+	} else if json.Unmarshal([]byte(r.Files[ConfigFile]), &config) == nil && len(config.Architectures) > 0 {
+		c.Class = map[string]string{"base_model_class": config.Architectures[0], "parent_library": "transformers"}
+	}
+	return c
+}
+
+// adapterHead returns the published tensors of the head, and lists their modules. No other tensor may have been trained in full.
+func (r *Run) adapterHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor, err error) {
 	net, err := build(spec, shortInput(r.Preprocessing))
 	if err != nil {
 		return nil, err
 	}
-	var trained []checkpoint.Tensor
-	for _, t := range net.Tensors() {
-		if x, ok := checkpoint.Find(r.Weights, t.Name); ok && t.Use != nn.Frozen {
-			x.Data = slices.Clone(x.Data)
-			trained = append(trained, x)
+	model := slices.Clone(r.Weights)
+	for i, x := range model {
+		if path.Dir(x.Name) == OutputLayer {
+			model[i].Data = slices.Clone(x.Data)
 		}
 	}
-	scaleOutputs(trained, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
+	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
 	for _, t := range r.Tensors {
-		switch learned := slices.ContainsFunc(trained, func(x checkpoint.Tensor) bool { return slices.Contains(t.Ours, x.Name) }); {
+		module, learned := t.module(), slices.ContainsFunc(net.Tensors(), func(x nn.Tensor) bool { return x.Use != nn.Frozen && slices.Contains(t.Ours, x.Name) })
+		if c.Task == "SEQ_CLS" && strings.Contains(module, "classifier") { // for this task, PEFT always saves that whole module
+			module, _, _ = strings.Cut(module, ".")
+		} else if !learned && !t.isNew() {
+			continue
+		}
+		switch {
 		case !learned && t.isNew():
 			return nil, fmt.Errorf("%s is neither in the published model nor in lora.trainable, so an adapter would lack it (export the whole model instead)", path.Dir(t.Ours[0]))
-		case !learned:
-			continue
 		case !t.Head:
 			return nil, fmt.Errorf("%s was trained in full, but an adapter holds only low-rank updates and the head (export the whole model instead)", path.Dir(t.Ours[0]))
 		}
-		x, err := t.published(trained)
+		x, err := t.published(model)
 		if err != nil {
 			return nil, err
 		}
 		x.Name = peftPrefix + x.Name
-		head, c.Saved = append(head, x), append(c.Saved, t.module())
+		head, c.Saved = append(head, x), append(c.Saved, module)
 	}
 	c.Saved = slices.Compact(c.Saved)
 	return head, nil
+}
+
+// tokens returns the rows of the trainable tokens in a table of embeddings or in an untied head, and lists its module. It returns nil for
+// any other tensor. dlnode trains a difference to each row, whereas PEFT stores the row.
+func (c *peftConfig) tokens(t Tensor, model []checkpoint.Tensor, ids []int) []checkpoint.Tensor {
+	if len(t.Ours) != 1 || len(t.Shape) != 2 {
+		return nil
+	}
+	rows, ok := checkpoint.Find(model, path.Dir(t.Ours[0])+"/lora_kernel_tokens")
+	table, _ := checkpoint.Find(model, t.Ours[0])
+	if !ok {
+		return nil
+	}
+	width := t.Shape[1]
+	perToken, perFeature := width, 1
+	if len(t.Axes) > 0 { // a kernel has a column for each token
+		perToken, perFeature = 1, t.Shape[0]
+	}
+	rows.Name, rows.Data, c.Tokens[t.module()] = peftPrefix+t.module()+tokensSuffix, slices.Clone(rows.Data), ids
+	for i := range rows.Data {
+		rows.Data[i] += table.Data[ids[i/width]*perToken+i%width*perFeature]
+	}
+	return []checkpoint.Tensor{rows}
 }
 
 // isNew reports whether the tensor belongs to a head that the published model lacks.

@@ -1,10 +1,8 @@
 package family
 
 import (
-	"cmp"
 	"math"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,11 +14,11 @@ import (
 )
 
 // adaptedRun returns a tiny model as if it had been trained with LoRA: all trainable tensors are random.
-func adaptedRun(t *testing.T, name string, lora nn.Lora) *Run {
+func adaptedRun(t *testing.T, dir string, lora nn.Lora) *Run {
 	t.Helper()
-	m, err := Open(filepath.Join("testdata", name), Options{})
+	m, err := Open(dir, Options{})
 	must(t, err)
-	snap, err := m.Snapshot(filepath.Join("testdata", name, weightsFile))
+	snap, err := m.Snapshot(filepath.Join(dir, weightsFile))
 	must(t, err)
 	maths, err := job.Restore(snap.Job)
 	must(t, err)
@@ -35,65 +33,75 @@ func adaptedRun(t *testing.T, name string, lora nn.Lora) *Run {
 			x.Data[j] = random.Float32() - 0.5
 		}
 	}
-	return &Run{m.Origin, maths, m.Preprocessing, model}
+	return &Run{Origin: m.Origin, Job: maths, Preprocessing: m.Preprocessing, Weights: model}
 }
 
-// mergeAsPEFT applies an adapter to the published tensors as PEFT's merge_and_unload does.
-func mergeAsPEFT(t *testing.T, c peftConfig, adapter, published []checkpoint.Tensor) {
+// merge returns a directory with an adapter merged into a tiny model.
+func merge(t *testing.T, adapter, base string) (string, error) {
 	t.Helper()
-	used := 0
-	for _, w := range published {
-		module := w.Name[:strings.LastIndexByte(w.Name, '.')]
-		if saved, ok := checkpoint.Find(adapter, "base_model.model."+w.Name); ok && slices.Contains(c.Saved, module) {
-			copy(w.Data, saved.Data)
-			used++
-		}
-		if !slices.Contains(c.Targets, module) || w.Name != module+".weight" {
-			continue
-		}
-		a, _ := checkpoint.Find(adapter, "base_model.model."+module+".lora_A.weight")
-		b, _ := checkpoint.Find(adapter, "base_model.model."+module+".lora_B.weight")
-		rank, out := cmp.Or(c.Ranks[module], c.Rank), b.Shape[0]
-		in, scale := len(w.Data)/out, float32(cmp.Or(c.Alphas[module], c.Alpha))/float32(rank)
-		if used += 2; a.Shape[0] != rank || b.Shape[1] != rank || len(a.Shape) != len(w.Shape) || len(b.Shape) != len(w.Shape) {
-			t.Fatalf("%s of shape %v has adapters of shapes %v and %v, want rank %d", w.Name, w.Shape, a.Shape, b.Shape, rank)
-		}
-		for at := range w.Data {
-			o, i := at/in, at%in
-			if c.InputsAsRows {
-				o, i = at%out, at/out
-			}
-			for k := range rank {
-				w.Data[at] += scale * b.Data[o*rank+k] * a.Data[k*in+i]
-			}
-		}
+	a, err := OpenAdapter(adapter)
+	if err != nil {
+		return "", err
 	}
-	if used != len(adapter) {
-		t.Errorf("%d of the adapter's %d tensors are used", used, len(adapter))
+	dir, base := t.TempDir(), filepath.Join("testdata", base)
+	return dir, a.Merge(dir, filepath.Join(adapter, "adapter_model.safetensors"), base, filepath.Join(base, weightsFile))
+}
+
+func TestAMergedAdapterComputesTheOutputsOfPEFT(t *testing.T) {
+	t.Parallel()
+	for name, base := range map[string]string{"peft-scales": "llama", "peft-tokens": "llama", "peft-embeddings": "gpt2", "peft-classifier": "bert"} {
+		dir, err := merge(t, filepath.Join("testdata", name), base)
+		must(t, err)
+		checkOutputs(t, dir, readJSON[[]recorded](t, filepath.Join("testdata", name, "want.json"))...)
+	}
+}
+
+func TestAnAdapterThatCannotBeMergedIsRejectedByName(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ base, settings, want string }{
+		{"llama", `{"peft_type": "IA3"}`, `adapter_config.json: peft_type: "IA3" is not supported`},
+		{"llama", `{"use_dora": true}`, "use_dora: true is not supported"},
+		{"llama", `{"a_new_variant": {"a": 1}}`, "a_new_variant"},
+		{"llama", `{"init_lora_weights": "pissa"}`, "init_lora_weights"},
+		{"llama", `{"task_type": "TOKEN_CLS"}`, "task_type"},
+		{"llama", `{"base_model_name_or_path": null}`, "base_model_name_or_path: missing"},
+		{"llama", `{"trainable_token_indices": [3, 24]}`, "does not fit trainable_token_indices [3 24]"},
+		{"llama", `{"alpha_pattern": {"q_proj": 1, "self_attn.q_proj": 2}}`, "alpha_pattern has several values"},
+		{"qwen3", `{}`, "(is llama the base of this adapter?)"},
+		{"gpt2", `{}`, "these tensors have no place in llama: model.embed_tokens"},
+	} {
+		if _, err := merge(t, changed(t, "peft-scales", AdapterFile, c.settings), c.base); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s on %s: got %v, want %q", c.settings, c.base, err, c.want)
+		}
 	}
 }
 
 func TestAnAdapterTurnsThePublishedModelIntoTheExportedOne(t *testing.T) {
 	t.Parallel()
-	for name, layers := range map[string][]string{
-		"llama": {"query", "key", "value", "attention_output", "feedforward_*"},
-		"qwen3": {"query", "key", "value", "attention_output", "feedforward_*"},
-		"gpt2":  {"query", "value", "feedforward_output_dense"},
-		"bert":  {"query", "value"},
+	all, ids := []string{"query", "key", "value", "attention_output", "feedforward_*"}, []int{7, 2}
+	for name, lora := range map[string]nn.Lora{
+		"llama": {Layers: all, TrainableTokenIndices: ids}, "qwen2": {TrainableTokenIndices: ids}, "qwen3": {Layers: all},
+		"gpt2": {Layers: []string{"query", "value", "feedforward_output_dense"}, TrainableTokenIndices: ids},
+		"bert": {}, "roberta": {}, "vit": {}, "timm": {Layers: []string{"*_1_conv"}},
 	} {
-		r, whole, dir := adaptedRun(t, name, nn.Lora{Rank: 2, Alpha: 3, Layers: layers}), t.TempDir(), t.TempDir()
+		lora.Rank, lora.Alpha = 2, 3
+		r, whole, dir := adaptedRun(t, filepath.Join("testdata", name), lora), t.TempDir(), t.TempDir()
+		r.Name = name
 		_, err := r.Export(whole)
 		must(t, err)
 		_, err = r.ExportAdapter(dir)
 		must(t, err)
-		must(t, os.Rename(filepath.Join(dir, "adapter_model.safetensors"), filepath.Join(dir, weightsFile)))
-		c, got := readJSON[peftConfig](t, filepath.Join(dir, "adapter_config.json")), readTensors(t, filepath.Join("testdata", name))
-		mergeAsPEFT(t, c, readTensors(t, dir), got)
+		merged, err := merge(t, dir, name)
+		must(t, err)
+		got := readTensors(t, merged)
 		for _, want := range readTensors(t, whole) {
 			x, _ := checkpoint.Find(got, want.Name)
 			if !slices.EqualFunc(x.Data, want.Data, func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-6 }) {
 				t.Errorf("%s: %s:\n got %v\nwant %v", name, want.Name, x.Data, want.Data)
 			}
+		}
+		if m, err := Open(merged, Options{}); err != nil || r.Labels != nil && !slices.Equal(m.Labels, r.Labels) {
+			t.Errorf("%s: the labels are lost, or the error is %v", name, err)
 		}
 	}
 }
@@ -101,7 +109,7 @@ func TestAnAdapterTurnsThePublishedModelIntoTheExportedOne(t *testing.T) {
 func TestAnAdapterOfAVisionTransformerTargetsTheRenamedModules(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	_, err := adaptedRun(t, "vit", nn.Lora{Rank: 2, Layers: []string{"query"}}).ExportAdapter(dir)
+	_, err := adaptedRun(t, "testdata/vit", nn.Lora{Rank: 2, Layers: []string{"query"}}).ExportAdapter(dir)
 	must(t, err)
 	want := []string{"vit.layers.0.attention.q_proj", "vit.layers.1.attention.q_proj"}
 	if got := readJSON[peftConfig](t, filepath.Join(dir, "adapter_config.json")).Targets; !slices.Equal(got, want) {
@@ -111,7 +119,7 @@ func TestAnAdapterOfAVisionTransformerTargetsTheRenamedModules(t *testing.T) {
 
 func TestAnAdapterHoldsANewHead(t *testing.T) {
 	t.Parallel()
-	r, dir := adaptedRun(t, "dinov2", nn.Lora{Rank: 2}), t.TempDir()
+	r, dir := adaptedRun(t, "testdata/dinov2", nn.Lora{Rank: 2}), t.TempDir()
 	for i, row := range r.Tensors {
 		if row.Head {
 			r.Tensors[i].Shape = nil // as if the published file lacked it
@@ -130,7 +138,7 @@ func TestAnAdapterHoldsANewHead(t *testing.T) {
 
 func TestWhatAnAdapterCannotHoldIsRejected(t *testing.T) {
 	t.Parallel()
-	r := adaptedRun(t, "llama", nn.Lora{Rank: 2, Trainable: []string{"output_norm"}})
+	r := adaptedRun(t, "testdata/llama", nn.Lora{Rank: 2, Trainable: []string{"output_norm"}})
 	if _, err := r.ExportAdapter(t.TempDir()); err == nil || !strings.HasPrefix(err.Error(), "output_norm was trained in full") {
 		t.Errorf("with a trained normalization: got %v", err)
 	}

@@ -22,7 +22,7 @@ const maxSettings = 16 << 20
 
 // directory is a model directory while it is read.
 type directory struct {
-	path   string // "" if there is only a configuration
+	path   string // "" if there are only the kept files, without a tokenizer
 	config *settings
 	opened []*settings
 	kept   map[string][]byte // the files that an export writes again, by their relative paths with slashes
@@ -33,6 +33,15 @@ func openDirectory(path string) *directory {
 	d := &directory{path: path, kept: map[string][]byte{}}
 	if d.config = d.settings(ConfigFile); d.kept[ConfigFile] == nil && d.errs == nil {
 		d.fail(fmt.Errorf("%s: %w", ConfigFile, fs.ErrNotExist))
+	}
+	return d
+}
+
+// inMemory returns a directory that has only the settings of the network: config.json and, unless it is empty, the image processor.
+func inMemory(config, processor string) *directory {
+	d := &directory{kept: map[string][]byte{ConfigFile: []byte(config)}}
+	if d.config = d.parse("", []byte(config)); processor != "" {
+		d.kept[processorFile] = []byte(processor)
 	}
 	return d
 }
@@ -52,7 +61,7 @@ func (d *directory) keep(name string) []byte {
 // read returns the content of a small file, or nil if it is missing.
 func (d *directory) read(name string) []byte {
 	if d.path == "" {
-		return nil
+		return d.kept[name]
 	}
 	if !filepath.IsLocal(name) {
 		d.fail(fmt.Errorf("%s: the path leads out of the directory", name))

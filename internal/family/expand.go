@@ -14,14 +14,22 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Expand downloads the published model that a job names, and gives the job its layers, its weights file and its origin. It returns the
-// model, whose preprocessing the job's data must have. [FitHead] completes the job.
+// MergedFile is present in a model directory that dlnode has made from an adapter or a run. It holds their path.
+const MergedFile = "merged-from"
+
+// Expand is ExpandFrom for the model that hub.Open finds.
 func Expand(ctx context.Context, j *job.Job, env dataset.Env) (*Model, error) {
-	p := *j.Pretrained
-	published, err := hub.Open(ctx, p.From, env)
+	published, err := hub.Open(ctx, j.Pretrained.From, env)
 	if err != nil {
 		return nil, err
 	}
+	return ExpandFrom(ctx, j, published)
+}
+
+// ExpandFrom downloads the weights of the published model that a job names, and gives the job its layers, its weights file and its origin.
+// It returns the model, whose preprocessing the job's data must have. [FitHead] completes the job.
+func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, error) {
+	p := *j.Pretrained
 	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), Classifier), Dropout: p.Dropout})
 	if err != nil {
 		return nil, err
@@ -43,6 +51,7 @@ func Expand(ctx context.Context, j *job.Job, env dataset.Env) (*Model, error) {
 	}
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
+	m.Merged = (&directory{path: published.Dir}).read(MergedFile) != nil
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err

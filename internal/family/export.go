@@ -1,25 +1,21 @@
 package family
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -37,7 +33,15 @@ type Run struct {
 	Job           *job.Maths
 	Preprocessing *dataset.Preprocessing // never nil
 	Weights       []checkpoint.Tensor    // under dlnode's names, with LoRA adapters; shared with the checkpoint
+
+	// DType is that of the exported weights: float32, which is the default, bfloat16, float16, or [PublishedDType].
+	DType string
+
+	base base // empty until ReadBase
 }
+
+// PublishedDType selects the dtype in the configuration of the published model. It needs [Run.ReadBase].
+const PublishedDType = "auto"
 
 // Restore returns the model in a checkpoint. The error is [ErrNoOrigin] if the run did not start from a published model.
 func Restore(snap *checkpoint.Snapshot) (*Run, error) {
@@ -56,18 +60,28 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	if data == nil || data.Preprocess == nil {
 		return nil, errors.New("the run was trained on data without preprocessing, so it has neither a tokenizer nor an image processor to export")
 	}
-	return &Run{*o, m, data, snap.Model}, nil
+	return &Run{Origin: *o, Job: m, Preprocessing: data, Weights: snap.Model}, nil
 }
 
 // Export writes a directory that transformers, sentence-transformers or timm loads, with LoRA adapters merged into the weights. The
 // notes say what the directory lacks.
 func (r *Run) Export(dir string) (notes []string, err error) {
-	all, err := r.settings()
+	all, err := r.inputFiles()
 	if err != nil {
 		return nil, err
 	}
-	if all[weightsFile], notes, err = r.encodeWeights(false); err != nil {
+	tensors, notes, err := r.encodeWeights(false)
+	if err != nil {
 		return nil, err
+	}
+	config, err := r.config(tensors.DType)
+	if err != nil {
+		return nil, err
+	}
+	all[weightsFile], all[ConfigFile] = tensors, indented(config)
+	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
+		text, warnings := modelfile(w)
+		all["Modelfile"], notes = strings.NewReader(text), append(notes, warnings...)
 	}
 	return notes, writeDirectory(dir, all)
 }
@@ -82,23 +96,29 @@ func (r *Run) ExportWeights(file string) (notes []string, err error) {
 }
 
 // encodeWeights returns the weights as a safetensors file in the published layout.
-func (r *Run) encodeWeights(originalNames bool) (_ io.WriterTo, notes []string, err error) {
+func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes []string, err error) {
 	model, err := r.merged()
 	if err != nil {
-		return nil, nil, err
+		return file, nil, err
 	}
 	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
-	var all []checkpoint.Tensor
 	var zeros []string
 	for _, t := range r.Tensors {
-		x, err := t.published(model)
-		if err != nil {
-			return nil, nil, err
+		x := safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: func() ([]float32, error) {
+			x, err := t.published(model)
+			return x.Data, err
+		}}
+		if t.Head { // the data determines its shape
+			trained, err := t.published(model)
+			if err != nil {
+				return file, nil, err
+			}
+			x.Shape = trained.Shape
 		}
 		if originalNames {
 			x.Name = t.source()
 		}
-		if all = append(all, x); len(t.Ours) == 0 && len(t.Shape) > 0 {
+		if file.Tensors = append(file.Tensors, x); len(t.Ours) == 0 && len(t.Shape) > 0 {
 			zeros = append(zeros, t.Name)
 		}
 	}
@@ -108,8 +128,19 @@ func (r *Run) encodeWeights(originalNames bool) (_ io.WriterTo, notes []string, 
 	if r.Head == Embedding {
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
-	content, err := safetensors.NewEncoderWithMetadata(all, map[string]string{"format": "pt"})
-	return content, notes, err
+	file.DType, err = r.dtype()
+	return file, notes, err
+}
+
+// dtype returns the dtype of the exported weights.
+func (r *Run) dtype() (string, error) {
+	switch {
+	case r.DType != PublishedDType:
+		return cmp.Or(r.DType, "float32"), nil
+	case r.base.dtype == "":
+		return "", fmt.Errorf("the dtype of %s is unknown without its directory (specify bfloat16, float16 or float32)", r.Name)
+	}
+	return r.base.dtype, nil
 }
 
 // merged returns a copy of the weights in which the LoRA adapters are added to their kernels.
@@ -133,80 +164,6 @@ func (r *Run) merged() ([]checkpoint.Tensor, error) {
 	}
 	net.MergeAdapters(params)
 	return model, nil
-}
-
-// settings returns all files of an export but the weights, by their paths.
-func (r *Run) settings() (map[string]io.WriterTo, error) {
-	texts := maps.Clone(r.Files)
-	var err error
-	if texts[ConfigFile], err = edited(texts[ConfigFile], r.headSettings()); err != nil {
-		return nil, err
-	}
-	if t := r.Preprocessing.Preprocess.Tokenizer(); t != nil && r.Head == Classifier { // so that it truncates texts as the run did
-		texts[tokenizerConfigFile], err = edited(cmp.Or(texts[tokenizerConfigFile], "{}"), map[string]any{"model_max_length": t.MaxLen})
-		if err != nil {
-			return nil, err
-		}
-	}
-	all := map[string]io.WriterTo{}
-	for name, text := range texts {
-		content := &bytes.Buffer{}
-		if path.Ext(name) != ".json" || json.Indent(content, []byte(text+"\n"), "", "  ") != nil {
-			content = bytes.NewBufferString(text)
-		}
-		all[name] = content
-	}
-	more, err := tokenizerFiles(r.Preprocessing.Preprocess)
-	for name, content := range more {
-		all[name] = bytes.NewReader(content)
-	}
-	return all, err
-}
-
-// tokenizerFiles returns the files that hold the tokenizer of a preprocessing, and for a language model its other settings.
-func tokenizerFiles(p *dataset.Preprocess) (map[string][]byte, error) {
-	if p.Windows != nil {
-		return p.Windows.Files()
-	}
-	t := TokenizerOf(p)
-	if t == nil {
-		return nil, nil
-	}
-	content, err := t.MarshalJSON()
-	return map[string][]byte{tokenizerFile: content}, err
-}
-
-// headSettings returns the values of config.json that describe the trained classifier.
-func (r *Run) headSettings() map[string]any {
-	bias, _ := checkpoint.Find(r.Weights, OutputLayer+"/bias")
-	outputs, labels := len(bias.Data), outputLabels(r.Preprocessing)
-	switch {
-	case r.Head != Classifier:
-		return nil
-	case outputs == 1 && len(labels) == 2:
-		labels = labels[1:] // the probability of the second class
-	case outputs != len(labels):
-		labels = nil
-		for i := range outputs {
-			labels = append(labels, "LABEL_"+strconv.Itoa(i))
-		}
-	}
-	if r.Type == timmType {
-		return map[string]any{"num_classes": outputs, "label_names": labels, "label_descriptions": nil}
-	}
-	names, ids := map[string]string{}, map[string]int{}
-	for i, label := range labels {
-		names[strconv.Itoa(i)], ids[label] = label, i
-	}
-	activation := outputActivation(r.Job.Loss)
-	edits := map[string]any{"id2label": names, "label2id": ids, "problem_type": problemTypes[activation], "num_labels": nil, "_num_labels": nil}
-	if r.Preprocessing.Preprocess.Tokenizer() != nil {
-		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
-		if activation == "linear" { // a cross-encoder applies a sigmoid by default
-			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
-		}
-	}
-	return edits
 }
 
 // TokenizerOf returns the subword tokenizer of a preprocessing, or nil. p may be nil.

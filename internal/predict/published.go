@@ -15,9 +15,9 @@ import (
 )
 
 // IsPublished reports whether path refers to a published model and not to checkpoints: it is a name on the Hugging Face Hub, or a
-// directory with a model's configuration. A run stays a run if its user keeps a config.json in it.
+// directory with the configuration of a model or an adapter. A run stays a run if its user keeps a config.json in it.
 func IsPublished(path string) bool {
-	if _, err := os.Stat(filepath.Join(path, family.ConfigFile)); err != nil {
+	if !exists(filepath.Join(path, family.ConfigFile)) && !exists(filepath.Join(path, family.AdapterFile)) {
 		return hub.IsName(path, "")
 	}
 	_, noRun := locate.Find(path)
@@ -26,7 +26,7 @@ func IsPublished(path string) bool {
 
 // published opens a published model with its own head and labels. The weights are downloaded only if the settings are supported.
 func (o Opener) published(ctx context.Context, name string) (*Run, error) {
-	files, err := hub.Open(ctx, name, o.Env)
+	files, err := locate.Model(ctx, name, o.Env)
 	if err != nil {
 		return nil, err
 	}
@@ -55,11 +55,11 @@ var ErrRun = errors.New("this is a dlnode run, not a Hugging Face model director
 // Encoder returns the directory of a published model that is to compute embeddings. For a name on the Hub, it downloads the weights, but
 // only if the model's configuration is supported.
 func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err error) {
-	files, err := hub.Open(ctx, name, env)
+	if _, noRun := locate.Find(name); noRun == nil && !exists(filepath.Join(name, family.ConfigFile)) {
+		return "", fmt.Errorf("%s: %w", name, ErrRun)
+	}
+	files, err := locate.Model(ctx, name, env)
 	if err != nil {
-		if _, noRun := locate.Find(name); noRun == nil {
-			err = fmt.Errorf("%s: %w", name, ErrRun)
-		}
 		return "", err
 	}
 	config, err := os.ReadFile(filepath.Join(files.Dir, family.ConfigFile))
@@ -71,4 +71,9 @@ func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err
 	}
 	_, err = files.Weights(ctx)
 	return files.Dir, err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

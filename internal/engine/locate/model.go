@@ -1,0 +1,161 @@
+package locate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
+)
+
+// Model is hub.Open for a name that may also refer to a PEFT adapter or to a run. Those are merged into a model directory in the cache,
+// so that all other code knows only published models.
+func Model(ctx context.Context, name string, env dataset.Env) (*hub.Model, error) {
+	return models{env: env}.open(ctx, name)
+}
+
+// ReadBase gives a fine-tuned model the files of the published one that it started from: see family.Run.ReadBase. checkpoint is its path.
+func ReadBase(ctx context.Context, r *family.Run, checkpoint string, env dataset.Env) error {
+	return models{env: env}.readBase(ctx, r, checkpoint)
+}
+
+// models opens a model and, in turn, the models that it was made from.
+type models struct {
+	env   dataset.Env
+	chain []string // the names that are being opened
+}
+
+func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
+	if slices.Contains(s.chain, name) {
+		return nil, fmt.Errorf("%s is its own base model", name)
+	}
+	s.chain, s.env.Log = append(s.chain, name), cmp.Or(s.env.Log, slog.New(slog.DiscardHandler))
+	path := name
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(s.env.Dir, path)
+	}
+	if run, err := FindRun(path); err == nil && (!run.Single || run.Entries[0].Err == nil) { // a model may have a manifest.json of its own
+		return s.openRun(ctx, name, run)
+	} else if errors.As(err, new(AmbiguousError)) {
+		return nil, err
+	}
+	m, err := hub.Open(ctx, name, s.env)
+	if err != nil || !exists(filepath.Join(m.Dir, family.AdapterFile)) {
+		return m, err
+	}
+	weights, err := m.Weights(ctx)
+	if err != nil || !strings.HasPrefix(filepath.Base(weights), "adapter_") { // the directory also has the merged model
+		return m, err
+	}
+	return s.openAdapter(ctx, m, weights)
+}
+
+func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (*hub.Model, error) {
+	adapter, err := family.OpenAdapter(m.Dir)
+	if err != nil {
+		return nil, err
+	}
+	var baseWeights string
+	base, err := s.open(ctx, adapter.Base)
+	if err == nil {
+		baseWeights, err = base.Weights(ctx)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the base of the adapter %s (base_model_name_or_path in its %s): %w", m.Name, family.AdapterFile, err)
+	}
+	if _, err := base.Files(ctx, family.Companions...); err != nil {
+		s.env.Log.Warn("an export will lack files of the base model", "error", err)
+	}
+	return s.merged(m.Name, func(dir string) error { return adapter.Merge(dir, weights, base.Dir, baseWeights) }, m.Dir, base.Dir)
+}
+
+func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hub.Model, error) {
+	return s.merged(name, func(dir string) error {
+		snap, path, err := run.LoadNewest(func(path string, err error) {
+			s.env.Log.Warn("skipped a corrupt checkpoint", "error", Corruption(path, err))
+		})
+		if err != nil {
+			return err
+		}
+		tuned, err := family.Restore(snap)
+		if err != nil {
+			return fmt.Errorf("%s: %w (to start from its weights, add weights: {from: %[1]s} to a job with the same layers)", name, err)
+		}
+		if err := s.readBase(ctx, tuned, path); err != nil {
+			s.env.Log.Warn("an export will lack files of the base model", "error", err)
+		}
+		_, err = tuned.Export(dir)
+		return err
+	}, run.Entries[len(run.Entries)-1].Path)
+}
+
+func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {
+	name := r.Name // a run stores no path, but its job file has it
+	if j, err := job.Load(JobFile(checkpoint)); err == nil && j.Pretrained != nil && j.Pretrained.Name() == name {
+		name = j.Pretrained.From
+	}
+	base, err := s.open(ctx, name)
+	if err != nil {
+		return err
+	}
+	return r.ReadBase(ctx, base)
+}
+
+// keepMerged is how long the cache keeps a merged model after its last use.
+const keepMerged = 24 * time.Hour
+
+// merged returns the model that write makes from some directories. It is written again if a file in them has changed.
+func (s models) merged(name string, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
+	key, cache := sha256.New(), s.env.CacheDir
+	for _, dir := range sources {
+		entries, _ := os.ReadDir(dir) // write reports what it cannot read
+		for _, e := range entries {
+			path, _ := filepath.Abs(filepath.Join(dir, e.Name()))
+			if info, err := os.Stat(path); err == nil && !info.IsDir() {
+				fmt.Fprintln(key, path, info.Size(), info.ModTime().UnixNano())
+			}
+		}
+	}
+	if cache == "" {
+		if cache, err = dataset.DefaultCacheDir(); err != nil {
+			return nil, err
+		}
+	}
+	m, now := &hub.Model{Name: name, Dir: filepath.Join(cache, "merged", fmt.Sprintf("%.16x", key.Sum(nil)))}, time.Now()
+	if os.Chtimes(m.Dir, now, now) == nil {
+		return m, nil
+	}
+	others, _ := filepath.Glob(filepath.Join(cache, "merged", "*")) // the pattern is valid
+	for _, dir := range others {
+		if info, err := os.Stat(dir); err == nil && now.Sub(info.ModTime()) > keepMerged {
+			_ = os.RemoveAll(dir) // the next merge tries again
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(m.Dir), 0o755); err != nil {
+		return nil, err
+	}
+	temp, release, err := files.Temp(m.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, release()) }()
+	if err := write(temp); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(name+"\n"), 0o644), os.Rename(temp, m.Dir)); !exists(m.Dir) {
+		return nil, err // otherwise, another process may have been faster
+	}
+	return m, nil
+}

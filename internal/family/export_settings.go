@@ -1,0 +1,173 @@
+package family
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"maps"
+	"path"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset/tokenizer"
+)
+
+// Readers of a model directory differ in their defaults, and in the spellings that they know. An export therefore states each setting
+// that the run used, in the spellings of transformers 4, which llama.cpp and Ollama also read. Transformers 5 reads those too.
+
+// config returns the exported config.json.
+func (r *Run) config(dtype string) (string, error) {
+	if r.Type == timmType {
+		return edited(r.Files[ConfigFile], r.headSettings())
+	}
+	d := inMemory(r.Files[ConfigFile], r.Files[processorFile])
+	if _, err := describe(d, Options{Head: r.Head}); err != nil {
+		return "", err
+	}
+	edits := maps.Clone(d.config.assumed)
+	maps.DeleteFunc(edits, func(_ string, v any) bool { return v == nil || v != false && reflect.ValueOf(v).IsZero() })
+	if rope := get[map[string]any](d.config, "rope_parameters", nil); rope["rope_theta"] != nil && !d.config.has("rope_scaling") {
+		edits["rope_theta"], edits["rope_parameters"] = rope["rope_theta"], nil
+		delete(rope, "rope_theta")
+		if kind := cmp.Or(rope["rope_type"], rope["type"]); kind != nil && kind != "default" {
+			edits["rope_scaling"], rope["rope_type"], rope["type"] = rope, kind, kind
+		}
+	}
+	edits["dtype"], edits["torch_dtype"] = dtype, dtype
+	maps.Copy(edits, r.headSettings())
+	return edited(r.Files[ConfigFile], edits)
+}
+
+// headSettings returns the values of config.json that describe the trained classifier.
+func (r *Run) headSettings() map[string]any {
+	bias, _ := checkpoint.Find(r.Weights, OutputLayer+"/bias")
+	outputs, labels := len(bias.Data), outputLabels(r.Preprocessing)
+	switch {
+	case r.Head != Classifier:
+		return nil
+	case outputs == 1 && len(labels) == 2:
+		labels = labels[1:] // the probability of the second class
+	case outputs != len(labels):
+		labels = nil
+		for i := range outputs {
+			labels = append(labels, "LABEL_"+strconv.Itoa(i))
+		}
+	}
+	if r.Type == timmType {
+		return map[string]any{"num_classes": outputs, "label_names": labels, "label_descriptions": nil}
+	}
+	names, ids := map[string]string{}, map[string]int{}
+	for i, label := range labels {
+		names[strconv.Itoa(i)], ids[label] = label, i
+	}
+	activation := outputActivation(r.Job.Loss)
+	edits := map[string]any{"id2label": names, "label2id": ids, "problem_type": problemTypes[activation], "num_labels": nil, "_num_labels": nil}
+	if r.Preprocessing.Preprocess.Tokenizer() != nil {
+		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
+		if activation == "linear" { // a cross-encoder applies a sigmoid by default
+			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
+		}
+	}
+	return edits
+}
+
+// inputFiles returns the files that a model and its adapter have in common, by their paths: all but the weights and config.json.
+func (r *Run) inputFiles() (map[string]io.WriterTo, error) {
+	texts, all := maps.Clone(r.Files), map[string]io.WriterTo{}
+	delete(texts, ConfigFile)
+	for name, content := range r.base.files {
+		all[name] = bytes.NewReader(content)
+	}
+	if t := TokenizerOf(r.Preprocessing.Preprocess); t != nil {
+		own, err := r.tokenizerFiles(t)
+		if err != nil {
+			return nil, err
+		}
+		for name, content := range own {
+			texts[name] = string(content)
+		}
+		if texts[tokenizerConfigFile], err = r.tokenizerConfig(t, cmp.Or(texts[tokenizerConfigFile], "{}"), own[tokenizerFile]); err != nil {
+			return nil, err
+		}
+	}
+	for name, text := range texts {
+		if all[name] = strings.NewReader(text); path.Ext(name) == ".json" && name != tokenizerFile {
+			all[name] = indented(text)
+		}
+	}
+	return all, nil
+}
+
+// tokenizerFiles returns the files that hold the run's tokenizer, and for a language model its other settings.
+func (r *Run) tokenizerFiles(t *tokenizer.Tokenizer) (map[string][]byte, error) {
+	if w := r.Preprocessing.Preprocess.Windows; w != nil {
+		return w.Files()
+	}
+	content, err := t.MarshalJSON()
+	return map[string][]byte{tokenizerFile: content}, err
+}
+
+// tokenizerConfig completes a tokenizer_config.json with the settings that a reader would otherwise assume. file is the tokenizer.json.
+func (r *Run) tokenizerConfig(t *tokenizer.Tokenizer, config string, file []byte) (string, error) {
+	var parts struct {
+		Added      []map[string]any `json:"added_tokens"`
+		Normalizer map[string]any
+	}
+	var own map[string]any
+	if err := cmp.Or(json.Unmarshal(file, &parts), json.Unmarshal([]byte(config), &own)); err != nil {
+		return "", err
+	}
+	edits, added := map[string]any{}, map[string]any{}
+	for _, token := range parts.Added {
+		id, _ := token["id"].(float64)
+		delete(token, "id")
+		added[strconv.Itoa(int(id))] = token
+	}
+	edits["added_tokens_decoder"] = added
+	if list, ok := own["extra_special_tokens"].([]any); ok { // transformers 4 fails on a list under this key
+		edits["additional_special_tokens"], edits["extra_special_tokens"] = list, nil
+	}
+	if class := own["tokenizer_class"]; class == "PreTrainedTokenizerFast" || class == "TokenizersBackend" {
+		edits["tokenizer_class"] = "PreTrainedTokenizerFast"
+		edits["model_input_names"] = cmp.Or[any](own["model_input_names"], []string{"input_ids", "attention_mask"})
+	} else if n := parts.Normalizer; n["type"] == "BertNormalizer" {
+		edits["do_lower_case"], edits["strip_accents"], edits["tokenize_chinese_chars"] = n["lowercase"], n["strip_accents"], n["handle_chinese_chars"]
+	}
+	if w := r.Preprocessing.Preprocess.Windows; w != nil {
+		edits["add_bos_token"], edits["add_eos_token"], edits["add_prefix_space"] = affixes(t)
+		edits["clean_up_tokenization_spaces"] = false
+		if w.Model != nil && w.Model.Template != "" { // older readers know only this place, and newer ones prefer chat_template.jinja
+			edits["chat_template"] = w.Model.Template
+		}
+		m, err := FromConfig([]byte(r.Files[ConfigFile]), Options{})
+		if err != nil {
+			return "", err
+		}
+		edits["model_max_length"] = m.Length
+	} else if r.Head == Classifier { // so that it truncates texts as the run did
+		edits["model_max_length"] = r.Preprocessing.Preprocess.Tokenizer().MaxLen
+	}
+	return edited(config, edits)
+}
+
+// affixes reports whether a tokenizer adds a token before a text, a token after it, and a space before it.
+func affixes(t *tokenizer.Tokenizer) (bos, eos, space bool) {
+	plain, whole := t.Encode(nil, "a", false), t.Encode(nil, "a", true)
+	return !slices.Equal(whole[:len(plain)], plain), !slices.Equal(whole[len(whole)-len(plain):], plain), slices.ContainsFunc(plain, func(id int32) bool {
+		token, _ := t.Token(id)
+		return strings.ContainsAny(token, "Ġ▁") // a space in byte-level BPE and in SentencePiece
+	})
+}
+
+// indented returns a file with a JSON text, laid out for reading.
+func indented(text string) io.WriterTo {
+	var b bytes.Buffer
+	if json.Indent(&b, []byte(text+"\n"), "", "  ") != nil {
+		return strings.NewReader(text)
+	}
+	return &b
+}
