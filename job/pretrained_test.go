@@ -30,3 +30,15 @@ func TestARunRecordsTheNameOfItsModelButNoPath(t *testing.T) {
 		}
 	}
 }
+
+func TestPEFTsNamesOfModulesSelectLayers(t *testing.T) {
+	t.Parallel()
+	const origin = `{"tensors": [{"name": "h.0.attn.c_attn.weight", "shape": [2, 4], "ours": ["b/query/kernel", "b/key/kernel"]},
+		{"name": "h.0.key.weight", "shape": [2], "ours": ["b/norm/scale"]}, {"name": "lm_head.weight", "shape": [2, 2], "ours": ["lm_head/kernel"]},
+		{"name": "score.weight", "shape": [2, 2], "ours": ["classifier/kernel"], "head": true}]}`
+	for name, want := range map[string]string{"c_attn": "b/query b/key", "all-linear": "b/query b/key", "key": "key", "attn": "attn", "score": "score"} {
+		if got := strings.Join(peftLayers([]string{name}, origin, false), " "); got != want {
+			t.Errorf("%s: got %s, want %s", name, got, want)
+		}
+	}
+}

@@ -85,6 +85,9 @@ func known(name string, names []string, others map[string]string) string {
 
 // findField returns the field with the given name or synonym, or nil.
 func findField(fields []entry, name string) *entry {
+	if own, ok := peftSynonyms[name]; ok && find(fields, "rank") != nil {
+		name = own
+	}
 	return find(fields, known(name, names(fields), fieldSynonyms))
 }
 
