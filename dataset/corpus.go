@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/corpus"
-	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -23,16 +22,19 @@ import (
 // example, "validation: {split: 0.1}" holds out 10% for validation. Alternatively, these sets can be read from folders or files
 // that are named after the split, such as valid/ or wiki.test.tokens.
 //
+// The documents can also be the records of a [Table], such as JSON Lines with the key "text".
+//
 // In each epoch, the training text is divided into windows at different offsets, so that the model is trained on each token in
 // many contexts.
 type Corpus struct {
-	Path           string  `yaml:"path" json:"-"`                          // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
-	Test           string  `yaml:"test" json:"-"`                          // the test text, in any form that path accepts
-	TestSplit      float64 `yaml:"test_split" json:"test_split"`           // fraction of the text, taken from its end, to use as the test set
-	Encoding       string  `yaml:"encoding" json:"encoding"`               // encoding of files that are not Unicode, such as windows-1252; detected by default
-	Tokenizer      string  `yaml:"tokenizer" json:"-"`                     // "characters" for a character-level vocabulary built from the text, "bytes", or the path of a tokenizer file (tokenizer.json or vocab.txt)
-	EndToken       string  `yaml:"end_token" json:"end_token"`             // token appended to each file, such as <|endoftext|>; none by default
-	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"` // number of tokens per sample (the context length)
+	Path           string  `yaml:"path" json:"-"`                              // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
+	Test           string  `yaml:"test" json:"-"`                              // the test text, in any form that path accepts
+	TestSplit      float64 `yaml:"test_split" json:"test_split"`               // fraction of the text, taken from its end, to use as the test set
+	Text           string  `yaml:"text,later,omitempty" json:"text,omitempty"` // the key or column of each record that holds its document; by default "text", if path has the extension of a table
+	Encoding       string  `yaml:"encoding" json:"encoding"`                   // encoding of files that are not Unicode, such as windows-1252; detected by default
+	Tokenizer      string  `yaml:"tokenizer" json:"-"`                         // "characters" for a character-level vocabulary built from the text, "bytes", or the path of a tokenizer file (tokenizer.json or vocab.txt)
+	EndToken       string  `yaml:"end_token" json:"end_token"`                 // token appended to each document, such as <|endoftext|>; by default that of the pretrained model, if any
+	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"`     // number of tokens per sample (the context length)
 }
 
 func newCorpus() *Corpus { return &Corpus{Tokenizer: byCharacter, SequenceLength: 128} }
@@ -79,36 +81,27 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 	if err != nil {
 		return nil, nil, err
 	}
+	ended := *c
+	if c.EndToken == "" && model.Model != nil && numerics.Of(env.Numerics) > numerics.V4 {
+		ended.EndToken = model.EndToken
+	}
+	if c.Tokenizer == byCharacter && env.Fitted != nil {
+		ended.Tokenizer = ofModel
+	}
 	env.Fitted = nil // the tokenizer is part of the cache key
-	return c.decode(ctx, env, spec, model)
+	return ended.decode(ctx, env, spec, model)
 }
 
 // decode tokenizes and packs the text, unless it is cached. It uses the tokenizer and the settings of model. A nil tokenizer selects a
 // character-level vocabulary.
 func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows) (train, test Dataset, err error) {
-	tmp, err := env.decodedDir()
+	h := sha256.New()
+	documents, err := c.documents(ctx, env, h)
 	if err != nil {
 		return nil, nil, err
 	}
+	defer documents.Close() // only read from
 	tok := model.Tokenizer
-	var texts []*source.Texts
-	h := sha256.New()
-	for _, path := range []string{c.Path, c.Test} {
-		if path == "" {
-			continue
-		}
-		l, err := source.OpenTexts(env.at(path), tmp)
-		if err != nil {
-			return nil, nil, err
-		}
-		defer l.Close() // only read from
-		texts = append(texts, l)
-		digest, err := l.Digest(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		h.Write(digest[:])
-	}
 	if tok == nil {
 		fmt.Fprint(h, byCharacter)
 	} else {
@@ -119,21 +112,13 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 		h.Write(file)
 	}
 	if model.Model != nil {
-		fmt.Fprint(h, *model.Model)
+		fmt.Fprint(h, *model.Model, c.EndToken)
 	}
 	return decodeOnce(env, spec, [sha256.Size]byte(h.Sum(nil)), func(w *setWriter) error {
-		f := &corpus.Encoder{Path: c.Path, TestSplit: c.TestSplit, Encoding: c.Encoding, Tokenizer: tok, Log: w.Log}
-		for i, l := range texts {
-			files, err := l.List(ctx)
-			if err != nil {
-				return err
-			}
-			f.Add(files, i > 0)
-			if n := len(l.Skipped); n > 0 {
-				w.Note("files skipped because they do not match *%s: %d, such as %s", strings.Join(source.CorpusExtensions, ", *"), n, l.Skipped[0])
-			}
-		}
-		err := c.write(ctx, w, f, model.Model)
+		f := &corpus.Encoder{Path: c.Path, TestSplit: c.TestSplit, Encoding: c.Encoding, Tokenizer: tok, Numerics: w.numerics, Log: w.Log}
+		err := documents.With(ctx, w, f, func(key string) error {
+			return c.write(ctx, w, f, &Windows{Length: c.SequenceLength, EndToken: c.EndToken, Model: model.Model, TextKey: key})
+		})
 		if errors.Is(err, ErrEncoding) { // the error counts chunks, not files
 			path := c.Path
 			if c.Test != "" {
@@ -164,11 +149,11 @@ func (c *Corpus) model(env Env) (*Windows, error) {
 }
 
 // write packs the tokens of the training and test sets.
-func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder, settings *LanguageSettings) error {
+func (c *Corpus) write(ctx context.Context, w *setWriter, f *corpus.Encoder, text *Windows) error {
 	if err := f.Prepare(ctx); err != nil {
 		return err
 	}
-	text := &Windows{Tokenizer: f.Tokenizer, Length: c.SequenceLength, EndToken: c.EndToken, Model: settings}
+	text.Tokenizer = f.Tokenizer
 	if err := text.validate(); err != nil {
 		return err
 	}
@@ -217,6 +202,10 @@ type Windows struct {
 	Length    int                  `json:"length"`              // tokens per sample
 	EndToken  string               `json:"end_token,omitempty"` // appended to each file; may be empty
 	Model     *LanguageSettings    `json:"model,omitempty"`     // nil unless the tokenizer comes from a model's directory
+
+	// How the records of the training data were read, so that an evaluation reads others in the same way.
+	TextKey  string   `json:"text_key,omitempty"`
+	ChatKeys ChatKeys `json:"chat_keys,omitzero"`
 }
 
 // End returns the end-of-text token, if there is one.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -43,7 +44,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		table = table || info.Mode().IsRegular() && !source.IsArchive(path)
 	}
 	_, chats := job.(*Chats)
-	chats = chats || job == nil && (table || source.TableIn(path) != "") // a published model has no job
+	records := source.HasRecords(path) || source.TableIn(path) != ""
 	switch {
 	case steps.Table != nil:
 		of, ok := job.(*CSV)
@@ -64,12 +65,15 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = path, "skip"
 		o.Spec = &spec
-	case steps.Windows != nil && (chats || table && steps.Windows.Model != nil): // the job may have read packed chats, or none
+	case steps.Windows != nil && (chats || records && steps.Windows.Model != nil): // the job may have read packed chats; a published model has none
 		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.Length, OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
 	case steps.Windows != nil && steps.Windows.Model != nil && job == nil: // no end token is appended, as in Transformers
 		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Windows != nil:
-		o.Spec = &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
+		spec := &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
+		if o.Spec = spec; records {
+			spec.Text = steps.Windows.TextKey
+		}
 	case steps.Image != nil && !table:
 		spec := newImageFolder(steps.Image.Height, steps.Image.Width)
 		spec.Path, spec.OnBroken = path, "skip"
@@ -114,7 +118,7 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		if steps.Windows == nil {
 			return nil, nil, o.wrongKind("chats")
 		}
-		return s.decode(ctx, env, o, steps.Windows, o.Part)
+		return o.openRecords(ctx, env, s, steps.Windows)
 	case *TextCSV:
 		if steps.Text == nil {
 			return nil, nil, o.wrongKind("texts")
@@ -127,6 +131,19 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		return o.openRows(ctx, env, s)
 	}
 	return o.openRaw(ctx, env)
+}
+
+// openRecords reads chats, or documents if the records hold no chats.
+func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windows) (train, test Dataset, err error) {
+	train, test, noChats := c.decode(ctx, env, o, model, o.Part)
+	if !errors.Is(noChats, chat.ErrNoChats) {
+		return train, test, noChats
+	}
+	documents := Corpus{Path: c.Path, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
+	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like}).openCorpus(ctx, env, documents, model); err != nil {
+		err = fmt.Errorf("%w; as documents: %w", noChats, err)
+	}
+	return train, test, err
 }
 
 // openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a

@@ -34,7 +34,7 @@ type Guess struct {
 type Hints struct {
 	Target   string // name of the target array or column, or of several columns separated by commas; guessed if empty
 	Encoding string // of texts and tables that are not Unicode; detected if empty
-	Input    string // "text" or "image" if the model takes only that, so that the other features of a table are not used
+	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
 }
 
 // GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
@@ -60,6 +60,8 @@ func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return guessTable(ctx, filepath.Join(path, table), known, env)
 	case source.IsArrays(env.at(path)):
 		return guessNPZ(ctx, path, known.Target, env)
+	case known.Input == languageInput && source.HasRecords(path):
+		return guessTable(ctx, path, known, env)
 	case !source.IsTable(path) && (!info.Mode().IsRegular() || source.IsArchive(path)):
 		return guessFolder(ctx, path, known, env)
 	}
@@ -67,6 +69,9 @@ func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		if err := guess.CheckFile(env.at(path), path); err != nil {
 			return nil, err
 		}
+	}
+	if known.Input == languageInput && isProse(path, nil) {
+		return guessCorpus(path), nil
 	}
 	g, err := guessTable(ctx, path, known, env)
 	if known.Target == "" && ctx.Err() == nil && !errors.Is(err, guess.ErrUnsupported) && isProse(path, g) {
@@ -81,6 +86,8 @@ func setEncoding(s Spec, name string) bool {
 	case *TextFolder:
 		s.Encoding = name
 	case *Corpus:
+		s.Encoding = name
+	case *Chats:
 		s.Encoding = name
 	case *CSV:
 		s.Encoding = name
@@ -153,6 +160,9 @@ func isProse(path string, table *Guess) bool {
 func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
 	rows := tableDefaults()
 	rows.Path, rows.Encoding = path, known.Encoding
+	if known.Input == languageInput {
+		return guessRecords(ctx, rows, known.Target, env)
+	}
 	var first error
 	for _, delimiter := range []string{rows.Delimiter, reader.Blank} {
 		for _, header := range []bool{true, false} {
@@ -176,6 +186,11 @@ func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, e
 	}
 	var t *guess.Task
 	err = src.With(ctx, func(table *source.Records) (err error) {
+		if known.Target == "" {
+			if err := guess.CheckColumns(table.Header, rows.Path); err != nil {
+				return err
+			}
+		}
 		t, err = guess.Table(ctx, table, rows.Path, rows.Header, known.Target, known.Input)
 		if len(table.Test) == 0 {
 			rows.TestSplit = guessedTestSplit
@@ -229,6 +244,8 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 		}
 	case *TextCSV:
 		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
+	case *Chats:
+		split, broken = &s.TestSplit, &s.OnBroken
 	default:
 		return Open(ctx, g.Spec, env)
 	}

@@ -28,9 +28,12 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		if other == nil && numerics.Of(env.Numerics) != numerics.V2 {
 			t.Shuffle = order.orderKey(t.Shuffle)
 		}
-		src, err := t.source(env)
+		open := t.source
+		if _, chats := spec.(*Chats); chats {
+			open = t.records
+		}
+		src, err := open(env)
 		src.Format.Lenient = other != nil
-		_, src.Format.JSONFields = spec.(*Chats)
 		return src, err
 	}
 	switch s := spec.(type) {

@@ -49,6 +49,13 @@ func (t *Table) source(env Env) (*source.Table, error) {
 	}, err
 }
 
+// records is like source, for records whose fields are JSON and may be absent.
+func (t *Table) records(env Env) (*source.Table, error) {
+	src, err := t.source(env)
+	src.Format.JSONFields, src.AnyKeys = true, numerics.Of(env.Numerics) > numerics.V4
+	return src, err
+}
+
 // options returns the parser options under a numerics version.
 func (t *Table) options(version int) reader.Options {
 	return reader.Options{

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 )
 
@@ -80,6 +81,9 @@ func appendFloat(b []byte, v float64, bits int) []byte {
 	}
 	return markDecimals(b, at)
 }
+
+// markedDecimals matches the end of a number that markDecimals has changed.
+var markedDecimals = regexp.MustCompile(`(\.\d{3})0$`)
 
 // markDecimals appends a zero if the number b[at:] has three decimals, since 1.234 could also be parsed as 1234.
 func markDecimals(b []byte, at int) []byte {

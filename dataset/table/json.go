@@ -23,8 +23,6 @@ var (
 	jsonNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
 
-var errNotJSON = errors.New(`the file is not JSON Lines, expected one object per line (in pandas, use to_json(orient="records", lines=True))`)
-
 // maxKeys is the maximum number of distinct keys.
 const maxKeys = 1 << 14
 
@@ -186,6 +184,20 @@ func (j *jsonRows) field(v *jsonlite.Value) ([]byte, error) {
 	var s string
 	err := json.Unmarshal(text, &s) // unlike jsonlite, it accepts the half of a surrogate pair that ends a truncated text
 	return []byte(s), err
+}
+
+// lineBreak stands for a line break in a cell of a workbook that is read with Options.JSONFields. XML cannot contain it.
+const lineBreak = "\x1e"
+
+// jsonString converts a field to JSON, unless it is empty.
+func (f format) jsonString(field []byte) []byte {
+	if len(field) == 0 {
+		return nil
+	}
+	if f == cellFormat {
+		field = bytes.ReplaceAll(field, []byte(lineBreak), []byte("\n"))
+	}
+	return jsonlite.AppendQuote(nil, string(field))
 }
 
 // withoutNaN replaces NaN with null.

@@ -42,6 +42,7 @@ type parquetFile struct {
 	names   []string
 	columns []*parquetColumn
 	rows    parquet.Rows
+	json    bool              // as Options.JSONFields
 	done    bool              // all rows have been read
 	values  [][]parquet.Value // for each leaf column, the values of the current row that have not been written
 }
@@ -59,7 +60,7 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading a Parquet file: %w", err)
 	}
-	p := &parquetFile{}
+	p := &parquetFile{json: o.JSONFields}
 	metadata, _ := f.Lookup("ARROW:schema")
 	schema := arrowSchemaOf(metadata)
 	var head [][]byte
@@ -150,6 +151,7 @@ func (p *parquetFile) skip(c *parquetColumn) {
 // URL, or the path if the bytes are missing. Other nested values become JSON.
 func (p *parquetFile) appendCell(b []byte, c *parquetColumn) []byte {
 	switch v := p.peek(c); {
+	case p.json && (c.Repeated() || v.DefinitionLevel() >= c.MaxDefinitionLevel()):
 	case c.isFile() && !v.IsNull():
 		return appendDataURL(b, v.ByteArray())
 	case c.isFile():
@@ -204,11 +206,12 @@ func (p *parquetFile) appendElement(b []byte, c *parquetColumn) []byte {
 		return p.appendJSON(b, c.children[0])
 	}
 	b = append(b, '{')
-	for i, child := range c.children {
-		if i > 0 {
-			b = append(b, ',')
+	for _, child := range c.children {
+		if p.json && !child.Repeated() && p.peek(child).DefinitionLevel() < child.MaxDefinitionLevel() { // a field of other rows
+			p.skip(child)
+			continue
 		}
-		b = p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child)
+		b = append(p.appendJSON(append(jsonlite.AppendQuote(b, child.Name()), ':'), child), ',')
 	}
-	return append(b, '}')
+	return append(bytes.TrimSuffix(b, []byte{','}), '}')
 }

@@ -49,8 +49,6 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	var l *layout
 	candidates := []format{cellFormat}
 	switch {
-	case o.JSONFields && (bytes.HasPrefix(b, []byte("PAR1")) || isWorkbook(b)):
-		return errNotJSON
 	case bytes.HasPrefix(b, []byte("PAR1")):
 		return t.parseParquet(ctx, b, o)
 	case isWorkbook(b):
@@ -68,9 +66,6 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 		}
 		if err == nil && isJSON(t.text) {
 			return t.parseJSON(ctx, o)
-		}
-		if err == nil && o.JSONFields {
-			return errNotJSON
 		}
 		if err == nil {
 			l, candidates, err = t.separate(o)
@@ -112,7 +107,9 @@ func (t *Table) parse(ctx context.Context, b []byte, tmp string, o Options) (err
 	}
 	t.setRows(f)
 	t.warnGarbled()
-	return t.dropTotals(ctx)
+	err = t.dropTotals(ctx)
+	t.plain = o.JSONFields
+	return err
 }
 
 // looser returns the fallback format to try if some rows don't fit the format of the first rows.

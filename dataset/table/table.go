@@ -26,7 +26,8 @@ type Options struct {
 	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files, and find totals; 0 means the newest
 
-	// JSONFields accepts only JSON, and returns each field as its JSON text, which preserves types and line breaks.
+	// JSONFields returns each field as JSON text, which preserves types and line breaks. A missing value is an empty field. The other
+	// fields of delimited text and of workbooks are strings.
 	JSONFields bool
 
 	listAll bool // list every malformed row, not only the first maxBroken
@@ -65,6 +66,7 @@ type Table struct {
 	listAll   bool   // as in Options
 	version   int    // Options.Numerics
 	before    int    // number of lines before the text, if it is a block of a [Stream]
+	plain     bool   // the fields are text, which Row converts for Options.JSONFields
 	rows
 }
 
@@ -86,6 +88,9 @@ func (t *Table) Row(i int, dst [][]byte) ([][]byte, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s:%d: %w", t.name, t.Line(i), err)
+	}
+	for i := 0; t.plain && i < t.width; i++ {
+		fields[i] = t.format.jsonString(fields[i])
 	}
 	return fields[:t.width], nil
 }

@@ -21,11 +21,12 @@ type workbook struct {
 	*excelize.File
 	parts    *zip.Reader
 	from1904 bool // dates count the days since 1904 instead of 1900
+	verbatim bool // the cells are texts for Options.JSONFields, which keep their line breaks and digits
 }
 
 // workbook converts a sheet of an Excel workbook to cellFormat: the named sheet, or else the first visible one with a table.
 func (t *Table) workbook(ctx context.Context, b []byte, tmp string, o Options) (text []byte, err error) {
-	w := &workbook{}
+	w := &workbook{verbatim: o.JSONFields}
 	if w.parts, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err == nil {
 		w.File, err = excelize.OpenReader(bytes.NewReader(b), excelize.Options{UnzipSizeLimit: maxWorkbook, UnzipXMLSizeLimit: 16 << 20, TmpDir: tmp})
 	}
@@ -92,6 +93,9 @@ func (w *workbook) read(ctx context.Context, sheet string) ([]byte, *mergedCells
 		for ; len(types) > 0 && int(types[0].row) <= n; types = types[1:] {
 			if c := types[0]; int(c.row) == n && int(c.column) <= len(row) {
 				row[c.column-1] = c.text(row[c.column-1], w.from1904)
+				if w.verbatim && c.cellType == numberCell {
+					row[c.column-1] = markedDecimals.ReplaceAll(row[c.column-1], []byte("$1"))
+				}
 			}
 		}
 		return nil
@@ -119,6 +123,9 @@ func (w *workbook) writeRows(ctx context.Context, sheet string, merged *mergedCe
 		values, err = rows.Columns(excelize.Options{RawCellValue: true})
 		row = row[:0]
 		for _, v := range values {
+			if w.verbatim {
+				v = strings.ReplaceAll(strings.ReplaceAll(v, "\r\n", "\n"), "\n", lineBreak)
+			}
 			row = append(row, []byte(v))
 		}
 		err = errors.Join(err, convert(n, row), ctx.Err())

@@ -18,6 +18,10 @@ type Chat struct {
 	answers  int           // the assistant's messages from this index on are answers to train on
 	tools    value.Value   // a list, or none
 	order    keyOrder
+	muted    map[int]bool // answers that are only context, by index
+
+	Remarks []diag.Note // what the user should know about the chat; each text continues "chats ..."
+	Unused  []string    // keys of the record and of its messages that have no effect
 }
 
 // Row holds the JSON text of each field of a sample. A missing field is empty.
@@ -25,13 +29,16 @@ type Row struct{ Messages, Prompt, Completion, Tools []byte }
 
 // The roles of messages.
 const (
+	system    = "system"
 	user      = "user"
 	assistant = "assistant"
+	tool      = "tool"
 )
 
-var roles = []string{"system", user, assistant, "tool", "developer", "ipython"}
+var roles = []string{system, user, assistant, tool, "developer", "ipython"}
 
-// Parse returns the chat of a row that has either messages, or a prompt and a completion.
+// Parse returns the chat of a row that has either messages, or a prompt and a completion. The template gets the messages as they are.
+// Inference reads chats in this way, and so did training up to numerics version 4; see [Keys.Read].
 func Parse(r Row) (c *Chat, err error) {
 	c = &Chat{order: keyOrder{}}
 	if c.tools, err = c.order.decode(r.Tools); err != nil || !c.tools.IsNone() && c.tools.Kind() != value.KindSeq {
@@ -69,14 +76,14 @@ func (c *Chat) add(field string, text []byte, role string) error {
 	for i, m := range list {
 		switch role, content := m.GetAttr("role"), m.GetAttr("content"); {
 		case role.IsUndefined():
-			return fmt.Errorf(`%s[%d]: the key "role" is missing from %s`, field, i, diag.Short(c.order.encode(m)))
+			return fmt.Errorf(`%s[%d]: the key "role" is missing from %s`, field, i, c.order.short(m))
 		case !slices.Contains(roles, role.String()):
-			return fmt.Errorf("%s[%d].role: got %s, want one of %s", field, i, diag.Short(c.order.encode(role)), strings.Join(roles, ", "))
+			return fmt.Errorf("%s[%d].role: got %s, want one of %s", field, i, c.order.short(role), strings.Join(roles, ", "))
 		case content.Kind() == value.KindString || m.GetAttr("tool_calls").IsTrue():
 		case content.IsUndefined():
 			return fmt.Errorf(`%s[%d]: the key "content" is missing`, field, i)
 		default:
-			return fmt.Errorf("%s[%d].content: got %s, want a string", field, i, diag.Short(c.order.encode(content)))
+			return fmt.Errorf("%s[%d].content: got %s, want a string", field, i, c.order.short(content))
 		}
 	}
 	c.messages = append(c.messages, list...)
@@ -87,4 +94,21 @@ func (c *Chat) role(i int) string    { return c.messages[i].GetAttr("role").Stri
 func (c *Chat) content(i int) string { return c.messages[i].GetAttr("content").String() }
 
 // isAnswer reports whether message i is one to train on. A greeting at the start of a chat answers nothing.
-func (c *Chat) isAnswer(i int) bool { return i >= max(1, c.answers) && c.role(i) == assistant }
+func (c *Chat) isAnswer(i int) bool {
+	return i >= max(1, c.answers) && c.role(i) == assistant && !c.muted[i]
+}
+
+// System returns the system prompt, or "" if there is none.
+func (c *Chat) System() string {
+	if c.role(0) != system {
+		return ""
+	}
+	return c.content(0)
+}
+
+// remark records something about the chat, once.
+func (c *Chat) remark(warning bool, format string, args ...any) {
+	if n := (diag.Note{Warning: warning, Text: fmt.Sprintf(format, args...)}); !slices.Contains(c.Remarks, n) {
+		c.Remarks = append(c.Remarks, n)
+	}
+}

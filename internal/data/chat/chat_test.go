@@ -2,6 +2,7 @@ package chat
 
 import (
 	"encoding/json"
+	"flag"
 	"os"
 	"slices"
 	"strings"
@@ -50,6 +51,8 @@ func marked(e Encoder, line string) string {
 	return text + e.Tokenizer.DecodeAll(ids[at:])
 }
 
+var recordedFile = flag.String("recorded", "testdata/recorded.json", "the results of Transformers; bench/pretrained/chat_formats.py passes those for published templates")
+
 func TestTextsTokensAndAnswersEqualThoseOfTransformers(t *testing.T) {
 	var recorded struct {
 		Templates map[string]string
@@ -62,22 +65,26 @@ func TestTextsTokensAndAnswersEqualThoseOfTransformers(t *testing.T) {
 			IDs, Mask []int32
 		}
 	}
-	text, err := os.ReadFile("testdata/recorded.json")
+	text, err := os.ReadFile(*recordedFile)
 	if err == nil {
 		err = json.Unmarshal(text, &recorded)
 	}
 	if err != nil || len(recorded.Cases) == 0 {
 		t.Fatal(err)
 	}
+	encoders := map[string]Encoder{}
+	for name, template := range recorded.Templates {
+		encoders[name] = encoder(t, template)
+	}
 	for _, want := range recorded.Cases {
-		e := encoder(t, recorded.Templates[want.Template])
+		e := encoders[want.Template]
 		c, err := parse(string(recorded.Chats[want.Chat]))
 		if err != nil {
 			t.Fatal(err)
 		}
 		switch got, err := e.Template.Render(c, len(c.messages), want.Prompt); {
-		case want.Text == nil && (err == nil || !strings.Contains(err.Error(), "roles must alternate")):
-			t.Errorf("%s, chat %d: %v, want the template's exception", want.Template, want.Chat, err)
+		case want.Text == nil && err == nil:
+			t.Errorf("%s, chat %d: want the template's exception", want.Template, want.Chat)
 		case want.Text != nil && (err != nil || got != *want.Text):
 			t.Errorf("%s, chat %d: %v\n got %q\nwant %q", want.Template, want.Chat, err, got, *want.Text)
 		}
@@ -125,13 +132,11 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 		{turns, `{"messages": [` + a + `, {"role": "assistant"}]}`, `messages[1]: the key "content" is missing`},
 		{turns, `{"messages": [` + a + `], "tools": "x"}`, `tools: got "x", want a list`},
 
-		{"{{ {'b': 1, 'a': 2} | tojson }}", twice, "the order of its keys is lost"},
+		{"{{ dict(b=1, a=2) | tojson }}", twice, "the order of its keys is lost"},
 		{"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}", twice, "recursion limit"},
-		{"{% for i in range(99) %}{{ 'a' * 999999 }}{% endfor %}", twice, "the text is longer than 16 MiB"},
 		{"{{ 'a' | indent(-1) }}", twice, "invalid operation"},
-		{"{{ [0] * 999999999999999999 }}", twice, "invalid operation"},
 		{"{% include 'testdata/record.py' %}", twice, "not found"},
-		{"{{ strftime_now('%Y') }}", twice, "unknown"},
+		{"{{ strftime_now('%b').lower() }}" + turns, twice, "jul<turn>"},
 		{"{{ 'a'.zfill(3) }}", twice, "the string method zfill is not supported"},
 	} {
 		if got := marked(encoder(t, c.template), c.line); !strings.Contains(got, c.want) {

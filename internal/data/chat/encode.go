@@ -1,10 +1,13 @@
 package chat
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 )
@@ -40,7 +43,8 @@ func (e Encoder) Markup() (added []int32, end int32, err error) {
 	return added, ids[answers[0].Hi-1], nil
 }
 
-// Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens.
+// Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens. There
+// are none if all answers are muted.
 //
 // An answer starts after the prompt from which it would be generated, and ends where the chat would end without the later messages,
 // apart from whitespace. A token that spans the start belongs to the answer.
@@ -68,7 +72,7 @@ func (e Encoder) Encode(c *Chat, limit int) (ids []int32, answers []Span, err er
 			break
 		}
 	}
-	if answers == nil {
+	if answers == nil && len(c.muted) == 0 {
 		return nil, nil, errors.New(`the chat has no answer to train on (want a message with the role "assistant" after the first message)`)
 	}
 	return ids, answers, nil
@@ -80,18 +84,63 @@ func (e Encoder) boundary(c *Chat, n int, prompt bool, whole string, ids []int32
 	if err != nil {
 		return 0, err
 	}
-	if !prompt {
-		text = strings.TrimRight(text, " \n")
+	same, rest := e.common(trimmed(text, prompt), ids)
+	if strings.TrimSpace(rest) == "" || strings.HasPrefix(whole, trimmed(text, prompt)) { // some templates add a special token only at the end of a chat
+		return same, nil
 	}
-	part, same := e.tokens(text), 0
-	for same < min(len(part), len(ids)) && part[same] == ids[same] {
-		same++
+	if text, err = e.rewritten(c, n, prompt, whole); err != nil {
+		return 0, err
 	}
-	// Some templates add a special token only at the end of a chat.
-	if rest := e.Tokenizer.Decode(part[same:]); !strings.HasPrefix(whole, text) && strings.TrimSpace(rest) != "" {
-		return 0, errors.New("cannot find the answer, because the chat template changes the text of a chat when a message is added")
-	}
+	same, _ = e.common(trimmed(text, prompt), ids)
 	return same, nil
+}
+
+// trimmed removes the whitespace after an answer.
+func trimmed(text string, prompt bool) string {
+	if prompt {
+		return text
+	}
+	return strings.TrimRight(text, " \n")
+}
+
+// common returns how many tokens of a text start ids, and the text of the others without special tokens.
+func (e Encoder) common(text string, ids []int32) (same int, rest string) {
+	part := e.tokens(text)
+	same = commonPrefix(part, ids)
+	return same, e.Tokenizer.Decode(part[same:])
+}
+
+func commonPrefix[T comparable](a, b []T) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// rewritten returns the part of the whole text that belongs to the first n messages, for a template that changes earlier turns when a
+// message is added, as that of Qwen3 removes their reasoning. It appends a marker to the last of these messages that the template
+// prints. What follows the marker in both the short and the whole chat is the end of that part.
+func (e Encoder) rewritten(c *Chat, n int, prompt bool, whole string) (string, error) {
+	for i := n - 1; i >= 0 && e.Template != nil && !e.Template.Released; i-- {
+		probe := *c
+		probe.messages = slices.Clone(c.messages)
+		probe.messages[i] = c.order.with(c.messages[i], "content", value.FromString(c.content(i)+marker(0)))
+		short, errShort := e.text(&probe, n, prompt)
+		long, errLong := e.Text(&probe, false)
+		if err := cmp.Or(errShort, errLong); err != nil {
+			return "", err
+		}
+		a, b := strings.Split(short, marker(0)), strings.Split(long, marker(0))
+		if len(a) != 2 || len(b) != 2 {
+			continue
+		}
+		same := commonPrefix([]byte(a[1]), []byte(b[1]))
+		if part, ok := strings.CutSuffix(whole, b[1][same:]); ok && (i == n-1 || same == len(a[1])) {
+			return part, nil
+		}
+		break
+	}
+	return "", errors.New("cannot find the answer, because the chat template changes the text of a chat when a message is added")
 }
 
 // text is like Template.Render, but also for a model without a template.

@@ -6,26 +6,27 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
-	minijinja "github.com/mitsuhiko/minijinja/minijinja-go/v2"
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // keyOrder holds the keys of JSON objects in their original order, by the address of the map. Python keeps this order, and it affects the
 // text of tool calls.
-type keyOrder map[uintptr][]string
+type keyOrder map[any][]string
 
-// orderKey is the key of a chat's keyOrder in the context of a template.
-type orderKey struct{}
+// address identifies a map, and keeps it from being collected.
+func address(m map[string]value.Value) any { return reflect.ValueOf(m).UnsafePointer() }
 
-func orderOf(s value.State) keyOrder { return s.Context().Value(orderKey{}).(keyOrder) }
-
-// keys returns the keys of a map. They are sorted if the template has made the map.
+// keys returns the keys of a map. They are sorted if their order is unknown.
 func (o keyOrder) keys(m map[string]value.Value) []string {
-	if keys, ok := o[reflect.ValueOf(m).Pointer()]; ok {
+	if keys, ok := o[address(m)]; ok {
 		return keys
 	}
 	return slices.Sorted(maps.Keys(m))
@@ -65,6 +66,11 @@ func (o keyOrder) next(d *json.Decoder) (value.Value, error) {
 	if _, err = d.Token(); err != nil || token == json.Delim('[') {
 		return value.FromSlice(items), err
 	}
+	return o.dict(items), nil
+}
+
+// dict returns a dictionary of keys and values in turn.
+func (o keyOrder) dict(items []value.Value) value.Value {
 	m, keys := map[string]value.Value{}, []string(nil)
 	for pair := range slices.Chunk(items, 2) {
 		if _, repeated := m[pair[0].String()]; !repeated {
@@ -72,21 +78,33 @@ func (o keyOrder) next(d *json.Decoder) (value.Value, error) {
 		}
 		m[pair[0].String()] = pair[1]
 	}
-	o[reflect.ValueOf(m).Pointer()] = keys
-	return value.FromMap(m), nil
+	o[address(m)] = keys
+	return value.FromMap(m)
+}
+
+// with returns a copy of a dictionary in which an existing key has another value.
+func (o keyOrder) with(dict value.Value, key string, v value.Value) value.Value {
+	m, _ := dict.AsMap()
+	changed := maps.Clone(m)
+	changed[key], o[address(changed)] = v, o.keys(m)
+	return value.FromMap(changed)
 }
 
 // toJSON is the filter tojson of Transformers, which is Python's json.dumps with ensure_ascii=False.
-func toJSON(s minijinja.FilterState, v value.Value, args []value.Value, keywords map[string]value.Value) (value.Value, error) {
-	set := func(name string) bool { v, ok := keywords[name]; return ok && v.IsTrue() }
+func (r *rendering) toJSON(v value.Value, args []value.Value, named keywords) (value.Value, error) {
+	set := func(name string) bool { v, ok := named[name]; return ok && v.IsTrue() }
 	if len(args) > 0 || slices.ContainsFunc([]string{"ensure_ascii", "separators", "sort_keys"}, set) {
 		return v, errors.New("tojson supports only the argument indent")
 	}
-	if m, _ := v.AsMap(); len(m) > 1 && orderOf(s)[reflect.ValueOf(m).Pointer()] == nil {
-		return v, errors.New("tojson does not support a dictionary that the template builds, since the order of its keys is lost")
+	if m, _ := v.AsMap(); len(m) > 1 && r.order[address(m)] == nil {
+		return v, errors.New("tojson does not support this dictionary, since the order of its keys is lost")
 	}
-	text := orderOf(s).encode(v)
-	if n, ok := keywords["indent"].AsInt(); ok {
+	scalar := jsonScalar
+	if r.released {
+		scalar = releasedScalar
+	}
+	text := r.order.encode(v, scalar)
+	if n, ok := named["indent"].AsInt(); ok {
 		var b bytes.Buffer
 		err := json.Indent(&b, []byte(text), "", strings.Repeat(" ", int(min(max(n, 0), 16))))
 		return value.FromString(b.String()), err
@@ -94,27 +112,63 @@ func toJSON(s minijinja.FilterState, v value.Value, args []value.Value, keywords
 	return value.FromString(text), nil
 }
 
-func (o keyOrder) encode(v value.Value) string {
+// encode writes a value as json.dumps or repr does, depending on scalar.
+func (o keyOrder) encode(v value.Value, scalar func(value.Value) string) string {
 	var parts []string
+	switch v.Kind() {
+	case value.KindMap:
+		m, _ := v.AsMap()
+		for _, key := range o.keys(m) {
+			parts = append(parts, scalar(value.FromString(key))+": "+o.encode(m[key], scalar))
+		}
+		return "{" + strings.Join(parts, ", ") + "}"
+	case value.KindSeq, value.KindIterable:
+		for _, item := range v.Iter() {
+			parts = append(parts, o.encode(item, scalar))
+		}
+		return "[" + strings.Join(parts, ", ") + "]"
+	}
+	return scalar(v)
+}
+
+// short returns the JSON of a value for a message.
+func (o keyOrder) short(v value.Value) string { return diag.Short(o.encode(v, jsonScalar)) }
+
+func jsonScalar(v value.Value) string {
+	if v.IsActualFloat() {
+		return pythonScalar(v)
+	}
+	return releasedScalar(v)
+}
+
+// releasedScalar is jsonScalar up to numerics version 4, which wrote fractions above a million with an exponent.
+func releasedScalar(v value.Value) string {
 	switch v.Kind() {
 	case value.KindString:
 		return `"` + escaper.Replace(v.String()) + `"`
 	case value.KindBool, value.KindNumber:
 		return strings.ToLower(v.String())
-	case value.KindMap:
-		m, _ := v.AsMap()
-		for _, key := range o.keys(m) {
-			parts = append(parts, o.encode(value.FromString(key))+": "+o.encode(m[key]))
-		}
-		return "{" + strings.Join(parts, ", ") + "}"
-	case value.KindSeq, value.KindIterable:
-		for _, item := range v.Iter() {
-			parts = append(parts, o.encode(item))
-		}
-		return "[" + strings.Join(parts, ", ") + "]"
 	}
 	return "null"
 }
+
+// pythonScalar is Python's repr.
+func pythonScalar(v value.Value) string {
+	if f, _ := v.AsFloat(); v.IsActualFloat() && math.Abs(f) >= 1 && f != math.Trunc(f) {
+		return strconv.FormatFloat(f, 'f', -1, 64)
+	}
+	text, ok := v.AsString()
+	if !ok {
+		return v.String()
+	}
+	quoted := strconv.Quote(text)
+	if strings.Contains(text, "'") && !strings.Contains(text, `"`) {
+		return quoted
+	}
+	return "'" + singleQuotes.Replace(quoted[1:len(quoted)-1]) + "'"
+}
+
+var singleQuotes = strings.NewReplacer(`\\`, `\\`, `\"`, `"`, `'`, `\'`)
 
 // escaper escapes the characters that Python escapes in a JSON string. Package json escapes more.
 var escaper = func() *strings.Replacer {

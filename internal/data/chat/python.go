@@ -2,97 +2,153 @@ package chat
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
 
 	minijinja "github.com/mitsuhiko/minijinja/minijinja-go/v2"
+	"github.com/mitsuhiko/minijinja/minijinja-go/v2/filters"
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 )
 
-// Templates are written for Python's Jinja, where strings and dictionaries have methods. MiniJinja calls methods only on objects, so
-// fromPython rewrites text.strip() as python(text).strip().
+// This file gives the values of a template the behavior that they have in Python.
 
-const stringLiteral = `"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'`
+type keywords = map[string]value.Value
 
-var (
-	tags       = regexp.MustCompile(`(?s)\{#.*?#\}|\{\{(?:` + stringLiteral + `|.)*?\}\}|\{%(?:` + stringLiteral + `|.)*?%\}`)
-	lexemes    = regexp.MustCompile(`(?s)` + stringLiteral + `|\.\w+\(?|\w+|\s+|.`)
-	generation = regexp.MustCompile(`^(\{%[-+]?\s*)(end)?generation\b`)
-	forLoop    = regexp.MustCompile(`(?s)^(\{%[-+]?\s*for\b.*?)([-+]?%\})$`)
-	keywords   = []string{"and", "or", "not", "in", "if", "elif", "else"}
-)
-
-// fromPython rewrites a template for MiniJinja. Line numbers stay the same.
-func fromPython(source string) string {
-	return tags.ReplaceAllStringFunc(strings.ReplaceAll(source, "\r\n", "\n"), func(tag string) string {
-		if m := generation.FindStringSubmatch(tag); m != nil { // marks the answers, which Encode finds without it
-			return m[1] + map[string]string{"": "if true", "end": "endif"}[m[2]] + tag[len(m[0]):]
-		}
-		if m := forLoop.FindStringSubmatch(tag); m != nil { // MiniJinja counts no operation for an iteration, and ignores the context
-			return wrapReceivers(m[1]) + "%}{% if check_time() %}{% endif " + m[2]
-		}
-		return wrapReceivers(tag)
-	})
-}
-
-// wrapReceivers wraps the receiver of each method call of a tag in a call of python.
-func wrapReceivers(tag string) string {
-	out := lexemes.FindAllString(tag, -1)
-	starts := []int{0} // for each open bracket, the lexeme with which the current operand starts
-	follows := false   // the last lexeme ends an operand
-	for i, l := range out {
-		start, c := &starts[len(starts)-1], rune(l[0])
-		switch {
-		case c == '.' && strings.HasSuffix(l, "("):
-			out[*start], out[i] = "python("+out[*start], ")"+l
-		case c == '.', unicode.IsSpace(c):
-			continue
-		case strings.ContainsRune(")]}", c):
-			starts = starts[:max(1, len(starts)-1)]
-		case !follows || c != '(' && c != '[':
-			*start = i
-		}
-		if strings.ContainsRune("([{", rune(l[len(l)-1])) {
-			starts = append(starts, i)
-		}
-		follows = strings.ContainsRune(`)]}"'_`, c) || unicode.IsLetter(c) && !slices.Contains(keywords, l)
-	}
-	return strings.Join(out, "")
-}
-
-// addPython adds the function python, and replaces the filters that differ from Python's.
+// addPython adds the filter py (see [rewrite]), and replaces what differs from Jinja or can take any amount of memory.
 func addPython(env *minijinja.Environment) {
-	env.AddFunction("python", func(_ *minijinja.State, args []value.Value, _ map[string]value.Value) (value.Value, error) {
-		if _, isObject := argument(args, 0).AsObject(); isObject { // such as loop, which has its own methods
-			return args[0], nil
-		}
-		return value.FromObject(receiver{argument(args, 0)}), nil
+	add := func(name string, f func(r *rendering, v value.Value, args []value.Value, named keywords) (value.Value, error)) {
+		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+			r := renderingOf(s)
+			v, err := f(r, v, args, named)
+			return r.built(v), err
+		})
+	}
+	add("tojson", (*rendering).toJSON)
+	add("string", func(r *rendering, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
+		return value.FromString(r.str(v)), nil
 	})
-	env.AddFilter("trim", func(_ minijinja.FilterState, v value.Value, args []value.Value, _ map[string]value.Value) (value.Value, error) {
-		return stringMethod(v.String(), "strip", args)
+	add("trim", func(r *rendering, v value.Value, args []value.Value, _ keywords) (value.Value, error) {
+		return stringMethod(r.str(v), "strip", args)
 	})
-	env.AddFilter("items", func(s minijinja.FilterState, v value.Value, _ []value.Value, _ map[string]value.Value) (value.Value, error) {
+	add("items", func(r *rendering, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
 		m, _ := v.AsMap()
-		return dictMethod(orderOf(s), m, "items", nil)
+		return dictMethod(r.order, m, "items", nil)
+	})
+	env.AddFilter("py", func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+		if len(named) > 0 {
+			return v, errors.New("methods do not support keyword arguments")
+		}
+		v, err := renderingOf(s).apply(args[0].String(), v, args[1:])
+		return v, cmp.Or(err, s.Context().Err())
+	})
+	for name, f := range map[string]filters.FilterFunc{"join": filters.FilterJoin, "replace": filters.FilterReplace, "indent": filters.FilterIndent, "list": filters.FilterList} {
+		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+			r := renderingOf(s)
+			r.checkProduct(v, slices.AppendSeq(slices.Clip(args), maps.Values(named)))
+			v, err := f(s, r.ordered(v), args, named)
+			return r.built(v), err
+		})
+	}
+	for _, name := range []string{"batch", "chain", "format", "pprint", "slice", "zip", "debug", "lipsum"} {
+		unsupported := fmt.Errorf("%s is not supported", name)
+		env.AddFilter(name, func(_ filters.State, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
+			return v, unsupported
+		})
+		env.AddFunction(name, func(*minijinja.State, []value.Value, keywords) (value.Value, error) { return value.None(), unsupported })
+	}
+	env.AddFunction("namespace", func(s *minijinja.State, args []value.Value, named keywords) (value.Value, error) {
+		given, _ := argument(args, 0).AsMap()
+		maps.Insert(named, maps.All(given))
+		renderingOf(s).spend(2 * nodeBytes * len(named))
+		return value.FromObject(&namespace{named}), nil
+	})
+	for name, released := range map[string]func(value.Value) bool{
+		"iterable": func(v value.Value) bool { return v.Iter() != nil },
+		"sequence": func(v value.Value) bool { return v.Kind() == value.KindSeq },
+	} {
+		env.AddTest(name, func(s filters.State, v value.Value, _ []value.Value) (bool, error) {
+			if renderingOf(s).released {
+				return released(v), nil
+			}
+			return slices.Contains([]value.ValueKind{value.KindUndefined, value.KindString, value.KindSeq, value.KindMap}, v.Kind()), nil
+		})
+	}
+	env.SetFormatter(func(s *minijinja.State, v value.Value, _ func(string) string) string {
+		r := renderingOf(s)
+		text := r.str(v)
+		r.spend(textCost * len(text))
+		return text
 	})
 }
 
-// receiver is a value with the methods of Python that templates use.
-type receiver struct{ of value.Value }
-
-func (r receiver) GetAttr(string) value.Value { return value.Undefined() }
-
-func (r receiver) CallMethod(s value.State, name string, args []value.Value, keywords map[string]value.Value) (value.Value, error) {
-	if text, ok := r.of.AsString(); ok && len(keywords) == 0 {
-		return stringMethod(text, name, args)
+// apply performs an operation of a rewritten template. The name of a method starts with a dot.
+func (r *rendering) apply(op string, v value.Value, args []value.Value) (result value.Value, err error) {
+	if op == "*" || op == ".replace" {
+		r.checkProduct(v, args)
 	}
-	if m, ok := r.of.AsMap(); ok && len(keywords) == 0 {
-		return dictMethod(orderOf(s), m, name, args)
+	text, isText := v.AsString()
+	m, isMap := v.AsMap()
+	switch {
+	case op == "spend":
+		n, _ := v.AsInt()
+		r.spend(textCost * int(min(max(n, 0), maxSource)))
+		return v, nil
+	case op == "each": // a list is not copied, so its items are not charged
+		n, _ := v.Len()
+		r.spend(nodeBytes * n)
+		if isText && text == "" && !r.released {
+			return value.Undefined(), nil
+		}
+		return r.ordered(v), nil
+	case op == "check":
+		result = v
+	case op == "+":
+		result, err = v.Add(args[0])
+	case op == "*":
+		result, err = v.Mul(args[0])
+	case op == "~":
+		result = value.FromString(r.str(v) + r.str(args[0]))
+	case op == "dict" && r.released:
+		result = keyOrder{}.dict(v.Iter())
+	case op == "dict":
+		result = r.order.dict(v.Iter())
+	case isText:
+		result, err = stringMethod(text, op[1:], args)
+	case isMap:
+		result, err = dictMethod(r.order, m, op[1:], args)
+	default:
+		err = fmt.Errorf("the method %s of a value of type %s is not supported", op[1:], v.Kind())
 	}
-	return value.Undefined(), fmt.Errorf("the method %s of a value of type %s is not supported", name, r.of.Kind())
+	return r.built(result), err
+}
+
+// built charges a new value. It converts an iterator to a list, and a nil list, over which MiniJinja cannot loop, to an empty one.
+func (r *rendering) built(v value.Value) value.Value {
+	r.charge(v)
+	if kind := v.Kind(); !r.released && (kind == value.KindIterable || kind == value.KindSeq && v.Iter() == nil) {
+		return value.FromSlice(append([]value.Value{}, v.Iter()...))
+	}
+	return v
+}
+
+// ordered returns the keys of a dictionary in Python's order, and any other value as it is.
+func (r *rendering) ordered(v value.Value) value.Value {
+	if m, ok := v.AsMap(); ok && !r.released {
+		v, _ = dictMethod(r.order, m, "keys", nil) // the method exists
+	}
+	return v
+}
+
+// str is Python's str.
+func (r *rendering) str(v value.Value) string {
+	if r.released || v.Kind() == value.KindString || v.IsUndefined() {
+		return v.String()
+	}
+	return r.order.encode(v, pythonScalar)
 }
 
 func stringMethod(s, name string, args []value.Value) (value.Value, error) {
@@ -118,6 +174,8 @@ func stringMethod(s, name string, args []value.Value) (value.Value, error) {
 		result = strings.HasSuffix(s, first)
 	case name == "replace" && given && n == 2:
 		result = strings.ReplaceAll(s, first, args[1].String())
+	case name == "split" && n == 0:
+		result = strings.FieldsFunc(s, stripped)
 	case name == "split" && given && n == 1:
 		result = strings.Split(s, first)
 	case name == "split" && given && n == 2:
@@ -136,7 +194,7 @@ func dictMethod(order keyOrder, m map[string]value.Value, name string, args []va
 		}
 		return argument(args, 1), nil
 	}
-	lists := map[string][]value.Value{"keys": {}, "values": {}, "items": {}} // MiniJinja cannot iterate over nil
+	lists := map[string][]value.Value{"keys": {}, "values": {}, "items": {}}
 	for _, k := range order.keys(m) {
 		key := value.FromString(k)
 		lists["keys"], lists["values"] = append(lists["keys"], key), append(lists["values"], m[k])

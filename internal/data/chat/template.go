@@ -3,14 +3,15 @@
 //
 //	messages ─► Template ─► text ─► tokenizer ─► ids, of which some ranges are answers
 //
-// A template comes from a model's repository. It has no access to files or to the clock. Its operations, its time and the length of its
-// text are limited, but the memory of its intermediate values is not.
+// A template comes from a model's repository. It has no access to files or to the clock. Its operations, its time and its memory are
+// limited.
 package chat
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -22,16 +23,20 @@ import (
 // The limits of rendering one chat.
 const (
 	maxTime       = 30 * time.Second
-	maxOperations = 1_000_000
+	maxOperations = 4_000_000
 	maxRecursion  = 64
-	maxTextBytes  = 16 << 20
+	maxSource     = 256 << 10 // bytes; the longest published templates have a tenth of this
 )
 
-// ErrLimit is matched by the error for a template that takes too long. That is a fault of the template, not of one chat.
-var ErrLimit = fmt.Errorf("it exceeds the limit of %d operations or %v for one chat", maxOperations, maxTime)
+// ErrLimit is matched by the error for a template that takes too much time or memory. That is a fault of the template, not of one chat.
+var ErrLimit = fmt.Errorf("it exceeds the limits for one chat: %d operations, %v, or the memory for its values", maxOperations, maxTime)
 
 // Template is a compiled chat template. It is safe for concurrent use.
 type Template struct {
+	// Released keeps the results of numerics version 4 where they differ from Jinja's: in loops over dictionaries and over empty slices,
+	// in the text of lists and numbers, and in the tests iterable and sequence. strftime_now is undefined.
+	Released bool
+
 	env      *minijinja.Environment
 	compiled *minijinja.Template
 	timeout  time.Duration
@@ -39,71 +44,84 @@ type Template struct {
 
 // Compile parses a Jinja template with the settings of Transformers. tokens holds variables such as bos_token.
 func Compile(source string, tokens map[string]string) (*Template, error) {
+	if len(source) > maxSource {
+		return nil, fmt.Errorf("chat template: it has %d bytes, the limit is %d", len(source), maxSource)
+	}
+	source, err := rewrite(strings.ReplaceAll(source, "\r\n", "\n"))
+	if err != nil {
+		return nil, fmt.Errorf("chat template: %w", err)
+	}
 	env := minijinja.NewEnvironment()
 	env.SetWhitespace(syntax.WhitespaceConfig{TrimBlocks: true, LstripBlocks: true})
 	env.SetFuel(new(uint64(maxOperations)))
 	env.SetRecursionLimit(maxRecursion)
-	env.AddFunction("raise_exception", func(_ *minijinja.State, args []value.Value, _ map[string]value.Value) (value.Value, error) {
+	env.AddFunction("raise_exception", func(_ *minijinja.State, args []value.Value, _ keywords) (value.Value, error) {
 		return value.Undefined(), errors.New(argument(args, 0).String())
 	})
-	env.AddFunction("check_time", func(s *minijinja.State, _ []value.Value, _ map[string]value.Value) (value.Value, error) {
-		return value.None(), s.Context().Err()
-	})
-	env.AddFilter("tojson", toJSON)
 	addPython(env)
 	for name, token := range tokens {
 		env.AddGlobal(name, value.FromString(token))
 	}
-	compiled, err := env.TemplateFromString(fromPython(source))
+	compiled, err := env.TemplateFromString(source)
 	if err != nil {
 		return nil, fmt.Errorf("chat template: %w", err)
 	}
-	return &Template{env, compiled, maxTime}, nil
+	return &Template{env: env, compiled: compiled, timeout: maxTime}, nil
 }
+
+// rendering is the state of one call of Render.
+type rendering struct {
+	budget
+	order    keyOrder
+	released bool // as in Template
+}
+
+// renderingKey is the key of the rendering in the context of a template.
+type renderingKey struct{}
+
+func renderingOf(s value.State) *rendering { return s.Context().Value(renderingKey{}).(*rendering) }
 
 // Render returns the text of the first n messages of a chat. If prompt is set, the text ends with the start of an answer.
 func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
-	variables := value.FromMap(map[string]value.Value{
+	given := keywords{
 		"messages": value.FromSlice(c.messages[:n:n]), "tools": c.tools, "documents": value.None(), "add_generation_prompt": value.FromBool(prompt),
-	})
-	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), orderKey{}, c.order), t.timeout)
+	}
+	if !t.Released {
+		given["strftime_now"] = value.FromCallable(fixedClock{})
+	}
+	variables := value.FromMap(given)
+	r := &rendering{newBudget(variables), maps.Clone(c.order), t.Released}
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), renderingKey{}, r), t.timeout)
 	defer cancel()
-	var text limitedText
-	err := t.execute(ctx, variables, &text)
+	text, err := t.execute(ctx, variables)
 	if cause, ok := errors.AsType[*minijinja.Error](err); ok && cause.Kind == minijinja.ErrOutOfFuel || err != nil && ctx.Err() != nil {
 		err = ErrLimit
-	} else if text.exceeded {
-		err = errTooLong
 	}
 	if err != nil {
 		return "", fmt.Errorf("chat template: %w", err)
 	}
-	return text.b.String(), nil
+	return text, nil
 }
 
-// execute renders the template. MiniJinja panics for some arguments, such as a negative indentation or an impossible length of a list.
-func (t *Template) execute(ctx context.Context, variables value.Value, text *limitedText) (err error) {
+// execute renders the template. MiniJinja panics for some arguments, such as a negative indentation.
+func (t *Template) execute(ctx context.Context, variables value.Value) (text string, err error) {
 	defer func() {
-		if reason := recover(); reason != nil {
+		if reason := recover(); reason == ErrLimit {
+			err = ErrLimit
+		} else if reason != nil {
 			err = fmt.Errorf("invalid operation: %v", reason)
 		}
 	}()
-	return t.compiled.RenderToWriteCtx(ctx, variables, text)
+	return t.compiled.RenderCtx(ctx, variables)
 }
 
-var errTooLong = fmt.Errorf("the text is longer than %d MiB", maxTextBytes>>20)
+// fixedClock is the function strftime_now. Samples must not depend on the day, so it is always the one that Llama 3 assumes without a clock.
+type fixedClock struct{}
 
-// limitedText is a writer that holds at most maxTextBytes.
-type limitedText struct {
-	b        strings.Builder
-	exceeded bool
-}
+var fixedDate = strings.NewReplacer("%Y", "2024", "%y", "24", "%m", "07", "%b", "Jul", "%B", "July", "%d", "26", "%a", "Fri", "%A", "Friday", "%H", "00", "%M", "00", "%S", "00")
 
-func (t *limitedText) Write(p []byte) (int, error) {
-	if t.exceeded = t.exceeded || t.b.Len()+len(p) > maxTextBytes; t.exceeded {
-		return 0, errTooLong
-	}
-	return t.b.Write(p)
+func (fixedClock) Call(_ value.State, args []value.Value, _ keywords) (value.Value, error) {
+	return value.FromString(fixedDate.Replace(argument(args, 0).String())), nil
 }
 
 // argument returns argument i of a call, or none.

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
@@ -20,10 +21,12 @@ type Encoder struct {
 	TestSplit float64              // fraction of the training text, from its end, for the test set
 	Encoding  string               // of files that are not Unicode; if empty, Prepare detects it
 	Tokenizer *tokenizer.Tokenizer // if nil, Prepare builds a character-level tokenizer
+	Numerics  int                  // the version of the rules
 	Log       *diag.Log
 
 	Train, Validation, Test []source.TextFile // training, validation and test files; set by Add
 	TrainBytes              int               // bytes of the training files to train on; the rest is test text. Set by Prepare.
+	nearby                  int               // bytes by which the test text may begin earlier
 }
 
 // Add assigns files to splits, or all of them to the test set if test is true. File and directory names count only if at least one
@@ -57,6 +60,9 @@ func (c *Encoder) Prepare(ctx context.Context) error {
 func (c *Encoder) survey(ctx context.Context) error {
 	found, size, err := source.ExamineTexts(ctx, slices.Concat(c.Train, c.Validation, c.Test), len(c.Train))
 	c.TrainBytes = size - int(float64(float64(size)*c.TestSplit))
+	if c.nearby = source.Nearby; c.Numerics > numerics.V4 {
+		c.nearby = min(c.nearby, max(longWord, (size-c.TrainBytes)/10))
+	}
 	if c.Encoding == "" && err == nil {
 		if c.Encoding, err = found.Encoding(); c.Encoding != "" {
 			c.Log.Note("detected the encoding %s (set encoding to override)", c.Encoding)
@@ -64,6 +70,8 @@ func (c *Encoder) survey(ctx context.Context) error {
 	}
 	return err
 }
+
+const longWord = 32 // bytes
 
 // runes is a bit set of characters.
 type runes [(utf8.MaxRune + 64) / 64]uint64
@@ -75,7 +83,7 @@ func (c *Encoder) characters(ctx context.Context) error {
 	err := source.EachChunk(ctx, files, func(p source.Chunk) (*runes, error) {
 		set, text := &runes{}, p.Text
 		if p.File < len(c.Train) {
-			text, _ = p.Cut(c.TrainBytes)
+			text, _ = p.Cut(c.TrainBytes, c.nearby)
 		}
 		s, err := source.DecodeText(text, c.Encoding)
 		for _, r := range s {
@@ -118,7 +126,7 @@ func (c *Encoder) Encode(ctx context.Context, files []source.TextFile, cut int, 
 	}
 	unknown := 0
 	err := source.EachChunk(ctx, files, func(p source.Chunk) (t tokens, err error) {
-		before, after := p.Cut(cut)
+		before, after := p.Cut(cut, c.nearby)
 		for _, part := range []struct {
 			text []byte
 			ids  *[]int32

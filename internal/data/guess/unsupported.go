@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
 )
 
 // ErrUnsupported is wrapped by the errors for data that was recognized, but for which no job can be written.
@@ -21,6 +23,7 @@ var ErrUnsupported = errors.New("dlnode init does not support")
 type clues struct {
 	head         []byte   // first bytes of a file
 	names        []string // names of the files; for a table without features, the first value of each text column
+	columns      []string // of a table
 	imageTarget  bool     // the target of each sample is an image
 	targetOfStep bool     // each step of a sequence has a target
 	series       bool     // a table has only numeric targets and their times
@@ -34,8 +37,10 @@ var unsupported = []struct {
 	is     func(*clues) bool
 	remedy string
 }{
-	{"chats", contains(`\A\W*\{.*("messages"\s*:\s*\[\s*\{|"prompt"\s*:.*"completion"\s*:|"completion"\s*:.*"prompt"\s*:)`),
-		"unless --from names a language model to fine-tune, such as HuggingFaceTB/SmolLM2-135M-Instruct"},
+	{"chats", contains(`\A\W*\{(\s*".*\n)*?.*("(messages|conversations)"\s*:\s*\[\s*\{|"prompt"\s*:.*"completion"\s*:|"completion"\s*:.*"prompt"\s*:)`), languageModel},
+	{"chats", func(c *clues) bool {
+		return hasAll(c.columns, "instruction", "output") || hasAll(c.columns, "prompt", "completion")
+	}, languageModel},
 	{"an ARFF file of Weka", contains(`(?ims)^@relation\s.*^@attribute\s`),
 		"save it as CSV in Weka, or keep the lines after @data and add a line with the attribute names"},
 	{"a sparse matrix in the format of LIBSVM", contains(`\A(#.*\n)*[-+\d.,eE]+( qid:\d+)?( +\d+:[-+\d.eE]+)+ *(#.*)?\r?\n[-+\d.,eE]+( qid:\d+)?( +\d+:[-+\d.eE]+)*( |\r?\n)`),
@@ -54,6 +59,8 @@ var unsupported = []struct {
 		"to forecast it, add the previous values as columns, such as table[\"lag_1\"] = table[TARGET].shift(1) in pandas, and run dlnode init again with --target"},
 }
 
+const languageModel = "unless --from names a language model to fine-tune, such as HuggingFaceTB/SmolLM2-135M-Instruct, and the file's extension is that of its format"
+
 const perStep = "write a job with data: {npz: {path: FILE, x: x, y: y, classes: N}} whose recurrent layer has return_sequences: true"
 
 // check returns an error if the data at path is of an unsupported kind.
@@ -68,6 +75,11 @@ func (c *clues) check(path string) error {
 
 func contains(pattern string) func(*clues) bool {
 	return func(c *clues) bool { return regexp.MustCompile(pattern).Match(c.head) }
+}
+
+func hasAll(columns []string, names ...string) bool {
+	_, err := match.Columns(columns, false, names...)
+	return err == nil
 }
 
 func mostly(name *regexp.Regexp) func(*clues) bool {
@@ -106,6 +118,14 @@ func CheckFile(file, name string) error {
 		return err
 	}
 	return (&clues{head: head, names: []string{name}}).check(name)
+}
+
+// CheckColumns returns an error if the table at path is of an unsupported kind.
+func CheckColumns(columns []string, path string) error {
+	if what, remedy := chat.Untrainable(columns); what != "" {
+		return fmt.Errorf("%s looks like %s, which %w (%s)", path, what, ErrUnsupported, remedy)
+	}
+	return (&clues{columns: columns}).check(path)
 }
 
 // CheckFolder returns an error if a folder is empty, or if its files are of an unsupported kind.

@@ -62,6 +62,13 @@ func EachChunk[T any](ctx context.Context, files []TextFile, produce func(Chunk)
 // read calls use for each chunk of the file.
 func (f *TextFile) read(use func(text []byte, last bool) error) (err error) {
 	fail := func(err error) error { return fmt.Errorf("%s: %w", f.Name, err) }
+	if f.text != nil {
+		text, err := f.text()
+		if err != nil {
+			return fail(err)
+		}
+		return use(text, true)
+	}
 	in, err := f.open()
 	if err != nil {
 		return fail(err)
@@ -83,7 +90,7 @@ func (f *TextFile) read(use func(text []byte, last bool) error) (err error) {
 		buf = buf[:n+more]
 		end := len(buf)
 		if !last {
-			end = lineEnd(buf, len(buf))
+			end = lineEnd(buf, len(buf), Nearby)
 		}
 		rest = buf[end:]
 		if err := use(buf[:end], last); err != nil {
@@ -136,11 +143,13 @@ func ScanLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
 	return i + 1, data[:i], nil
 }
 
+// Nearby is the usual number of bytes by which a cut moves back to reach a line break.
+const Nearby = 64 << 10
+
 // lineEnd returns an offset of at most limit at which to cut a text. No tokenizer merges a line break with the following letter,
 // so a cut there does not change the tokens. Without a nearby line break it cuts before whitespace, or at least between
 // characters.
-func lineEnd(text []byte, limit int) int {
-	const nearby = 64 << 10
+func lineEnd(text []byte, limit, nearby int) int {
 	blank := func(i int) bool {
 		return i < 0 || i >= len(text) || bytes.IndexByte([]byte(" \t\r\n\v\f"), text[i]) >= 0
 	}
@@ -166,8 +175,8 @@ func lineEnd(text []byte, limit int) int {
 	return limit
 }
 
-// Cut cuts a chunk at an offset in the concatenated files, or slightly before it so that no token is cut.
-func (p *Chunk) Cut(bytes int) (before, after []byte) {
+// Cut cuts a chunk at an offset in the concatenated files, or at most nearby bytes before it so that no token is cut.
+func (p *Chunk) Cut(bytes, nearby int) (before, after []byte) {
 	n := bytes - p.at
 	switch {
 	case n <= 0:
@@ -175,6 +184,6 @@ func (p *Chunk) Cut(bytes int) (before, after []byte) {
 	case n >= len(p.Text):
 		return p.Text, nil
 	}
-	n = lineEnd(p.Text, n)
+	n = lineEnd(p.Text, n, nearby)
 	return p.Text[:n], p.Text[n:]
 }

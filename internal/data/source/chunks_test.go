@@ -15,7 +15,7 @@ func TestNoCharacterIsCutBetweenParts(t *testing.T) {
 	text := "日本語 and more"
 	for n := range len(text) {
 		p := Chunk{at: 100, Text: []byte(text)}
-		before, after := p.Cut(100 + n)
+		before, after := p.Cut(100+n, Nearby)
 		if !utf8.Valid(before) || !utf8.Valid(after) || string(before)+string(after) != text {
 			t.Errorf("%d bytes: %q and %q", n, before, after)
 		}

@@ -54,6 +54,9 @@ func KindOf(path string) string {
 // IsTable reports whether a path has the extension of a table.
 func IsTable(path string) bool { return slices.Contains(TableExtensions, extension(path)) }
 
+// HasRecords reports whether a path has the extension of a table or of JSON.
+func HasRecords(path string) bool { return IsTable(path) || KindOf(path) == JSON }
+
 // IsArchive reports whether a path has the extension of a supported archive.
 func IsArchive(path string) bool {
 	path = strings.ToLower(path)

@@ -61,7 +61,7 @@ type part struct {
 	rowReader
 	firstID  uint64 // ID of its first row, valid or not
 	firstRow int    // number of its first valid row
-	order    []int  // for each column of the header, its index in this part; nil if the order is the same
+	order    []int  // for each column of the header, its index in this part or -1; nil if the order is the same
 }
 
 // rowReader reads the rows of a part, as a table of package dataset/table does. The line of a row that is a whole file is 0.
@@ -109,10 +109,16 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 	p, at := r.locate(row)
 	all, err := p.Row(at, dst)
 	if p.order != nil && err == nil {
+		n := len(all)
 		for _, i := range p.order {
-			all = append(all, all[i])
+			if all = append(all, nil); i >= 0 {
+				all[len(all)-1] = all[i]
+			}
 		}
-		all = append(all[:0], all[len(p.order):]...)
+		all = append(all[:0], all[n:]...)
+	}
+	for err == nil && len(all) < len(r.Header) { // the keys of later files
+		all = append(all, nil)
 	}
 	if r.Clean != nil {
 		r.Clean(all)

@@ -24,6 +24,7 @@ type Table struct {
 	Shuffle    uint64  // seed for the order of the rows; 0 keeps the file order
 	TestSplit  float64 // fraction of the training rows, from the end, for the test set
 	Skip       bool    // skip invalid rows instead of failing
+	AnyKeys    bool    // the files may have different columns; a field that a file lacks is empty
 	TempDir    string
 
 	// Extra, if set, adds to the digest what else the samples depend on.
@@ -104,7 +105,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash) error {
 
 // With implements [Source]. It fails if a file changes in the meantime.
 func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) {
-	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}}}
+	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}}, anyKeys: s.AnyKeys}
 	defer func() {
 		for _, f := range g.files {
 			err = errors.Join(err, f.Close())
@@ -130,7 +131,8 @@ func Of(t *reader.Table) *Records {
 // openTable collects the records of the files of a table.
 type openTable struct {
 	Records
-	files []*tableFile
+	files   []*tableFile
+	anyKeys bool // as in Table
 }
 
 // tableFile is one file of a table.
@@ -223,17 +225,19 @@ func (s *Table) openFile(ctx context.Context, path string) (*reader.Table, error
 
 var errOtherColumns = errors.New("all files of a table must have the same columns")
 
-// add appends a file, which must have the columns of the first file in any order.
+// add appends a file, which must have the columns of the first file in any order, unless any keys are allowed.
 func (g *openTable) add(f *tableFile) error {
 	p := part{rowReader: f, firstID: uint64(g.Failures.Total), firstRow: g.Failures.Total - g.Failures.Count}
 	if header := f.Columns(); g.Header == nil {
 		g.Header, g.Commas = header, f.Separator() == ','
 	} else if f.Len() > 0 && !slices.Equal(header, g.Header) {
+		added := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return slices.Contains(g.Header, name) })
+		if !g.anyKeys && (len(header) != len(g.Header) || len(added) > 0) {
+			return fmt.Errorf("%s:1: the columns are %s, but %s has the columns %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
+		}
+		g.Header = slices.Concat(g.Header, added)
 		for _, name := range g.Header {
 			p.order = append(p.order, slices.Index(header, name))
-		}
-		if len(header) != len(g.Header) || slices.Contains(p.order, -1) {
-			return fmt.Errorf("%s:1: the columns are %s, but %s has the columns %s (%w)", f.path, diag.List(header), g.files[0].path, diag.List(g.Header), errOtherColumns)
 		}
 	}
 	g.files, g.parts = append(g.files, f), append(g.parts, p)

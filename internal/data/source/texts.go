@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -85,12 +87,42 @@ type TextFile struct {
 	Name  string      // for messages
 	Split split.Split // split implied by the names of the file and its directories
 	open  func() (io.ReadCloser, error)
+	text  func() ([]byte, error) // replaces open for the document in a record
+}
+
+// Documents returns a text file for each record, in file order, whose text is the field of a column. The fields must be JSON. empty lists
+// the rows without a text.
+func (r *Records) Documents(ctx context.Context, column int) (all []TextFile, empty []int, err error) {
+	for k, rows := range [][]int{r.Train, r.Test} {
+		err = errors.Join(err, r.Each(ctx, rows, func(row int, fields [][]byte) error {
+			if field := fields[column]; len(field) == 0 || string(field) == `""` {
+				empty = append(empty, row)
+				return nil
+			} else if field[0] != '"' {
+				return r.Errorf(row, "%s: got %s, want a string", r.Header[column], diag.Short(string(field)))
+			}
+			f := TextFile{Name: r.Position(row), Split: []split.Split{split.Train, split.Test}[k], text: func() ([]byte, error) {
+				var text string
+				fields, err := r.Fields(row, nil)
+				if err == nil {
+					err = json.Unmarshal(fields[column], &text)
+				}
+				return []byte(text), err
+			}}
+			if k == 0 && r.ValidationID > 0 && r.ID(row) >= r.ValidationID {
+				f.Split = split.Validation
+			}
+			all = append(all, f)
+			return nil
+		}))
+	}
+	return all, empty, err
 }
 
 // List returns the text files in name order.
 func (l *Texts) List(ctx context.Context) (all []TextFile, err error) {
 	for _, name := range l.files {
-		all = append(all, TextFile{name, split.OfPath(filepath.Base(name)), func() (io.ReadCloser, error) { return os.Open(name) }})
+		all = append(all, TextFile{Name: name, Split: split.OfPath(filepath.Base(name)), open: func() (io.ReadCloser, error) { return os.Open(name) }})
 	}
 	if l.src == nil {
 		return all, nil
@@ -100,7 +132,7 @@ func (l *Texts) List(ctx context.Context) (all []TextFile, err error) {
 	}
 	for _, m := range l.listed.Members {
 		if slices.Contains(CorpusExtensions, extension(m.Name)) {
-			all = append(all, TextFile{l.listed.Title(m), split.OfPath(m.Name), func() (io.ReadCloser, error) { return l.listed.Open(m) }})
+			all = append(all, TextFile{Name: l.listed.Title(m), Split: split.OfPath(m.Name), open: func() (io.ReadCloser, error) { return l.listed.Open(m) }})
 		} else {
 			l.Skipped = append(l.Skipped, m.Name)
 		}

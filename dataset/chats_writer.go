@@ -1,0 +1,178 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// chatWriter packs chats. The weight of a sample is its number of labels.
+type chatWriter struct {
+	w       *setWriter
+	rows    *source.Records
+	text    *Windows
+	encoder chat.Encoder
+	keys    chat.Keys
+	read    func(fields [][]byte) (*chat.Chat, error)
+	facts   []chatFacts // by row
+}
+
+// chatFacts describes a valid chat.
+type chatFacts struct {
+	tokens  int // in the whole chat
+	end     int // tokens up to the end of the last answer
+	labels  int // in the sample
+	system  unique.Handle[string]
+	remarks []diag.Note // as in chat.Chat
+	unused  []string
+}
+
+// prepare selects how the records are read. Up to numerics version 4 (released), their keys were fixed and nothing was checked.
+func (c *chatWriter) prepare(keys chat.Keys, released bool) (err error) {
+	header := c.rows.Header
+	if released {
+		c.read = func(fields [][]byte) (*chat.Chat, error) {
+			of := func(key string) []byte {
+				if i := slices.Index(header, key); i >= 0 {
+					return fields[i]
+				}
+				return nil
+			}
+			return chat.Parse(chat.Row{Messages: of("messages"), Prompt: of("prompt"), Completion: of("completion"), Tools: of("tools")})
+		}
+		return nil
+	}
+	var tokens []string
+	added, _, _ := c.encoder.Markup() // a template that rejects this simple chat adds no known tokens
+	for _, id := range added {
+		token, _ := c.text.Tokenizer.Token(id)
+		tokens = append(tokens, token)
+	}
+	c.read = func(fields [][]byte) (*chat.Chat, error) {
+		parsed, err := c.keys.Read(header, fields)
+		if err == nil {
+			err = c.encoder.Check(parsed, tokens)
+		}
+		return parsed, err
+	}
+	c.keys, err = keys.Resolve(header)
+	return err
+}
+
+func (c *chatWriter) writeAll(ctx context.Context) error {
+	n := c.text.Length
+	c.facts = make([]chatFacts, c.rows.Len())
+	if err := c.w.write(ctx, c.rows, Info{
+		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.Tokenizer.Size(), Preprocess: &Preprocess{Windows: c.text},
+	}, c.encode); err != nil {
+		return err
+	}
+	return c.summarize()
+}
+
+// encode tokenizes a row.
+func (c *chatWriter) encode(row int, fields [][]byte, x, y []float32) error {
+	var ids []int32
+	var answers []chat.Span
+	parsed, err := c.read(fields)
+	if err == nil {
+		ids, answers, err = c.encoder.Encode(parsed, len(x))
+	}
+	if errors.Is(err, chat.ErrLimit) { // which may depend on the machine
+		return fatalError{err}
+	} else if err != nil {
+		return err
+	}
+	f := &c.facts[row]
+	*f = chatFacts{tokens: len(ids), labels: chat.Fill(x, y, ids, answers), system: unique.Make(parsed.System()), remarks: parsed.Remarks, unused: parsed.Unused}
+	if len(answers) == 0 {
+		return errLeftOut
+	}
+	warn := func(format string, args ...any) {
+		f.remarks = append(f.remarks, diag.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
+	}
+	switch f.end = answers[len(answers)-1].Hi; {
+	case f.labels == 0:
+		warn("that are skipped because no answer starts within %d tokens (sequence_length)", len(x))
+		return errLeftOut
+	case f.end > len(x):
+		warn("that are truncated to %d tokens (sequence_length)", len(x))
+	case !slices.Contains(c.text.Ends(), ids[f.end-1]):
+		warn("whose answers lack an end token, so that generation will not stop (set eos_token_id in generation_config.json)")
+	}
+	return nil
+}
+
+// summarize weighs the samples that were written, and reports on the chats.
+func (c *chatWriter) summarize() error {
+	var chats, tokens, labels, longest int
+	for k, p := range c.w.parts {
+		var weights []float32
+		rows := [][]int{c.rows.Train, c.rows.Test}[k]
+		for _, row := range rows {
+			f := c.facts[row]
+			if longest = max(longest, f.tokens); f.labels > 0 {
+				chats, tokens, labels = chats+1, tokens+min(f.end, c.text.Length), labels+f.labels
+				weights = append(weights, float32(f.labels))
+			}
+		}
+		if weights == nil {
+			reasons := mapped(c.remarks(slices.Sorted(slices.Values(rows))), func(n diag.Note) string { return n.Text })
+			return c.rows.Errorf(slices.Min(rows), "no chat of this split has an answer to train on (%s)", strings.Join(reasons, "; "))
+		}
+		p.Weigh(weights)
+	}
+	c.w.Note("chats: %d, with %d tokens, of which %d are in answers; the longest has %d tokens", chats, tokens, labels, longest)
+	*c.w.Log = append(*c.w.Log, c.remarks(slices.Sorted(slices.Values(slices.Concat(c.rows.Train, c.rows.Test))))...)
+	return nil
+}
+
+// remarks counts the rows with each remark, and those with unused keys.
+func (c *chatWriter) remarks(rows []int) (log diag.Log) {
+	var kinds []diag.Note
+	var withUnused []int
+	having, unused := map[diag.Note][]int{}, map[string]bool{}
+	for _, row := range rows {
+		for _, n := range c.facts[row].remarks {
+			if having[n] = append(having[n], row); len(having[n]) == 1 {
+				kinds = append(kinds, n)
+			}
+		}
+		for i, key := range c.facts[row].unused {
+			if unused[key] = true; i == 0 {
+				withUnused = append(withUnused, row)
+			}
+		}
+	}
+	if withUnused != nil {
+		n := diag.Note{Warning: true, Text: fmt.Sprintf("with keys that are not used (%s; map them in the job, or list them in ignore)", diag.List(slices.Sorted(maps.Keys(unused))))}
+		kinds, having[n] = append(kinds, n), withUnused
+	}
+	for _, n := range kinds {
+		log = append(log, diag.Note{Warning: n.Warning, Text: fmt.Sprintf("chats %s: %d, such as %s", n.Text, len(having[n]), c.rows.Origin(having[n][0]))})
+	}
+	return log
+}
+
+// sharedSystem returns the system prompt of the training samples, or "" if they differ in it.
+func (c *chatWriter) sharedSystem() string {
+	prompts := map[unique.Handle[string]]bool{}
+	shared := ""
+	for _, row := range c.rows.Train {
+		if f := c.facts[row]; f.labels > 0 {
+			prompts[f.system], shared = true, f.system.Value()
+		}
+	}
+	if len(prompts) > 1 {
+		return ""
+	}
+	return shared
+}

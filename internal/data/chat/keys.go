@@ -1,0 +1,135 @@
+package chat
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+)
+
+// Keys maps the keys of a record to a chat. dataset.ChatKeys documents the fields.
+type Keys struct {
+	Messages                           string
+	Prompt                             []string
+	Completion, System, History, Tools string
+	Role, Content                      string
+	UserRoles, AssistantRoles, Ignore  []string
+}
+
+// The usual names of the keys of a record, in order of preference.
+var (
+	messagesKeys   = []string{"messages", "conversations", "conversation"}
+	promptKeys     = []string{"instruction", "prompt", "question", "query", "problem", "user", "human", "input"}
+	supplementKeys = []string{"input", "context"} // of an instruction or a question
+	completionKeys = []string{"completion", "output", "response", "answer", "solution", "assistant"}
+	textKeys       = []string{"text", "content", "document", "body"}
+)
+
+// harmless matches the keys that describe a record or a message, but say nothing about what is to be learned.
+var harmless = regexp.MustCompile(`(?i)^(|.*_id|id|uuid|idx|index|unnamed: \d+|source|dataset|split|category|url|link|date|timestamp|lang|language|meta|metadata|parallel_tool_calls)$`)
+
+// ErrNoChats is matched by the error for records that have none of the usual keys of chats.
+var ErrNoChats = errors.New("name the key of the messages with messages, or those of a question and its answer with prompt and completion")
+
+// first returns the first of names that is in a header in any letter case, as the header spells it, or "".
+func first(header []string, names ...string) string {
+	for _, name := range names {
+		if slices.Contains(header, name) && name != "" {
+			return name
+		}
+		if i := slices.IndexFunc(header, func(key string) bool { return strings.EqualFold(key, name) }); i >= 0 && name != "" {
+			return header[i]
+		}
+	}
+	return ""
+}
+
+// TextKey returns the usual key of a document's text in a header, or "".
+func TextKey(header []string) string { return first(header, textKeys...) }
+
+// Others returns the keys of a header that are neither harmless nor among used.
+func Others(header []string, used ...string) []string {
+	return slices.DeleteFunc(slices.Clone(header), func(key string) bool { return harmless.MatchString(key) || first(used, key) != "" })
+}
+
+// ofRecord returns the keys that k names in a record.
+func (k Keys) ofRecord() []string {
+	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools}, k.Prompt...), func(key string) bool { return key == "" })
+}
+
+// Within returns k without the keys that a header lacks, so that it applies to other files.
+func (k Keys) Within(header []string) Keys {
+	for _, key := range []*string{&k.Messages, &k.Completion, &k.System, &k.History, &k.Tools} {
+		*key = first(header, *key)
+	}
+	k.Prompt = slices.DeleteFunc(slices.Clone(k.Prompt), func(key string) bool { return first(header, key) == "" })
+	return k
+}
+
+// Resolve completes k with the usual keys that a header has. It fails if the header lacks a key that k names, or holds no chats.
+func (k Keys) Resolve(header []string) (Keys, error) {
+	for _, key := range k.ofRecord() {
+		if first(header, key) == "" {
+			return k, fmt.Errorf("there is no key %q (expected one of %s)", key, diag.List(header))
+		}
+	}
+	named := k.Messages != "" || k.Completion != ""
+	usual := func(key *string, names ...string) {
+		if *key == "" {
+			*key = first(Others(header, append(k.ofRecord(), k.Ignore...)...), names...)
+		}
+	}
+	usual(&k.System, "system", "system_prompt", "system_message")
+	usual(&k.History, "history")
+	usual(&k.Tools, "tools", "functions")
+	if k.Messages == "" {
+		usual(&k.Completion, completionKeys...)
+	}
+	if k.Messages == "" && len(k.Prompt) == 0 {
+		usual(&k.Messages, messagesKeys...)
+		k.Prompt = []string{"", ""}
+		if strings.EqualFold(k.Completion, "completion") {
+			usual(&k.Prompt[0], "prompt")
+		}
+		if k.Completion != "" && k.Prompt[0] == "" {
+			usual(&k.Prompt[0], promptKeys...)
+			usual(&k.Prompt[1], supplementKeys...)
+		}
+		k.Prompt = slices.DeleteFunc(k.Prompt, func(key string) bool { return key == "" })
+	}
+	if what, remedy := Untrainable(header); what != "" && !named {
+		return k, fmt.Errorf("the records look like %s, on which dlnode does not train (%s)", what, remedy)
+	}
+	if k.Messages == "" && (k.Completion == "" || len(k.Prompt) == 0) {
+		return k, fmt.Errorf("the keys are %s (%w)", diag.List(header), ErrNoChats)
+	}
+	return k, nil
+}
+
+// untrainable lists the records for objectives that dlnode lacks. A header must match each pattern of one of them.
+var untrainable = []struct {
+	what, remedy string
+	keys         []string
+}{
+	{"preference pairs", "to fine-tune a language model on the preferred answers alone, name their key with dlnode init --target, or with completion in the job",
+		[]string{`chosen(_\w+)?|preferred_output`, `rejected(_\w+)?|non_preferred_output`}},
+	{"triplets for an embedding model", "to train a reranker, write two rows for each, with the query, one text and the label 1 or 0",
+		[]string{`anchor|query`, `pos|positives?(_passages)?`, `neg|negatives?(_passages|_1)?`}},
+	{"texts with a label for each token", "to extract the labeled spans with a language model, write each text as a prompt and its spans as the completion",
+		[]string{`tokens|words`, `(ner|pos|chunk)_tags|tags|ner`}},
+}
+
+// Untrainable names the kind of records with a header and the nearest remedy, if dlnode cannot train on them. Otherwise what is empty.
+func Untrainable(header []string) (what, remedy string) {
+	for _, kind := range untrainable {
+		if !slices.ContainsFunc(kind.keys, func(pattern string) bool {
+			return !slices.ContainsFunc(header, regexp.MustCompile(`(?i)^(`+pattern+`)$`).MatchString)
+		}) {
+			return kind.what, kind.remedy
+		}
+	}
+	return "", ""
+}

@@ -1,0 +1,206 @@
+package chat
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Templates are written for Python's Jinja. MiniJinja parses the same language, but its values are not Python's, and it has no hook in
+// its operators. So a template is rewritten, such that every operation that builds a value goes through the filter py:
+//
+//	a + b.strip()    a|py("+", (b|py(".strip")))
+//	x[1:]|first      (x[1:]|py("check"))|first|py("check")
+//	{'k': v}         (['k', v]|py("dict"))
+//	for m in x       for m in (x)|py("each")
+//
+// Each statement is preceded by the operation spend, which accounts for the literal text before it and checks the time.
+
+var (
+	tagStart = regexp.MustCompile(`(?s)\{#.*?#\}|\{%[-+]?\s*raw\s*[-+]?%\}.*?\{%[-+]?\s*endraw\s*[-+]?%\}|(\{[{%][-+]?)`)
+	lexeme   = regexp.MustCompile(`(?s)^\s*((?:\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))+|\d+\.\d+|\.?\w+|[-+]?%\}|[-+]\}\}|\*\*|//|[=!<>]=|.|$)`)
+	atom     = regexp.MustCompile(`^(\w|["'][\s\S])`)
+	target   = regexp.MustCompile(`^(\.?\w+|[(),])$`)
+
+	tagEnds    = []string{"%}", "-%}", "+%}", "}", "-}}", "+}}"}
+	connectors = []string{"and", "or", "not", "in", "if", "else", ",", ":", "=", "==", "!=", "<", "<=", ">", ">="}
+	operators  = [][]string{{"+", "-"}, {"~"}, {"*", "/", "//", "%"}, {"**"}} // by precedence
+)
+
+// rewriter is a recursive-descent parser whose methods return the rewritten text of what they have read.
+type rewriter struct {
+	rest   string // the source after token
+	token  string // the next token; empty at the end and after an error
+	breaks int    // line breaks that were skipped in the current tag
+	err    error
+}
+
+// rewrite rewrites a template for MiniJinja. Each tag starts in the same line as before.
+func rewrite(source string) (string, error) {
+	var out strings.Builder
+	r, literal := &rewriter{rest: source}, 0
+	for r.err == nil {
+		at := tagStart.FindStringSubmatchIndex(r.rest)
+		if at == nil {
+			return out.String() + r.rest, nil
+		}
+		out.WriteString(r.rest[:at[1]])
+		text := r.rest[:at[1]]
+		if r.rest, literal = r.rest[at[1]:], literal+at[1]; at[2] < 0 { // a comment or a raw block
+			continue
+		}
+		r.breaks = 0
+		r.next()
+		if text[at[2]+1] == '%' {
+			fmt.Fprintf(&out, ` if %d|py("spend") %%}{%% endif %%}{%% %s `, literal, r.statement())
+			literal = 0
+		} else {
+			fmt.Fprintf(&out, " %s ", r.expression(tagEnds...))
+		}
+		out.WriteString(strings.Repeat("\n", r.breaks) + r.token)
+	}
+	return "", fmt.Errorf("line %d: %w", 1+strings.Count(source[:len(source)-len(r.rest)], "\n"), r.err)
+}
+
+// next consumes a token and returns it.
+func (r *rewriter) next() (token string) {
+	if token, r.token = r.token, ""; r.err == nil {
+		m := lexeme.FindStringSubmatch(r.rest)
+		r.rest, r.token, r.breaks = r.rest[len(m[0]):], m[1], r.breaks+strings.Count(m[0], "\n")-strings.Count(m[1], "\n")
+	}
+	return token
+}
+
+// expect consumes a token, which must match a pattern.
+func (r *rewriter) expect(pattern *regexp.Regexp) string {
+	if r.err == nil && !pattern.MatchString(r.token) {
+		r.err = fmt.Errorf("invalid or unsupported syntax at %q", r.token)
+	}
+	return r.next()
+}
+
+// until calls read until the next token is one of ends.
+func (r *rewriter) until(ends []string, read func() string) (parts []string) {
+	for r.err == nil && !slices.Contains(ends, r.token) {
+		parts = append(parts, read())
+	}
+	return parts
+}
+
+func (r *rewriter) statement() string {
+	names := func(end string) string {
+		return strings.Join(r.until(append(slices.Clip(tagEnds), end), func() string { return r.expect(target) }), " ")
+	}
+	switch kind := r.next(); kind {
+	case "generation": // marks the answers, which Encode finds without it
+		return "if true"
+	case "endgeneration":
+		return "endif"
+	case "for":
+		loop := "for " + names("in") + " " + r.next() + " (" + r.expression(append(slices.Clip(tagEnds), "if")...) + `)|py("each") `
+		if r.token == "if" { // the parentheses rule out recursive loops
+			loop += r.next() + " (" + r.expression(tagEnds...) + ")"
+		}
+		return loop
+	case "macro", "call":
+		return kind + " " + r.expect(atom) + r.arguments() + r.expression(tagEnds...)
+	case "set", "filter":
+		if kind += " " + names("="); r.token != "=" {
+			return kind
+		}
+		return kind + r.next() + checked("("+r.expression(tagEnds...)+")")
+	default:
+		return kind + " " + r.expression(tagEnds...)
+	}
+}
+
+func checked(value string) string { return "(" + value + `|py("check"))` }
+
+func (r *rewriter) expression(ends ...string) string { return strings.Join(r.until(ends, r.term), " ") }
+
+// term reads arithmetic, or a token between two such terms, which needs no rewriting.
+func (r *rewriter) term() string {
+	if slices.Contains(connectors, r.token) {
+		return r.next()
+	}
+	return r.binary(0)
+}
+
+// enclosed reads the terms between two brackets, and the brackets.
+func (r *rewriter) enclosed(end string) []string {
+	r.next()
+	defer r.next()
+	return r.until([]string{end}, r.term)
+}
+
+// arguments reads the arguments of a call, if there is one.
+func (r *rewriter) arguments() string {
+	if r.token != "(" {
+		return ""
+	}
+	return "(" + strings.Join(r.enclosed(")"), " ") + ")"
+}
+
+func (r *rewriter) binary(level int) string {
+	if level == len(operators) {
+		return r.operand()
+	}
+	left := r.binary(level + 1)
+	for slices.Contains(operators[level], r.token) {
+		if op, right := r.next(), r.binary(level+1); strings.Contains("+~*", op) {
+			left = fmt.Sprintf("%s|py(%q, %s)", left, op, right)
+		} else {
+			left = fmt.Sprintf("(%s %s %s)", left, op, right)
+		}
+	}
+	return left
+}
+
+// operand reads a value with its attributes, subscripts, calls, filters and tests.
+func (r *rewriter) operand() string {
+	for out := r.primary(); ; {
+		switch {
+		case r.token == "(":
+			out = checked(out + r.arguments())
+		case r.token == "[":
+			parts := r.enclosed("]")
+			if out += "[" + strings.Join(parts, " ") + "]"; slices.Contains(parts, ":") {
+				out = checked(out)
+			}
+		case r.token == "|":
+			out += r.next() + r.expect(atom) + r.arguments() + `|py("check")`
+		case r.token == "is":
+			if out += " " + r.next() + " "; r.token == "not" {
+				out += r.next() + " "
+			}
+			out += r.expect(atom) + r.arguments()
+		case !strings.HasPrefix(r.token, "."):
+			return out
+		default:
+			if name := r.next(); r.token != "(" || out == "loop" { // which has its own methods
+				out += name
+			} else {
+				out = fmt.Sprintf("(%s|py(%q, %s)", out, name, r.arguments()[1:])
+			}
+		}
+	}
+}
+
+func (r *rewriter) primary() string {
+	switch r.token {
+	case "-":
+		return r.next() + r.operand()
+	case "(":
+		return checked(r.arguments()) // it may be a tuple
+	case "[":
+		return checked("[" + strings.Join(r.enclosed("]"), " ") + "]")
+	case "{":
+		parts := r.enclosed("}")
+		for i := slices.Index(parts, ":"); i >= 0; i = slices.Index(parts, ":") {
+			parts[i] = ","
+		}
+		return "([" + strings.Join(parts, " ") + `]|py("dict"))`
+	}
+	return r.expect(atom)
+}
