@@ -165,7 +165,7 @@ func (r *Reducer) buffer(n int) []float64 {
 			return v[:n]
 		}
 	}
-	return make([]float64, n, min(max(n, 64), r.cfg.SegmentBytes/8))
+	return make([]float64, n, max(n, 64))
 }
 
 // freePartial makes a segment's partial sum available to others.

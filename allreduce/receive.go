@@ -11,6 +11,7 @@ import (
 type heldFrame struct {
 	from  int
 	frame Frame
+	room  []float64 // holds the payload; from Reducer.buffer
 }
 
 // heldSize counts held frames of one peer: frames and bytes of summands, and headers.
@@ -200,18 +201,11 @@ func (r *Reducer) hold(from int, f Frame) error {
 	if o.headers > r.cfg.World || o.frames > frames || o.bytes > bytes {
 		return reject(f, "too many early frames for an op of %d elements", r.cfg.MaxElements)
 	}
-	var own []byte
-	if n := len(r.freePayloads); n > 0 {
-		own, r.freePayloads = r.freePayloads[n-1], r.freePayloads[:n-1]
-	}
-	f.Payload, f.More = f.appendPayload(own[:0]), nil
-	r.held = append(r.held, heldFrame{from, f})
+	room := r.buffer((f.size() + 7) / 8) // the summand moves on to segment.partial, which shares these buffers: a vector never occupies both
+	f.Payload, f.More = f.appendPayload(wire64(room)[:0]), nil
+	r.held = append(r.held, heldFrame{from, f, room})
 	return nil
 }
-
-// maxFreePayloadBytes limits the memory that is kept for held frames. Their summands move to segment.partial, and a large vector should
-// not occupy both.
-const maxFreePayloadBytes = 32 << 20
 
 // acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that violated the protocol.
 func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
@@ -222,9 +216,7 @@ func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
 		if err := r.accept(e.from, e.frame, emit); err != nil {
 			return e.from, err
 		}
-		if r.held[i] = (heldFrame{}); len(r.freePayloads) < maxFreePayloadBytes/r.cfg.SegmentBytes {
-			r.freePayloads = append(r.freePayloads, e.frame.Payload)
-		}
+		r.held[i], r.freePartials = heldFrame{}, append(r.freePartials, e.room)
 	}
 	clear(r.heldFrom)
 	r.held = r.held[:0]

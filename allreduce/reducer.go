@@ -87,8 +87,7 @@ type Reducer struct {
 
 	held         []heldFrame // frames of op seq+1
 	heldFrom     []heldSize  // by rank: size of what is held from it
-	freePayloads [][]byte    // for held frames
-	freePartials [][]float64 // for segment.partial
+	freePartials [][]float64 // for segment.partial and held frames
 	scratch      []byte      // a packed payload in one piece
 	block        []float64   // totals that are being finished
 	to           [1]int

@@ -244,6 +244,10 @@ func (g *Group) tearDown() {
 // outlet implements allreduce.Outlet. It is called with the group's lock held.
 type outlet struct{ g *Group }
 
+// maxPackedAhead is the backlog of a link from which on a frame is packed only when its turn comes. A gradient is computed faster than
+// it is sent, and a packed copy of all of it would take as much memory again.
+const maxPackedAhead = 4
+
 // Send adds a frame to the queues of some peers: a small frame as a copy, a large one with its payload in place.
 func (o outlet) Send(to []int, f allreduce.Frame) {
 	small := f // as it is copied
@@ -266,8 +270,10 @@ func (o outlet) Send(to []int, f allreduce.Frame) {
 		switch packs := o.g.shouldPack(l, packer); {
 		case !packs:
 			l.queue.addLarge(f, l.inPlace(f.Payload))
+		case packed == nil && l.queue.backlog.Load() >= maxPackedAhead:
+			l.queue.add(outgoing{large: f, payload: l.inPlace(f.Payload), packer: packer, nth: packer.frames})
 		case packed == nil:
-			frame, packed = packer.pack(f)
+			frame, packed = packer.pack(f, packer.frames)
 			fallthrough
 		default:
 			packed.Ref()

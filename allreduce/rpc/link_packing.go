@@ -123,8 +123,8 @@ func average(mean *float64, x float64) {
 	*mean += (x - *mean) / 8
 }
 
-// pack returns a packed frame, and the buffer that its payload is in.
-func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
+// pack returns the packed form of the nth frame, and the buffer that its payload is in.
+func (p *packer) pack(f allreduce.Frame, nth int) (allreduce.Frame, mem.Buffer) {
 	start := time.Now()
 	if f.Encoding == allreduce.Short {
 		long := bulkPool.Get(f.RawSize())
@@ -132,7 +132,7 @@ func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
 		f = f.Lengthen(*long)
 	}
 	buf := bulkPool.Get(f.PackedSize())
-	packed, ok := p.code(f, (*buf)[:0])
+	packed, ok := p.code(f, nth, (*buf)[:0])
 	if !ok {
 		var err error
 		if packed, err = f.Pack((*buf)[:0]); err != nil {
@@ -146,8 +146,8 @@ func (p *packer) pack(f allreduce.Frame) (allreduce.Frame, mem.Buffer) {
 
 // code returns a Raw frame with a Huffman code, if that is possible and saves more time than plain packing. One of sampled frames
 // is packed plainly and the next one coded, regardless of earlier measurements.
-func (p *packer) code(f allreduce.Frame, buf []byte) (coded allreduce.Frame, ok bool) {
-	switch turn := p.frames % sampled; {
+func (p *packer) code(f allreduce.Frame, nth int, buf []byte) (coded allreduce.Frame, ok bool) {
+	switch turn := nth % sampled; {
 	case p.ratio == 0 || turn == 0:
 		return f, false
 	case p.codedRatio == 0 || turn == 1:

@@ -26,6 +26,8 @@ type outgoing struct {
 	small   *[]byte         // small frames, one after another, in memory of newSmallMessage
 	large   allreduce.Frame // a large frame
 	payload mem.Buffer      // the payload of large, in place
+	packer  *packer         // packs large before it is sent; nil if it is sent as it is
+	nth     int             // of the frames of packer
 	frames  int
 	bytes   int // of payload
 }
@@ -33,8 +35,8 @@ type outgoing struct {
 // sendQueue holds the messages for one peer. A small message is sent directly by the goroutine that produced it, if no
 // other one is sending; the rest is sent by the link's own goroutine.
 //
-// The queue needs no bound: a rank sends at most 12 bytes per element to a peer. With a bound, all ranks could block
-// each other, each waiting to send and none receiving.
+// The queue needs no bound: large frames stay in the memory of the op, but for maxPackedAhead of them. With a bound, all ranks could
+// block each other, each waiting to send and none receiving.
 //
 // The goroutine that sends directly may be the node's main loop or the reader of another link, so it must not be blocked by a
 // peer that has stopped reading. gRPC blocks a sender only if the stream's quota is used up: 64 KiB, less what has not been
@@ -50,7 +52,8 @@ type sendQueue struct {
 	closed   bool // new messages are dropped
 	spare    []outgoing
 
-	inUse atomic.Int64 // bytes of messages that gRPC has not released
+	inUse   atomic.Int64 // bytes of messages that gRPC has not released
+	backlog atomic.Int64 // large frames that were not passed to gRPC yet
 
 	wakeup chan struct{} // holds a token if the link's goroutine has something to do
 }
@@ -101,15 +104,18 @@ func (q *sendQueue) addSmall(f allreduce.Frame) {
 
 // addLarge adds a large frame. The payload is freed once it is sent.
 func (q *sendQueue) addLarge(f allreduce.Frame, payload mem.Buffer) {
+	q.add(outgoing{large: f, payload: payload})
+}
+
+func (q *sendQueue) add(c outgoing) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
-		payload.Free()
+		c.drop()
 		return
 	}
-	c := outgoing{large: f, payload: payload}
-	if f.Kind < allreduce.Probe {
-		c.frames, c.bytes = 1, f.RawSize()
+	if q.backlog.Add(1); c.large.Kind < allreduce.Probe {
+		c.frames, c.bytes = 1, c.large.RawSize()
 	}
 	q.messages = append(q.messages, c)
 }
@@ -205,7 +211,13 @@ func (c *outgoing) drop() {
 // send passes a message to gRPC.
 func (c *outgoing) send(l *link, s stream) {
 	l.activity.sendStarted.Store(l.g.activity.now())
+	if c.packer != nil {
+		raw := c.payload
+		l.g.locked(func() { c.large, c.payload = c.packer.pack(c.large, c.nth) })
+		raw.Free()
+	}
 	if c.payload != nil {
+		l.queue.backlog.Add(-1)
 		c.toSharedMemory(l)
 	}
 	if c.payload != nil && c.large.Encoding == allreduce.Short {
