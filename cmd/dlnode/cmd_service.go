@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -136,7 +137,7 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(filepath.Join(dir, name+".yaml"), b, 0o644, -1); err != nil {
+	if err := files.Replace(filepath.Join(dir, name+".yaml"), b); err != nil {
 		return err
 	}
 	secretFile := flags.Lookup("secret-file").Value.String()
@@ -179,31 +180,14 @@ func writeServiceFlags(m *Main, dir, name, secretFile string, flags *pflag.FlagS
 		if err != nil {
 			return fmt.Errorf("group dlnode: %w", err)
 		}
-		if err := replaceFile(file, secret, 0o640, gid); err != nil {
+		if err := files.ReplaceAs(file, secret, 0o640, gid); err != nil {
 			return err
 		}
 		args = append(args, "--secret-file="+file)
 	}
 	text := "# Flags of dlnode@" + name + ". After a change: systemctl restart dlnode@" + name + "\n" +
 		"DLNODE_FLAGS=" + quoted(append(args, arguments...)) + "\n"
-	return replaceFile(filepath.Join(dir, name+".env"), []byte(text), 0o644, -1)
-}
-
-// replaceFile writes a file atomically. gid is its group, -1 for that of the process.
-func replaceFile(path string, data []byte, mode fs.FileMode, gid int) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if gid >= 0 {
-		err = errors.Join(err, f.Chown(-1, gid))
-	}
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return files.Replace(filepath.Join(dir, name+".env"), []byte(text))
 }
 
 // serviceFlags returns the flags that are set, but the secret's. The service has another working directory, so files that are there
@@ -338,5 +322,5 @@ func writeJoinService(m *Main, dir, override, addr string, flags *pflag.FlagSet)
 	if err := writeServiceFlags(m, dir, joinService, secret.file, flags, addr); err != nil {
 		return err
 	}
-	return replaceFile(override, []byte(joinCommand), 0o644, -1)
+	return files.Replace(override, []byte(joinCommand))
 }

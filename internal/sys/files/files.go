@@ -8,7 +8,10 @@ import (
 )
 
 // Replace writes a file atomically: it appears complete or not at all, even if the machine crashes.
-func Replace(path string, text []byte) (err error) {
+func Replace(path string, text []byte) error { return ReplaceAs(path, text, 0o644, -1) }
+
+// ReplaceAs is Replace with the given permissions and group; -1 is the group of the process.
+func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) (err error) {
 	temp, release, err := Temp(path)
 	if err != nil {
 		return err
@@ -18,8 +21,10 @@ func Replace(path string, text []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
+	if _, err = f.Write(text); gid >= 0 {
+		err = errors.Join(err, f.Chown(-1, gid))
+	}
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(temp, path)
