@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"flag"
+	"fmt"
+	"regexp"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -34,5 +37,42 @@ checkpoint: {every_steps: 0}
 		if got := (1024*kilobytes - baseline) / params; got > 32 {
 			t.Errorf("%s has needed %.1f bytes per parameter", p.ID, got)
 		}
+	}
+}
+
+var limitedRuns = flag.Int("limited-runs", 1, "number of runs of two nodes whose memory is limited to the estimate")
+
+// Frames are packed between machines. With one microbatch for each node a gradient is complete at once, and with two the sum is in use.
+func TestNoNodeIsKilledWithinTheEstimate(t *testing.T) {
+	needPlainProgram(t)
+	for i := range *limitedRuns {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			machines := newNetwork(t, 2)
+			var groups [2]*rig.Cgroup
+			for k := range groups {
+				g, err := rig.NewCgroup()
+				if err != nil {
+					t.Skip("needs cgroups: ", err)
+				}
+				groups[k] = g
+				cleanUp(t, g.Close)
+			}
+			o := office{newFleet(t, job{name: "large", yaml: fmt.Sprintf(`data: {synthetic: {samples: 16, test_samples: 8, features: 64, classes: 4}}
+model: [{dense: {units: 4200, activation: relu}}, {dense: {units: 4200, activation: relu}}, {dense: {units: 4, activation: softmax}}]
+loss: sparse_categorical_crossentropy
+optimizer: {adam: 0.0001}
+batch: {global: 8, microbatch: %d}
+epochs: 1
+`, 2+2*(i%2))}), machines}
+			m := regexp.MustCompile(`([0-9.]+) (MB) on each of two nodes`).FindStringSubmatch(dlnode(t, "job", "show", "--summary", o.job.file))
+			for _, g := range groups {
+				check(t, g.LimitMemory(int64(bytesOf(t, m[1], m[2]))+60_000)) // it is rounded to 0.1 MB, and a limit to pages
+			}
+			a, b := o.node(0, "a", groups[0].Exec(), "run", "--listen", "--min-nodes=2", o.job.file), o.node(1, "b", groups[1].Exec(), "join", o.IP(0))
+			if a.outcome() != b.outcome() {
+				t.Error("the nodes have different results")
+			}
+			t.Logf("limit %s MB, used %d and %d MB", m[1], a.PeakRSS()/1e6, b.PeakRSS()/1e6)
+		})
 	}
 }

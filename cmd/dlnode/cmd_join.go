@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,12 +11,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
@@ -34,6 +37,8 @@ type joiner struct {
 	client *rpc.Client
 	strict *rpc.Client // needs the secret even for a node of the same user on this machine, as gossip does
 	record joinRecord
+	idle   agent.Config  // of the server that answers between runs
+	probes *train.Health // nil without --health
 	log    *slog.Logger
 }
 
@@ -68,7 +73,7 @@ func newJoinCommand(m *Main) *cobra.Command {
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, such as 100GiB (default 16GiB)"
 	fl.StringVar(&j.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
-	fl.BoolVar(&j.stay, "stay", false, "don't exit after the run: wait for the next run at ADDRESS, and switch to it as soon as it starts")
+	fl.BoolVar(&j.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS, and switch to it as soon as it starts")
 	return c
 }
 
@@ -99,9 +104,16 @@ func (j *joiner) run(ctx context.Context, address string) error {
 	}
 	j.client = rpc.NewClient(config)
 	defer j.client.Close()
+	j.idle = agent.Config{Gossip: cluster.Config{Name: j.name, Insecure: j.insecure}, TLS: config.TLS, Log: j.log}
 	config.TrustUser = false
 	j.strict = rpc.NewClient(config)
 	defer j.strict.Close()
+	if j.health != "" {
+		if j.probes, err = serveHealth(j.health, j.log); err != nil {
+			return err
+		}
+		defer j.probes.Close()
+	}
 	ctx, stop := j.untilStopped(ctx, j.supervised)
 	defer stop()
 	return j.serve(ctx)
@@ -109,60 +121,74 @@ func (j *joiner) run(ctx context.Context, address string) error {
 
 // serve trains one run or, with --stay, one after another until ctx ends.
 func (j *joiner) serve(ctx context.Context) error {
-	var finished [32]byte
-	for {
-		run, err := j.awaitRun(ctx, finished)
+	last, err := j.record.read()
+	if err != nil {
+		j.log.Warn("cannot read which run this node has joined before", "error", err)
+	}
+	for pause := time.Duration(0); ; {
+		run, err := j.awaitRun(ctx, last, pause)
 		if run == nil {
 			return err
 		}
 		err = j.train(ctx, run)
-		pause := askInterval
+		last, pause = run, askInterval
 		switch {
 		case !j.stay, ctx.Err() != nil, is[*train.ExpelledError](err):
 			return err
-		case err == nil:
-			finished = run.Run
-		case !errors.Is(err, errLeft):
+		case err != nil && !errors.Is(err, errLeft):
 			pause = retryAfter
 			j.log.Error("this node has left the run; joining again in "+pause.String(), "error", err)
 		}
-		notify.Wait(ctx, nil, pause)
 	}
 }
 
-// awaitRun returns the run to train: the one at the address or, if no node responds there, the unfinished one of an earlier process.
-// It skips a run that is finished both there and here. It returns nil, nil if ctx ends and the node has --stay.
-func (j *joiner) awaitRun(ctx context.Context, finished [32]byte) (*joinedRun, error) {
-	earlier, err := j.record.read()
+// awaitRun returns, after a pause, the run to train: the one at the address or, if no node responds there, the interrupted last one, which
+// may be nil. It skips a run that is finished both there and here. It returns nil, nil if ctx ends and the node has --stay.
+func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Duration) (*joinedRun, error) {
+	var waiting atomic.Value
+	waiting.Store("a run at " + j.addr)
+	j.idle.GRPC = j.idleAddr()
+	stop, err := agent.ServeIdle(j.idle, "", "idle", func() string { return waiting.Load().(string) })
 	if err != nil {
-		j.log.Warn("cannot read which run this node has joined before", "error", err)
+		return nil, err
 	}
-	for reported := ""; ctx.Err() == nil; notify.Wait(ctx, nil, askInterval) {
+	defer stop()
+	if pause > 0 {
+		notify.Wait(ctx, nil, pause)
+	}
+	for ; ctx.Err() == nil; notify.Wait(ctx, nil, askInterval) {
 		inv, err := j.ask(ctx)
 		switch {
 		case ctx.Err() != nil:
 			continue
 		case wire.KindOf(err) == wire.Refused:
 			return nil, exit(codeForeign, fmt.Errorf("cannot join %s: %s\n%s", j.addr, reasonOf(err), j.secret.remedy()))
-		case err != nil && earlier != nil:
+		case err != nil && last != nil && !last.over && !(last.Stopped && j.stay):
 			j.log.Info(fmt.Sprintf("no node responds at %s (%s); resuming the last run with the other nodes", j.addr, reasonOf(err)))
-			earlier.resumed = true
-			return earlier, nil
-		case err == nil && (!inv.Finished || inv.Run != finished):
+			last.resumed, last.Stopped = true, false
+			return last, nil
+		case err == nil && !(inv.Finished && last != nil && last.over && inv.Run == last.Run):
 			j.secret.save(j.log)
-			return invitedRun(inv, hostOf(j.addr), earlier)
+			return invitedRun(inv, hostOf(j.addr), last)
 		case err == nil:
 			err = errors.New("the run there is finished")
 		}
-		if reason := reasonOf(err); reason != reported {
-			reported = reason
-			j.log.Info(fmt.Sprintf("waiting for a run at %s (%s); start one there with: dlnode run --listen JOB", j.addr, reason))
+		if text := fmt.Sprintf("a run at %s (%s)", j.addr, reasonOf(err)); waiting.Swap(text) != text {
+			j.log.Info("waiting for " + text + "; start one there with: dlnode run --listen JOB")
 		}
 	}
 	if j.stay {
 		return nil, nil
 	}
 	return nil, errLeft
+}
+
+// idleAddr returns where this node answers between runs. It leaves the usual port to a run that is to start on this machine.
+func (j *joiner) idleAddr() string {
+	if l, err := net.Listen("tcp", net.JoinHostPort(hostOf(j.addr), "0")); err == nil && l.Close() == nil {
+		return cmp.Or(j.grpc, net.JoinHostPort(j.bindHost(), "0"))
+	}
+	return cmp.Or(j.grpc, usualOrFree(j.bindHost(), grpcPort))
 }
 
 // ask checks that the node at the address accepts the secret, and returns its invitation.
@@ -182,7 +208,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 	if err := j.record.write(run); err != nil {
 		return err
 	}
-	n := &node{runCommand: j.runCommand, job: job}
+	n := &node{runCommand: j.runCommand, job: job, probes: j.probes}
 	n.parent = filepath.Join(j.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
 	n.join, n.label, n.data.source = run.Seeds, run.Label, fromPeers
 	n.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
@@ -205,8 +231,12 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		watcher.Go(func() { j.awaitOtherRun(ctx, n.joined.Run); leave() })
 	}
 	err = n.train(ctx)
-	if err == nil || is[*train.FatalError](err) { // there is nothing to resume
-		err = errors.Join(err, j.record.remove())
+	run.over = err == nil && n.result.Finished || is[*train.FatalError](err)
+	if run.over {
+		return errors.Join(err, j.record.remove())
+	}
+	if run.Stopped = err == nil; run.Stopped {
+		return j.record.write(run)
 	}
 	return err
 }

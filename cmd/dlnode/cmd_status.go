@@ -146,8 +146,16 @@ func noLaunch(run string) error {
 // printStatus prints a status as text.
 func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	p := s.Progress
-	w.printf("%s: %s\n", s.Job, s.State)
+	if s.State == "standby" && s.View != "" {
+		w.printf("%s: training, with this node on standby\n", s.Job)
+	} else {
+		w.printf("%s: %s\n", cmp.Or(s.Job, "no run"), s.State)
+	}
 	w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
+	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
+		w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
+		return
+	}
 	w.printf("run       fingerprint %s\n", short(s.Trajectory))
 	if s.View == "" {
 		w.printf("view      none\n")

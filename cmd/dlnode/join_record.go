@@ -17,6 +17,9 @@ type joinedRun struct {
 	agent.Invitation
 	Seeds []string // gossip addresses: that of the inviting node, then others, the most recently seen first
 
+	Stopped bool `json:",omitempty"` // by dlnode stop, so a node with --stay doesn't resume it by itself
+
+	over    bool // it is finished or has failed, and has no joinRecord
 	resumed bool // it comes from a joinRecord, since the inviting node does not respond
 }
 

@@ -1,10 +1,13 @@
 package step
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/job"
 )
 
 // LargeState is the size in bytes above which a node keeps no second copy of its state, and pauses training instead: see package replica.
@@ -23,7 +26,7 @@ const LargeState = 192 << 20
 //	                    sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
-// 64 MiB, whichever is more. Links between processes on one machine use 1 MiB of shared memory in each direction. Fit needs no Mean.
+// 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
 //
 // Next is always 0; it remains for compatibility.
 type Memory struct{ State, Start, Copy, Sum, Next, Mean, Worker int64 }
@@ -63,21 +66,31 @@ func (m Memory) Total(threads int) int64 {
 // programBytes is the memory of a node with a tiny job, and the garbage that a large one may have.
 const programBytes = 64 << 20
 
-// Resident returns the peak memory of a process that is one of some equally fast nodes, excluding the dataset. It differs from Memory.Total
-// because pages use no memory until they are written, and because of the all-reduce.
+// linkBytes is the memory of the buffers of a busy link, in gRPC and in the kernel. maxBusyLinks of them are full at a time.
+const linkBytes, maxBusyLinks = 8 << 20, 8
+
+// Resident returns the peak memory of a process that is one of some nodes, excluding the dataset. It differs from Memory.Total because pages
+// use no memory until they are written. It is safe as a limit: a node may get all of a step, since the others may be slow or fail.
 func (t *Task) Resident(threads, nodes int) int64 {
-	m := t.Memory()
-	share := (UpdateUnits(t, 0) + nodes - 1) / nodes
-	if nodes == 1 && t.Job.Sync == nil { // see Engine.collect
+	m, units, sum := t.Memory(), UpdateUnits(t, 0), int64(SumLen(t))
+	threads = min(threads, units)
+	loading := 2*m.State + m.Start + t.HeldBytes() // a checkpoint, or the state of another node, beside the own
+	var cluster int64
+	switch {
+	case nodes > 1:
+		loading += int64(threads) * m.Worker
+		cluster = 8*sum*int64(nodes-1)/int64(nodes) + // summands of other nodes that arrive before this node's are complete
+			min(12*sum, linkBytes*int64(min(nodes-1, maxBusyLinks))) +
+			m.Copy + min(m.Copy, m.Mean) // for a learner: the state, and one log entry
+	case t.Job.Sync != nil:
+	case units == 1: // see Engine.resetSum and Engine.collect
+		m.Sum, m.Mean = 0, 0
+	case t.sumsInFloat32():
+		m.Sum, m.Mean = m.Sum/2, 0
+	default:
 		m.Mean = 0
 	}
-	if share == 1 && (nodes == 2 || m.Mean == 0) { // see Engine.begin
-		m.Sum = 0
-	} else if m.Mean == 0 && t.sumsInFloat32() {
-		m.Sum /= 2
-	}
-	early := 8 * int64(SumLen(t)) * int64(nodes-1) / int64(nodes) // summands of other nodes that arrive before this node's are complete
-	return programBytes + early + m.Total(min(threads, share))
+	return programBytes + max(loading, m.Total(threads)+cluster)
 }
 
 // sumsInFloat32 reports whether a single node can use exact.Sum.ResetDirect in every step.
@@ -90,19 +103,30 @@ func (t *Task) sumsInFloat32() bool {
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.
-func (t *Task) CheckMemory(threads, nodes int) error { return t.checkMemory(threads, nodes, nodes) }
+func (t *Task) CheckMemory(threads, nodes int) error { return t.CheckNodes(threads, nodes, nodes, 0) }
 
-// CheckNodeMemory is CheckMemory for one node of a cluster of the given world size.
-func (t *Task) CheckNodeMemory(threads, world int) error { return t.checkMemory(threads, 1, world) }
+// CheckJobMemory is CheckNodes before the data of a job is read. It checks a lower bound: see task.Outline.
+func CheckJobMemory(j *job.Job, threads, nodes, world int) error {
+	outline := task.Outline(j)
+	if outline == nil {
+		return nil
+	}
+	t := &Task{Task: *outline}
+	return cmp.Or(t.setScheme(), t.CheckNodes(threads, nodes, world, 0)) // without sync, there always is a scheme
+}
 
-func (t *Task) checkMemory(threads, nodes, world int) error {
-	err := memlimit.Check(int64(nodes)*t.Resident(threads, world), t.Memory().Total(threads))
+// CheckNodes is CheckMemory for some local nodes of a cluster of the given world size, whose datasets take data bytes.
+func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
+	err := memlimit.Check(int64(nodes)*t.Resident(threads, world)+data, t.Memory().Total(threads))
 	if err == nil {
 		return nil
 	}
 	err.What = fmt.Sprintf("training %d parameters with --threads %d", t.Model.NumParams(), threads)
 	if nodes > 1 {
 		err.What += fmt.Sprintf(" on %d local nodes", nodes)
+	}
+	if data > 0 {
+		err.What += fmt.Sprintf(", beside %.2f GB of data,", float64(data)/1e9)
 	}
 	err.Remedy = "use fewer threads or nodes, a smaller batch.microbatch, frozen layers or LoRA; see 'dlnode job show --summary'"
 	return err

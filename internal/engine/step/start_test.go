@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -68,7 +69,7 @@ func TestALargeRandomStartIsDrawnAgain(t *testing.T) {
 	if task.start.params != nil || checkpoint.Digest(start) != task.startDigest {
 		t.Errorf("the task keeps %d initial parameters, or starts from others than its fingerprint names", len(task.start.params))
 	}
-	if got := float64(task.Resident(1, 2)-programBytes) / float64(task.Model.NumParams()); got > 27 {
+	if got := float64(task.Resident(1, 2)-programBytes) / float64(task.Model.NumParams()); got > 33 {
 		t.Errorf("each of two nodes needs %.1f bytes per parameter", got)
 	}
 }
@@ -81,6 +82,20 @@ func TestNodesThatCannotFitAreRefused(t *testing.T) {
 	}
 	if err := task.CheckMemory(1, 1<<24); runtime.GOOS == "linux" && (!errors.As(err, &refused) || refused.Need < programBytes<<24) {
 		t.Errorf("millions of local nodes: %v", err)
+	}
+}
+
+func TestMemoryIsCheckedWithoutTheData(t *testing.T) {
+	for data, model := range map[string]string{
+		"csv: {path: missing.csv, target: y}":           "[{dense: {units: 2000}}, {dense: {units: 3, activation: softmax}}]",
+		"image_folder: {path: missing, size: [32, 32]}": "[flatten, {dense: {units: 3, activation: softmax}}]",
+		"corpus: {path: missing.txt}":                   "[{embedding: {input_dim: 90, output_dim: 8}}, {dense: {units: 90, activation: softmax}}]",
+	} {
+		j := must(job.Parse("job.yaml", []byte("{loss: sparse_categorical_crossentropy, data: {"+data+"}, model: "+model+"}")))(t)
+		one, millions := CheckJobMemory(j, 1, 1, 1), CheckJobMemory(j, 1, 1<<24, 1<<24)
+		if one != nil || runtime.GOOS == "linux" && !errors.As(millions, new(*memlimit.Error)) {
+			t.Errorf("%s: one node: %v; millions: %v", data, one, millions)
+		}
 	}
 }
 

@@ -146,7 +146,7 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 		}
 		r, err := a.run(ctx)
 		switch {
-		case ctx.Err() != nil:
+		case ctx.Err() != nil, a.server.stopped.Load() != nil:
 			return r, err
 		case a.fork != nil:
 			if cfg, err = cfg.joining(ctx, a.fork); err != nil {
@@ -179,6 +179,7 @@ type agent struct {
 	engine *step.Engine
 	pool   *step.Pool // the threads of engine
 	saver  *saver
+	donor  replica.DonorLimits // see checkMemory
 
 	report     *reporter
 	epochs     *epochWatcher // nil without Config.Epoch
@@ -198,6 +199,8 @@ type agent struct {
 	ctx    context.Context // of calls and computations; ends in stop
 	cancel context.CancelFunc
 	calls  sync.WaitGroup // all goroutines that this package starts for ctx
+
+	interrupt context.CancelCauseFunc // makes the node leave, from any goroutine
 
 	named    atomic.Bool   // see checkName
 	overload atomic.Uint32 // see watchLoad
@@ -236,8 +239,11 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 func (a *agent) run(ctx context.Context) (report.Result, error) {
 	defer a.report.close()
 	defer func() { a.epochs.close() }() // start sets it
+	training, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	a.interrupt = interrupt
 	if a.task == nil {
-		if err := a.openPeerData(ctx); err != nil {
+		if err := a.openPeerData(training); err != nil {
 			return a.endWithoutData(err)
 		}
 	}
@@ -250,7 +256,9 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 		return report.Result{}, err
 	}
 	defer a.cfg.Health.gone()
-	a.loop(ctx)
+	if a.loop(training); context.Cause(training) == errRunStopped {
+		a.completeStop(ctx)
+	}
 	return a.end(ctx)
 }
 

@@ -59,6 +59,7 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		err = a.findData(ctx)
 	}
 	if err == nil {
+		a.setState("starting", "the "+from.wanted()+" to be copied")
 		opening, opened := context.WithCancel(ctx)
 		a.calls.Go(func() { a.followJob(opening) })
 		others := &watchedStart{Source: a.peers, agent: a}
@@ -113,10 +114,7 @@ func (a *agent) findData(ctx context.Context) error {
 		if isPermanent(reason) {
 			return reason
 		}
-		a.server.status.Store(&report.Status{
-			Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
-			Progress: report.Progress{Node: a.self.ID, Waiting: "data: " + reason.Error()},
-		})
+		a.setState("starting", "data: "+reason.Error())
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
 			text := fmt.Sprintf("still looking for a node that has the %s: %v. To continue, start a node that has the %[1]s", a.cfg.FromPeers.wanted(), reason)

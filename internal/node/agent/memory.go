@@ -1,19 +1,41 @@
 package agent
 
 import (
+	"cmp"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/job"
 )
 
-// checkMemory returns a *memlimit.Error if this node can't fit into memory, in the smallest cluster that it is started for.
-func (a *agent) checkMemory() error {
-	a.freeMemory() // of building the task, and of an earlier incarnation
-	world := max(1, a.expectedNodes(), a.task.Job.MinNodes)
-	if len(a.cfg.Gossip.Join) > 0 {
+// smallestWorld returns the size of the smallest cluster that a node of the job is started for.
+func (cfg Config) smallestWorld(j *job.Job) int {
+	world := max(1, cfg.Expect, cfg.MinNodes, j.MinNodes)
+	if ip, err := cfg.Gossip.BindIP(); len(cfg.Gossip.Join) > 0 || err == nil && !ip.IsLoopback() {
 		world = max(world, 2)
 	}
-	return a.task.CheckNodeMemory(a.cfg.Threads, world)
+	return world
+}
+
+// CheckJobMemory returns a *memlimit.Error if it is certain, before the data is read, that this node can't fit into memory.
+func (cfg Config) CheckJobMemory(j *job.Job) error {
+	return step.CheckJobMemory(j, cmp.Or(cfg.Threads, runtime.GOMAXPROCS(0)), 1, cfg.smallestWorld(j))
+}
+
+// checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory. Log entries for learners get what is left.
+func (a *agent) checkMemory() error {
+	const programHeap = 16 << 20 // bytes, which Resident includes
+	debug.FreeOSMemory()         // of building the task, and of an earlier incarnation
+	var heap runtime.MemStats
+	runtime.ReadMemStats(&heap)
+	data := max(0, int64(heap.HeapAlloc)-a.task.Memory().Start-programHeap)
+	world := max(a.cfg.smallestWorld(a.task.Job), a.expectedNodes())
+	if left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2)); left < max(64<<20, 3*a.task.StateBytes()) {
+		a.donor.EntryBytes = int(max(left, 1))
+	}
+	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
 }
 
 // freeMemory returns the garbage that a large model has left to the operating system. It is called after a state was loaded or replaced.

@@ -18,7 +18,10 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 		return nil, err
 	}
 	p, name := pull.Of(r.Name)
-	if s.exited.Load() && p != pull.History { // nodes that end together still backfill from each other
+	if s.exited.Load() && p != pull.History && p != pull.Checkpoints { // nodes that end together still copy these from each other
+		if s.stopped.Load() != nil {
+			return nil, errRunStopped
+		}
 		return nil, replica.ErrGone
 	}
 	switch a := s.agent; p {

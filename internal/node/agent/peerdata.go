@@ -79,13 +79,16 @@ func (p *peerData) down(f view.Fact) {
 }
 
 // training returns the nodes that have a run fingerprint, and so data, by name.
-func (p *peerData) training() (all []view.Fact) {
+func (p *peerData) training() []view.Fact {
+	return slices.DeleteFunc(p.all(), func(f view.Fact) bool { return f.Trajectory == [32]byte{} })
+}
+
+// all returns the live nodes, by name.
+func (p *peerData) all() (all []view.Fact) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, n := range p.nodes {
-		if n.Trajectory != ([32]byte{}) {
-			all = append(all, n.Fact)
-		}
+		all = append(all, n.Fact)
 	}
 	slices.SortFunc(all, func(a, b view.Fact) int { return cmp.Compare(a.ID, b.ID) })
 	return all

@@ -29,6 +29,9 @@ type server struct {
 	data   sharedData
 	start  func() [][]byte // see agent.marshalStart
 
+	stopped  atomic.Pointer[StopReply] // nil until this node has completed the stop of its run
+	relaying sync.Mutex                // see completeStatus
+
 	invitation func() Invitation // see firstInvitation
 	invited    chan struct{}     // closed when the first machine asks to join
 	copied     atomic.Bool       // this node has joined by invitation, and has copied all data
@@ -75,6 +78,9 @@ func (s *server) generation() uint64 {
 }
 
 func (s *server) onDeliver(_ context.Context, e wire.Envelope) ([]byte, error) {
+	if string(e.Payload) == stopMessage {
+		return s.onStop(e.Trajectory)
+	}
 	if err := s.running(); err != nil {
 		return nil, err
 	}
@@ -108,14 +114,6 @@ func (s *server) onDescribe(context.Context) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(s.agent.task.Identity())
-}
-
-func (s *server) onStatus(context.Context) ([]byte, error) {
-	status := s.status.Load()
-	if status == nil {
-		return nil, errStarting
-	}
-	return json.Marshal(status)
 }
 
 // onFollow gives a learner a piece of the state. The Host may answer later, when there is something new.

@@ -40,7 +40,14 @@ func TestAUselessNodeIsReadyOnStandbyAndGetsTheFinalState(t *testing.T) {
 			if s.State != "standby" || i < 0 || longtest.Enabled() && !copied {
 				return
 			}
+			told := askStatus(t, s.GRPC)
+			if told.View == "" || told.Progress.World != 1 { // the other node has not begun its view
+				return
+			}
 			once.Do(func() {
+				if told.State != "standby" || told.Members[0].Role != "coordinator" || told.Members[0].Self || !told.Others[0].Self {
+					t.Errorf("the status on standby: %s, members %+v, others %+v", told.State, told.Members, told.Others)
+				}
 				if m := s.Others[i]; !c.Health.Ready() || m.Role != "standby" || m.MaxLag < 5 || s.Speedup == nil {
 					t.Errorf("on standby: ready %v, %+v, speedup %+v", c.Health.Ready(), m, s.Speedup)
 				}

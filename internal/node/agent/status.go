@@ -2,7 +2,9 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
+	"encoding/json"
 	"math"
 	"runtime"
 	"runtime/metrics"
@@ -57,6 +59,53 @@ func (a *agent) updateStatus(now time.Time) {
 	if a.cfg.Status != nil {
 		a.cfg.Status(status)
 	}
+}
+
+// setState changes the Status of a node that is in no view, because its loop has not begun or has ended.
+func (a *agent) setState(state, waiting string) {
+	s := *cmp.Or(a.server.status.Load(), &report.Status{Since: a.started})
+	s.Ready, s.State, s.View, s.Members, s.Others, s.Events = a.ready(), state, "", nil, nil, slices.Clip(a.report.events)
+	s.Progress.Node, s.Progress.Waiting, s.Progress.World, s.Progress.Activity, s.Rate = a.self.ID, waiting, 0, report.Activity{}, 0
+	if a.host == nil {
+		s.Job = a.cfg.FromPeers.Job.Name
+	} else if s.Checkpoint, s.SavedAt = a.saver.newest, a.saver.saved; a.cfg.Status != nil {
+		a.cfg.Status(&s)
+	}
+	a.server.status.Store(&s)
+}
+
+func (s *server) onStatus(ctx context.Context) ([]byte, error) {
+	status := s.status.Load()
+	if status == nil {
+		return nil, errStarting
+	}
+	return json.Marshal(s.completeStatus(ctx, *status))
+}
+
+// completeStatus adds the view and the progress of the run, as the coordinator reports them, to the status of a node that is in no view.
+// It asks for one caller at a time, so two nodes that take each other for the coordinator don't ask in a circle.
+func (s *server) completeStatus(ctx context.Context, own report.Status) report.Status {
+	i := slices.IndexFunc(own.Others, func(m report.MemberStatus) bool { return m.Role == "coordinator" && !m.Self })
+	if own.View != "" || i < 0 || !s.relaying.TryLock() {
+		return own
+	}
+	defer s.relaying.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, 1500*time.Millisecond) // less than the caller waits
+	defer cancel()
+	var run report.Status
+	answer, err := s.agent.client.Status(ctx, own.Others[i].Addr)
+	if err != nil || json.Unmarshal(answer, &run) != nil || run.View == "" || run.Trajectory != own.Trajectory {
+		return own // which shows that this node knows no view
+	}
+	run.Progress.Node, run.Progress.Waiting = own.Node, own.Progress.Waiting
+	own.Progress, own.View, own.Members, own.Others = run.Progress, run.View, run.Members, run.Others
+	own.Rate, own.Speedup, own.LR, own.History = run.Rate, run.Speedup, run.LR, run.History
+	for _, nodes := range [][]report.MemberStatus{own.Members, own.Others} {
+		for i := range nodes {
+			nodes[i].Self = nodes[i].Incarnation == own.Incarnation
+		}
+	}
+	return own
 }
 
 func (a *agent) sendProgress(now time.Time) {
@@ -150,7 +199,7 @@ func (a *agent) addMembers(now time.Time, status *report.Status) {
 		if v != nil {
 			m.Rank = v.Rank(f.Node())
 		}
-		m.Role = role(f, coordinator, m.Rank)
+		m.Role = role(f, coordinator, m.Rank >= 0 || n.OnStandby() && f.Entry > 0 && !f.Standby && !f.Following)
 		if m.Rank >= 0 {
 			m.Transition = max(m.Transition, n.State().Transition)
 			status.Members = append(status.Members, m)
@@ -162,17 +211,17 @@ func (a *agent) addMembers(now time.Time, status *report.Status) {
 
 func tenths(x float32) float64 { return math.Round(10*float64(x)) / 10 }
 
-func role(f view.Fact, coordinator view.Node, rank int) string {
+func role(f view.Fact, coordinator view.Node, member bool) string {
 	switch {
 	case f.Leaving:
 		return "leaving"
 	case f.Finished:
 		return "finished"
-	case f.Standby && rank < 0:
+	case f.Standby && !member:
 		return "standby"
 	case f.Node() == coordinator:
 		return "coordinator"
-	case rank < 0:
+	case !member:
 		return "joining"
 	}
 	return "worker"

@@ -62,9 +62,9 @@ func read(name string, offset int64, length int) ([]byte, error) {
 }
 
 // Newest returns the latest valid state of a run that the node at addr has on disk, and the corrupt checkpoints that it skipped. The error
-// wraps checkpoint.ErrNone if there is none.
-func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
-	n := &node{ctx: ctx, client: client, addr: addr}
+// wraps checkpoint.ErrNone if there is none. Frozen tensors are read from the checkpoint directory own, which may be "", if that has them.
+func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte, own string) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
+	n := &node{ctx: ctx, client: client, addr: addr, own: own, start: checkpoint.Name(fingerprint, 0)}
 	store, err := checkpoint.Open(n, ".")
 	if err != nil {
 		return nil, nil, err
@@ -82,7 +82,8 @@ type node struct {
 	ctx           context.Context
 	client        *rpc.Client
 	addr          string
-	failed        error // the first error other than a missing file
+	own, start    string // a local store or "", and the checkpoint that is read from there if it exists
+	failed        error  // the first error other than a missing file
 }
 
 func (n *node) call(name string, offset int64, length int) ([]byte, error) {
@@ -104,6 +105,11 @@ func (n *node) ReadDir(path string) ([]string, error) {
 
 // Open implements checkpoint.FS.
 func (n *node) Open(path string) (io.ReadCloser, int64, error) {
+	if n.own != "" && filepath.ToSlash(filepath.Dir(path)) == n.start {
+		if r, size, err := checkpoint.OS().Open(filepath.Join(n.own, path)); err == nil {
+			return r, size, nil
+		}
+	}
 	b, err := n.call(path, 0, 0)
 	if err != nil {
 		return nil, 0, err

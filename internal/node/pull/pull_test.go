@@ -59,7 +59,7 @@ func TestTheNewestValidCheckpointIsCopied(t *testing.T) {
 		}
 		return nil
 	})
-	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}); !errors.Is(err, checkpoint.ErrNone) {
+	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, ""); !errors.Is(err, checkpoint.ErrNone) {
 		t.Errorf("without a checkpoint: %v", err)
 	}
 	var newest checkpoint.Saved
@@ -68,19 +68,19 @@ func TestTheNewestValidCheckpointIsCopied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, _, err := Newest(t.Context(), c, addr, [32]byte{7})
+	got, _, err := Newest(t.Context(), c, addr, [32]byte{7}, "")
 	if err != nil || checkpoint.Digest(got) != newest.Digest {
 		t.Fatalf("got %v, error %v", got, err)
 	}
 	broken = errors.New("out of order")
-	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}); err == nil || !strings.Contains(err.Error(), "out of order") {
+	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, ""); err == nil || !strings.Contains(err.Error(), "out of order") {
 		t.Errorf("a node that can't read its disk: %v", err)
 	}
 	broken = nil
 	if err := os.Truncate(filepath.Join(newest.Path, "model.safetensors"), 99); err != nil {
 		t.Fatal(err)
 	}
-	got, skipped, err := Newest(t.Context(), c, addr, [32]byte{7})
+	got, skipped, err := Newest(t.Context(), c, addr, [32]byte{7}, "")
 	if err != nil || got.Transition != 3 || len(skipped) != 1 {
 		t.Errorf("with a corrupt checkpoint: got %v, skipped %v, error %v", got, skipped, err)
 	}

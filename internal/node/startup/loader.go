@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/job"
@@ -24,6 +25,8 @@ type Loader struct {
 	Opened func()            // called after opening a dataset, which ends the calls of Env.Progress
 	Notify func(text string) // receives remarks for the user, such as the checkpoint that a fork starts from
 
+	// Fits returns an error if a job can't be trained on this machine. It is called before the data is read.
+	Fits func(*job.Job) error
 	// Find replaces locate.Find for the path of a fork.
 	Find func(path string) (*locate.Checkpoints, error)
 	// Remote opens the store to which checkpoints are uploaded, like mirror.Store.
@@ -53,10 +56,26 @@ func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.D
 	if l.Opened != nil {
 		defer l.Opened()
 	}
+	if err := l.checkFits(ctx, *j); err != nil {
+		return nil, nil, DataError{err}
+	}
 	if train, test, err = task.OpenData(ctx, j, l.Env); err != nil {
 		return nil, nil, DataError{err}
 	}
 	return train, test, nil
+}
+
+// checkFits calls Fits with a job that has its layers.
+func (l Loader) checkFits(ctx context.Context, j job.Job) error {
+	if l.Fits == nil {
+		return nil
+	}
+	if j.NeedsExpansion() {
+		if _, err := family.Expand(ctx, &j, l.Env); err != nil {
+			return j.Blame("pretrained", err)
+		}
+	}
+	return l.Fits(&j)
 }
 
 // Task opens the dataset of a job and builds its model. The initial state is the checkpoint from; if that is nil, it is the job's

@@ -57,14 +57,14 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	n := &node{Config: cfg}
 	defer func() {
 		_ = dataset.Close(n.opened...) // they were only read
-		if n.Joined != nil && result.Finished {
+		if n.Joined != nil && result.Finished || n.DataFromPeers && isFinal(err) {
 			n.removeCopiedData()
 		}
 	}()
 	if err := n.setDefaults(); err != nil {
 		return result, &agent.ConfigError{Err: err}
 	}
-	if err := n.setTask(ctx); err != nil {
+	if err := n.setFirstTask(ctx); err != nil {
 		return result, err
 	}
 	if n.Task != nil && ctx.Err() != nil { // building the model and loading weights ignore ctx
@@ -88,6 +88,11 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		result, err = n.train(ctx)
 	}
 	return result, err
+}
+
+// isFinal reports whether an error means that the node can't continue its run, even after a restart.
+func isFinal(err error) bool {
+	return errors.As(err, new(*step.FatalError)) || errors.As(err, new(*replica.ExpelledError))
 }
 
 // train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.
@@ -119,6 +124,7 @@ func (n *node) setDefaults() error {
 	if n.Loader.Notify == nil {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}
+	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
 	return nil
 }
@@ -136,10 +142,21 @@ func (n *node) setLabel() error {
 	return nil
 }
 
+// setFirstTask is setTask, during which a node with a fixed port answers "dlnode status".
+func (n *node) setFirstTask(ctx context.Context) error {
+	if n.GRPC != "" && n.Joined == nil {
+		// agent.Run reports a wrong address, after it has checked for the more likely cause: that the run directory is in use.
+		if stop, err := agent.ServeIdle(n.Config.Config, n.Job.Name, "starting", func() string { return "the data and the model to load" }); err == nil {
+			defer stop()
+		}
+	}
+	return n.setTask(ctx)
+}
+
 // setTask sets Task, or FromPeers if the dataset or the initial state has to come from other nodes.
 func (n *node) setTask(ctx context.Context) error {
 	if n.Joined != nil {
-		return n.setJoinedTask()
+		return cmp.Or(n.setJoinedTask(), n.CheckJobMemory(n.Job))
 	}
 	existing, err := n.Loader.FindRun(ctx, n.Job, n.Checkpoints)
 	if err != nil {

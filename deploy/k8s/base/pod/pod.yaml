@@ -6,8 +6,8 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: dlnode}
     spec:
-      # On SIGTERM a node completes its step, saves its state if needed, and exits.
-      terminationGracePeriodSeconds: 30
+      # On SIGTERM a node saves its last completed step, which takes time if the state is large and the disk slow.
+      terminationGracePeriodSeconds: 120
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/agent"
+)
+
+// stopCommand is dlnode stop.
+type stopCommand struct {
+	*Main
+	access accessFlags
+}
+
+func newStopCommand(m *Main) *cobra.Command {
+	cmd := &stopCommand{Main: m}
+	c := &cobra.Command{
+		Use:   "stop ADDRESS",
+		Short: "Stop a run on all its machines, at a checkpoint",
+		Long: "Stop a whole run, and wait until all its nodes have the same checkpoint. ADDRESS is the host, or the\n" +
+			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
+			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
+			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
+			"node has not confirmed its stop; if that node is alive, it stops as soon as the others reach it.",
+		RunE: does(cmd.run),
+	}
+	cmd.access.add(c)
+	return c
+}
+
+func (cmd *stopCommand) run(ctx context.Context, args []string) error {
+	addr, err := nodeAddress(args[0])
+	if err != nil {
+		return err
+	}
+	cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // a cluster may have none
+	config, err := cmd.clientConfig(cmd.access)
+	if err != nil {
+		return err
+	}
+	config.TrustUser = false // owning one node doesn't entitle a user to stop the others
+	client := nodeClient{rpc.NewClient(config)}
+	defer client.Close()
+	s, err := client.status(ctx, addr)
+	if err != nil {
+		return err
+	}
+	run, err := hex.DecodeString(s.Trajectory)
+	switch {
+	case s.State == "finished" || s.State == "stopping" || s.State == "stopped":
+		cmd.stdout.printf("%s: the run is already %s\n", ui.Clean(s.Job), s.State)
+		return nil
+	case err != nil || len(run) != 32:
+		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", addr, s.State)
+	}
+	nodes := slices.Concat(s.Members, s.Others)
+	cmd.notef("stopping %s on %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
+	replies, failures := make([]agent.StopReply, len(nodes)), make([]error, len(nodes))
+	var requests sync.WaitGroup
+	for i, n := range nodes {
+		if n.Self {
+			n.Addr = addr // it may be a forwarded port
+		}
+		requests.Go(func() { replies[i], failures[i] = agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run)) })
+	}
+	requests.Wait()
+	for i, n := range nodes {
+		if failures[i] == nil {
+			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
+		} else {
+			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, reasonOf(failures[i]))))
+		}
+	}
+	return errors.Join(failures...)
+}

@@ -1,0 +1,38 @@
+package agent
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// ServeIdle answers "dlnode status" at cfg.GRPC until stop is called, for a process in which no node runs: it loads its data, or waits
+// for a run. It rejects all other calls. Of cfg it uses the name, the address, the credentials and the log.
+func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(), err error) {
+	if cfg, err = cfg.withTLS(); err != nil {
+		return nil, err
+	}
+	addr, err := anyAddr(cluster.Bracket(cfg.GRPC))
+	if err != nil {
+		return nil, &ConfigError{fmt.Errorf("invalid gRPC address %q: expected host:port", cfg.GRPC)}
+	}
+	l, err := listenOn(addr)
+	if err != nil {
+		return nil, fmt.Errorf("the gRPC server cannot listen on %s: %w", addr, err)
+	}
+	self, since := report.Ready{Node: cfg.Gossip.Name, PID: os.Getpid(), GRPC: l.Addr().String()}, time.Now()
+	return rpc.Serve(rpc.ServerConfig{Listener: l, TLS: cfg.TLS, TrustUser: true, Log: cfg.Log, Handlers: rpc.Handlers{
+		Status: func(context.Context) ([]byte, error) {
+			return json.Marshal(report.Status{Ready: self, Job: job, State: state, Since: since, Progress: report.Progress{Node: self.Node, Waiting: waiting()}})
+		},
+		Part: func(context.Context, rpc.PartRequest) ([]byte, error) {
+			return nil, fmt.Errorf("the node there is %s", state)
+		},
+	}}).Close, nil
+}
