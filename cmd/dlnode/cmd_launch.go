@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
@@ -302,6 +303,9 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 		return data, nil
 	}
 	l := cmd.loader(cmd.data.env(cmd.dataEnv(), cmd.dir), cmd.uploads)
+	if cmd.nodes > 0 {
+		l.Fits = func(j *job.Job) error { return step.CheckJobMemory(j, cmd.nodeThreads(), cmd.nodes, cmd.nodes) }
+	}
 	existing, err := l.FindRun(ctx, j, fleet.Layout(cmd.dir).Checkpoints())
 	if err != nil {
 		return data, err
