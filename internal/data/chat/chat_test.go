@@ -40,6 +40,11 @@ func marked(e Encoder, line string) string {
 	if err != nil {
 		return err.Error()
 	}
+	return bracketed(e, c)
+}
+
+// bracketed is like marked, for a chat.
+func bracketed(e Encoder, c *Chat) string {
 	ids, answers, err := e.Encode(c, 1000)
 	if err != nil {
 		return err.Error()
