@@ -100,11 +100,7 @@ func (a *agent) result(exit replica.Exit) report.Result {
 func (a *agent) stop() {
 	a.cfg.Past.node.Store(nil)
 	if a.gossip != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
-		if err := a.gossip.Leave(ctx); err != nil {
-			a.log.Debug("no peer acknowledged that this node is leaving", "error", err)
-		}
-		cancel()
+		a.leaveGossip()
 	}
 	a.cancel()
 	if a.group != nil {
