@@ -31,6 +31,7 @@ import jinja2
 import numpy as np
 import tokenizers
 import transformers
+import transformers.utils.chat_template_utils
 import yaml  # type: ignore[import-untyped, unused-ignore]
 from huggingface_hub import hf_hub_download
 
@@ -42,7 +43,6 @@ TEMPLATES = [
     "trl/trl/chat_templates/qwen3_instruct_2507.jinja", "trl/trl/chat_templates/gemma3.jinja",
     "axolotl/src/axolotl/utils/chat_templates/templates/mistral_*.jinja", "*.jinja",
 ]
-DATE = {"strftime_now": lambda pattern: datetime.date(2024, 7, 26).strftime(pattern)}  # the fixed date of dlnode's templates
 
 # For each template: the text that precedes an answer, the token that ends it, and its other special tokens.
 CHATML = ("<|im_start|>assistant\n", "<|im_end|>", ["<|im_start|>"])
@@ -66,6 +66,14 @@ DATA = [  # path, form, template
     ("grade-school-math/grade_school_math/data/train.jsonl", "question and answer", "smollm2"),
     ("COVID-QA/data/faqs/faq_covidbert.csv", "CSV", "llama3_2"),
 ]
+
+
+class FixedClock:
+    """Gives strftime_now of Transformers the date that it has in dlnode."""
+
+    @staticmethod
+    def now() -> datetime.datetime:
+        return datetime.datetime(2024, 7, 26)
 
 
 def message(role: str, content: str, **more: Any) -> Record:
@@ -103,7 +111,7 @@ def compare_templates(templates: dict[str, str], tokenizer: Any) -> bool:
                 try:
                     text = tokenizer.apply_chat_template(
                         chat["messages"], tools=chat["tools"], chat_template=template, add_generation_prompt=prompt, tokenize=False,
-                        bos_token="<s>", eos_token="<end>", **DATE)
+                        bos_token="<s>", eos_token="<end>")
                 except (jinja2.TemplateError, TypeError):
                     text = None
                 cases.append({"template": name, "chat": i, "prompt": prompt, "text": text})
@@ -155,7 +163,7 @@ def chat_of(record: Record) -> tuple[list[Record], list[Record] | None]:
 def expected(record: Record, template: str, tokenizer: Any, length: int) -> tuple[list[int], list[int]] | None:
     """Returns the inputs and labels of a record without padding, or None if it has nothing to learn."""
     messages, tools = chat_of(record)
-    text = tokenizer.apply_chat_template(messages, tools=tools, tokenize=False, **DATE)
+    text = tokenizer.apply_chat_template(messages, tools=tools, tokenize=False)
     tokens = tokenizer.backend_tokenizer.encode(text, add_special_tokens=False)
     start, end, _ = MARKUP[template]
     spans = [m.span(1) for m in re.finditer(f"{re.escape(start)}(.*?{re.escape(end)})", text, re.DOTALL)]
@@ -219,6 +227,7 @@ def main() -> int:
     parser.add_argument("sources", type=lambda path: Path(path).resolve())
     parser.add_argument("--only", default="", help='"templates", or a part of the path of a data set')
     args = parser.parse_args()
+    vars(transformers.utils.chat_template_utils)["datetime"] = FixedClock
     transformers.logging.disable_progress_bar()
     templates = {path.stem: path.read_text() for pattern in TEMPLATES for path in sorted(args.sources.glob(pattern))}
     templates["smollm2"] = json.loads(Path(hf_hub_download(SMOLLM2, "tokenizer_config.json")).read_text())["chat_template"]

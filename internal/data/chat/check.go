@@ -28,6 +28,9 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 			c.muted[i] = true
 			c.remark(true, "with empty answers, which are not trained on")
 		}
+		if c.role(i) == user && strings.TrimSpace(c.content(i)) == "" {
+			c.remark(true, "with empty prompts")
+		}
 		if at := slices.IndexFunc(tokens, func(token string) bool { return strings.Contains(c.content(i), token) }); at >= 0 {
 			c.remark(true, "whose texts already contain %s, which dlnode adds (remove such tokens from the data)", tokens[at])
 		}

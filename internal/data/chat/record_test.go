@@ -80,6 +80,7 @@ func TestRecordsBecomeMessages(t *testing.T) {
 			want: "user a.assistant . | in which the chat template drops the definitions of tools | in which the chat template drops tool calls, so that…"},
 		{line: `{"messages": [{"role": "user", "content": "a", "name": "n"}, ` + b + `]}`, want: "user a.assistant [b.] | in which the chat template drops the key name of user messages"},
 		{template: "{{ messages[0].content }}" + plainTurns, line: `{"prompt": "a", "completion": "b"}`, want: "auser a.assistant [b.] | in which the chat template repeats the text of user messages"},
+		{line: `{"instruction": null, "input": "", "output": "b"}`, want: "user .assistant [b.] | with empty prompts"},
 		{line: `{"prompt": "a", "completion": ""}`, want: "user a.assistant . | with empty answers…"},
 		{line: `{"prompt": "a", "completion": "b<end>"}`, want: "user a.assistant [b..] | whose texts already contain <end>…"},
 		{template: forgetful, line: `{"messages": [` + a + `, {"role": "assistant", "content": "c", "reasoning_content": "r"}, ` + a + `,` + b + `]}`,
