@@ -108,11 +108,12 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 			return
 		}
 		to := c.listenerAt(addr)
-		if !c.reachable(p.id, home.id) || fresh && !c.reachable(home.id, p.id) || to == nil && !home.refusesCalls() {
+		blocked, told := c.blocks(p.id, home.id)
+		if blocked && !told || !c.reachable(p.id, home.id) || fresh && !c.reachable(home.id, p.id) || to == nil && !home.refusesCalls() {
 			c.after(c.between(100*time.Millisecond, 300*time.Millisecond), arrive)
 			return
 		}
-		if to == nil {
+		if to == nil || blocked {
 			c.after(c.latency(), fail(wire.Unreachable, "connection refused"))
 			return
 		}
@@ -139,7 +140,7 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 	c.after(c.latency(), arrive)
 	if op == "deliver" && !c.healed && c.chance(c.opt.Faults.Duplicate) {
 		c.after(c.between(0, 3*time.Second), func() {
-			if to := c.listenerAt(addr); to != nil && c.reachable(p.id, to.id) {
+			if to := c.listenerAt(addr); to != nil && c.reachable(p.id, to.id) && c.firewalls[to.id] == nil {
 				to.handle(func() { serve(to, func([]byte, error) {}) })
 			}
 		})

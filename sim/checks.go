@@ -32,6 +32,7 @@ import (
 //	copy        a copied state is the one that the view starts from; no node copies a state that it has
 //	join        a joining node that has caught up has the version that its donors reported; no node changes an acknowledged version
 //	peace       without faults, no group breaks before the final state
+//	admission   a joining node that a member cannot call ends no group
 //	left-out    a node that was not asked to leave exits with the final state
 //	late        while others have the final state, a new node copies it and computes nothing
 //	flip        a bit flip reaches no checkpoint, and the correct node is identified as faulty
@@ -235,6 +236,9 @@ func (k *checks) committed(p *process, c replica.Committed) {
 func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	p.closedGracefully = note.Ending == allreduce.Orderly
 	p.closedAt = p.state().Transition
+	if k.c.opt.OnlyUnreachable && !k.c.healed && p.state().Next != step.Done {
+		k.undisturbed(p, note.Reason)
+	}
 	// On a slow link, a member may find that another one has left before the closing note of that one arrives.
 	overtaken := slices.ContainsFunc(k.c.processes, func(q *process) bool {
 		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && q.node().String() == note.Blame

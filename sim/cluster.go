@@ -22,8 +22,9 @@ type Cluster struct {
 	processes []*process // of all nodes, including those that have exited, in start order
 	disks     map[string]*disk
 	cuts      []*cut
-	linkRates map[string]float64 // bytes per second by node; 0 means unlimited
-	healed    bool               // the safety phase is over: no more faults are injected
+	firewalls map[string]*firewall // by node
+	linkRates map[string]float64   // bytes per second by node; 0 means unlimited
+	healed    bool                 // the safety phase is over: no more faults are injected
 
 	checks          checks
 	trace           trace
@@ -48,6 +49,7 @@ var epoch = time.Unix(1_700_000_000, 0)
 func newCluster(opt Options) *Cluster {
 	c := &Cluster{opt: opt, rnd: newRand(opt.Seed, 0x5eed), workload: opt.Workload, disks: map[string]*disk{}, history: fnv.New64a()}
 	c.linkRates, c.flippedVersions = map[string]float64{}, map[uint64]bool{}
+	c.firewalls = map[string]*firewall{}
 	c.trace.on = opt.Trace
 	c.checks = newChecks(c)
 	c.gossipRound()

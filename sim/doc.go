@@ -5,6 +5,7 @@
 // computes real gradients, an [allreduce.Group] for each view, and a checkpoint store. Only its environment is simulated:
 //
 //	network    latency, loss, duplicates, resets, slow links, partitions   calls.go, streams.go
+//	addresses  firewalls and NAT, addresses that change                    reachability.go
 //	gossip     a model of memberlist: delayed, relayed, sometimes wrong    gossip.go
 //	disks      full, failing, corrupt, torn writes after a power loss      disk.go
 //	processes  killed, frozen, slow, leaving, joining; clock jumps         process.go, faults.go

@@ -12,15 +12,16 @@ import (
 
 // Options describes one schedule.
 type Options struct {
-	Seed       uint64
-	Workload   *Workload
-	Zones      int           // number of zones that the nodes are spread over; 0 means one
-	Nodes      int           // initial number of nodes
-	MinNodes   int           // 0 means 1
-	Compute    time.Duration // maximum compute time of a third of a step, in the first phase
-	Faults     Faults
-	NoFailures bool // nodes join and leave, and nothing fails
-	Flip       bool // a bit flips in the memory of one of three or more nodes; nothing else fails in that node
+	Seed            uint64
+	Workload        *Workload
+	Zones           int           // number of zones that the nodes are spread over; 0 means one
+	Nodes           int           // initial number of nodes
+	MinNodes        int           // 0 means 1
+	Compute         time.Duration // maximum compute time of a third of a step, in the first phase
+	Faults          Faults
+	NoFailures      bool // nodes join and leave, and nothing fails
+	OnlyUnreachable bool // the only incidents are joining nodes that cannot be called
+	Flip            bool // a bit flips in the memory of one of three or more nodes; nothing else fails in that node
 
 	Algorithm    allreduce.Algorithm // used by every all-reduce; Auto picks a random one for each
 	SegmentBytes int                 // used by every group; 0 picks a random size
@@ -94,6 +95,9 @@ type Weights struct {
 	Stray        int // a frame of an earlier group arrives on a stream of the current one
 	FlipSum      int // a bit flips in the sums that a node contributes to an all-reduce
 	SlowLink     int // a node's link makes an all-reduce slower than computing a step, permanently or temporarily
+	Firewall     int // some or all nodes cannot call a node, which can call them
+	Unreachable  int // a new node has such a firewall until the faults end
+	NewAddress   int // the address of a node changes
 }
 
 // incident is a kind of fault.
@@ -129,6 +133,9 @@ func (w *Weights) kinds() []incident {
 		{"stray", w.Stray, (*Cluster).strayFrame},
 		{"flip-sum", w.FlipSum, (*Cluster).flipSum},
 		{"slow-link", w.SlowLink, (*Cluster).slowLinkOfOne},
+		{"firewall", w.Firewall, (*Cluster).firewallOne},
+		{"unreachable", w.Unreachable, (*Cluster).joinUnreachable},
+		{"new-address", w.NewAddress, (*Cluster).readdressOne},
 	}
 }
 
@@ -144,7 +151,7 @@ func AllFaults() Faults {
 		Weights: Weights{
 			Kill: 6, PowerLoss: 3, LoseDisk: 2, KillInWrite: 4, KillSeveral: 2, KillAll: 1, Freeze: 4, Slow: 2, Leave: 3, Join: 4,
 			Partition: 3, OneWay: 2, CutPair: 3, Mute: 2, ResetStreams: 2, FalseDeath: 3, ClockJump: 2,
-			FullDisk: 2, FailingDisk: 2, Rot: 2, Stray: 1, FlipSum: 2,
+			FullDisk: 2, FailingDisk: 2, Rot: 2, Stray: 1, FlipSum: 2, Firewall: 3, Unreachable: 2, NewAddress: 3,
 		},
 	}
 }
@@ -208,8 +215,10 @@ func Draw(seed uint64, loads []*Workload) Options {
 		if newRand(seed, 0xf11b).IntN(2) == 0 {
 			o.failuresAroundFlip()
 		}
+	case 3:
+		o.onlyUnreachable()
 	}
-	if !o.Flip && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
+	if !o.Flip && !o.OnlyUnreachable && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
 		o.withStandby()
 	}
 	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
@@ -231,6 +240,16 @@ func (o *Options) joinsAndLeavesOnly() {
 	f.First, f.Last, f.Incidents = 400*time.Millisecond, last, n
 	f.Weights = Weights{Join: 3, Leave: 1}
 	o.NoFailures, o.MinNodes = true, 0
+}
+
+// onlyUnreachable makes nodes try to join that cannot be called, for long enough to run into every timeout.
+func (o *Options) onlyUnreachable() {
+	copyInView := o.Faults.CopyInView
+	o.joinsAndLeavesOnly()
+	o.NoFailures, o.OnlyUnreachable = false, true
+	f := &o.Faults
+	f.First, f.Last, f.CopyInView, f.Weights = time.Second, 3*f.Last, copyInView, Weights{Unreachable: 1}
+	o.Compute = f.Last / 40
 }
 
 // failuresAroundFlip makes other nodes fail shortly after the flip. The node with the flip does not fail: if it
@@ -522,6 +541,7 @@ func (c *Cluster) heal() {
 	c.trace.logf(c.now, "faults", "end")
 	c.healCuts()
 	clear(c.linkRates)
+	clear(c.firewalls)
 	if c.anyRunning(func(p *process) bool { return p.slowdown > 1 }) {
 		c.opt.FormBound *= 2 // the step in progress stays slow, and nodes join only after it
 	}

@@ -202,6 +202,9 @@ func (s *scenario) observe(p *process, e any) {
 	}
 	switch e := e.(type) {
 	case sentMessage:
+		if e.Knock != nil || e.Echo != nil { // between Probe and Reached
+			return
+		}
 		to := s.c.lastAt(e.addr).id
 		if generation, name, ok := proposedView(e.Msg); ok {
 			key := to + s.label(name, generation)

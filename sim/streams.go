@@ -357,10 +357,10 @@ func (s *stream) dial() {
 		return
 	}
 	to := c.listenerAt(addr)
-	switch {
-	case !c.connected(p.id, home.id), to == nil && !home.refusesCalls():
+	switch blocked, told := c.blocks(p.id, home.id); {
+	case blocked && !told, !c.connected(p.id, home.id), to == nil && !home.refusesCalls():
 		c.after(c.between(100*time.Millisecond, 400*time.Millisecond), s.dial)
-	case to == nil:
+	case to == nil, blocked:
 		p.after(c.latency(), func() { g.m.Lost(s.peer, "connection refused") })
 	default:
 		to.handle(func() { s.arrive(to) })

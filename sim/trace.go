@@ -51,6 +51,14 @@ func msgText(m view.Msg) string {
 		return fmt.Sprintf("Start(view %s, from version %d)", m.Start.View, m.Start.Transition)
 	case m.Stop != nil:
 		return fmt.Sprintf("Stop(view %s: %s)", m.Stop.View, m.Stop.Reason)
+	case m.Probe != nil:
+		return "Probe"
+	case m.Knock != nil:
+		return "Knock"
+	case m.Echo != nil:
+		return "Echo"
+	case m.Reached != nil:
+		return fmt.Sprintf("Reached(%d nodes)", len(m.Reached.Nodes))
 	}
 	return "Hello"
 }

@@ -90,7 +90,7 @@ func (c *coordinator) noneCanJoin() bool {
 
 // belowMinNodes reports whether the running view has relied on nodes on standby for MinNodes, and these are gone.
 func (c *coordinator) belowMinNodes() bool {
-	return c.last.World() < c.cfg.MinNodes && !c.final && c.here()+c.peers.count(learner) < c.cfg.MinNodes
+	return c.last.World() < c.cfg.MinNodes && !c.final && c.here()+c.peers.count(learner|applicant) < c.cfg.MinNodes
 }
 
 // considerProposing proposes the next view unless there is a reason to wait.
@@ -119,6 +119,8 @@ func (c *coordinator) whyWait() string {
 		return strangers[senior].ID + ", which belongs to another run, to report how the jobs differ"
 	case c.peers.count(pinged) > 0, c.now.Before(c.proposeAfter), c.now.Before(c.graceUntil), !c.peers.yieldUntil.IsZero(), c.awaitsStandbys():
 		return shortWait
+	case c.last == nil && c.peers.count(applicant) > 0: // members don't wait for a node that may never pass
+		return shortWait
 	case c.final: // no step is left to be computed
 	case here < c.cfg.MinNodes:
 		return fmt.Sprintf("%d nodes (min_nodes), %s", c.cfg.MinNodes, c.present())
@@ -128,6 +130,8 @@ func (c *coordinator) whyWait() string {
 	case len(c.peers.unreached) > 0:
 		n := slices.MinFunc(slices.Collect(maps.Keys(c.peers.unreached)), Node.compare)
 		return fmt.Sprintf("%s to answer at %s: it was discovered by gossip, but its gRPC port is unreachable", n.ID, c.peers.unreached[n])
+	case c.cfg.Await && c.peers.count(unreachable) > 0:
+		return "all nodes to be reachable: " + c.peers.obstacle(c.peers.byNode[c.peers.marked(unreachable)[0].Node()])
 	case here < c.cfg.Expect && c.since(c.started) < c.cfg.ExpectFor:
 		return fmt.Sprintf("%d nodes before the first step, %s", c.cfg.Expect, c.present())
 	case c.moreAreJoining() && (here < c.cfg.Expect || c.cfg.Expect == 0):

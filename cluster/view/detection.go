@@ -14,7 +14,9 @@ func (ps *peers) onUp(f Fact) {
 	}
 	if p != nil && p.pinging {
 		ps.hearGeneration(f.Generation)
-		p.fact = p.newest(f)
+		f = p.newest(f)
+		ps.onAddress(p, f.Addr)
+		p.fact = f
 		ps.update(p)
 	} else {
 		ps.learn(f)
@@ -32,7 +34,7 @@ func (ps *peers) onDown(f Fact, left, bound bool) bool {
 	p.left = f.Leaving
 	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
 	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
-	watches := ps.count(available) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
+	watches := ps.count(electable) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
 	if watches && (ps.inGroup(n) || !left && (ps.phase == idle || bound)) {
 		ps.suspect(n)
 	} else if ps.inGroup(n) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// coordinator returns the most senior node that is available and not skipped. It is kept until something changes that
+// coordinator returns the most senior node that is electable and not skipped. It is kept until something changes that
 // could change it.
 func (ps *peers) coordinator() Node {
 	if !ps.electionValid {
@@ -32,7 +32,7 @@ func (ps *peers) elect() {
 }
 
 func (ps *peers) mayCoordinate(p *peer) bool {
-	return p.marks&available != 0 && p.skippedUntil.IsZero()
+	return p.marks&electable != 0 && p.skippedUntil.IsZero()
 }
 
 // seniority returns a node as a member, with the generation in which it became one: by the last view, or by what the node

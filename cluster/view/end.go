@@ -17,7 +17,7 @@ func (m *Machine) End(now time.Time, s StateVersion) {
 	m.Moved(s)
 	m.self.Finished, m.self.Following, m.self.Standby, m.self.Reserve = true, false, false, Reserve{}
 	m.announce()
-	for _, f := range m.peers.marked(joining | learner | reserve) {
+	for _, f := range m.peers.marked(joining | learner | reserve | applicant | unreachable) {
 		m.peers.suspect(f.Node()) // so that this node does not wait for a dead one
 		if f.Standby {
 			m.send(f.Node(), f.Addr, Msg{Hello: &Hello{}}) // sooner than gossip
@@ -52,7 +52,7 @@ func (m *Machine) SkipSources(now time.Time) {
 }
 
 // OthersLack reports whether a live node needs the final state, and may not have found it yet. Members of the last view have it.
-func (m *Machine) OthersLack() bool { return m.Joining() || m.peers.count(reserve) > 0 }
+func (m *Machine) OthersLack() bool { return m.Joining() || m.peers.count(reserve|unreachable) > 0 }
 
 // Searching reports whether this node has never been in a view, and gossip may still find other nodes.
 func (m *Machine) Searching() bool { return !m.hasTrained() && !m.coordinator.othersFound }

@@ -27,6 +27,8 @@ type local struct {
 	stoodBy bool  // this node has left a view for standby; never cleared
 	final   bool  // no step follows the state of this node; whether all members have confirmed it is another question: see Machine.End
 
+	admitted bool // see Machine.Admitted; never cleared
+
 	generation     uint64 // of the newest proposal that was accepted or heard of; never decreases
 	generationName Name   // its view, if this node accepted it; else zero
 

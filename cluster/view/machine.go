@@ -15,6 +15,7 @@
 //	local        this node: its fact, clock, running group and effects
 //	peers        the other nodes: which are alive, which may train, and which one coordinates
 //	member       accepts or rejects proposals, and installs the view that starts
+//	admission    tests whether a joining node and the members can call each other
 //	coordinator  decides when a view changes and who is in it, and proposes it
 //	standby      stays outside the views and watches the coordinator
 //
@@ -116,6 +117,7 @@ type Machine struct {
 	*local
 	peers       *peers
 	member      *member
+	admission   *admission
 	coordinator *coordinator
 	standby     *standby
 }
@@ -130,7 +132,7 @@ func New(cfg Config, s StateVersion, now time.Time) *Machine {
 	m.setState(s)
 	l.self.Following = cfg.Follow
 	l.announce()
-	return &Machine{l, ps, m, c, &standby{local: l, peers: ps, member: m}}
+	return &Machine{l, ps, m, &admission{local: l, peers: ps}, c, &standby{local: l, peers: ps, member: m}}
 }
 
 // Take returns the effects since the last call, in order.
@@ -236,7 +238,12 @@ func (m *Machine) PingFailed(now time.Time, ping Ping, certain bool, reason stri
 }
 
 // Undelivered reports that a message could not be delivered. The reason may be an old connection, so the node is pinged.
-func (m *Machine) Undelivered(now time.Time, n Node) { m.Suspect(now, n) }
+// A node that has not passed admission is left to that.
+func (m *Machine) Undelivered(now time.Time, n Node) {
+	if p := m.peers.byNode[n]; p == nil || p.marks&(applicant|unreachable) == 0 || m.Bound() {
+		m.Suspect(now, n)
+	}
+}
 
 // Ready reports that gossip has found other nodes, or that there are none to find. Before that, a node that has never
 // trained does not start alone.
@@ -246,10 +253,11 @@ func (m *Machine) Ready(now time.Time) {
 	m.react()
 }
 
-// Readdressed reports that other nodes reach this one at a different address than was guessed.
+// Readdressed reports that other nodes reach this one at a different address from now on.
 func (m *Machine) Readdressed(now time.Time, addr string) {
 	m.advance(now)
 	m.self.Addr = addr
+	m.haltIfMoved(m.me, addr)
 	m.peers.reelect()
 	m.announce()
 	m.react()
@@ -283,7 +291,7 @@ const manyNodes = 16
 func (m *Machine) Measured(speed float32) {
 	m.self.Speed = speed
 	m.unannounced++
-	if n := m.peers.count(available); n <= manyNodes || m.unannounced > n/2 { // two facts a second in all
+	if n := m.peers.count(electable); n <= manyNodes || m.unannounced > n/2 { // two facts a second in all
 		m.unannounced = 0
 		m.announce()
 	}
@@ -353,6 +361,14 @@ func (m *Machine) Receive(now time.Time, msg Msg) {
 		m.standby.onRest(from, *msg.Rest)
 	case msg.Call != nil:
 		m.standby.resume(msg.Call.Reason, m.cfg.Follow && !msg.Call.AtOnce)
+	case msg.Probe != nil:
+		m.admission.onProbe(from, msg.Probe)
+	case msg.Knock != nil:
+		m.peers.tell(from, Msg{Echo: &Echo{}})
+	case msg.Echo != nil:
+		m.admission.onEcho(p)
+	case msg.Reached != nil:
+		m.admission.onReached(p, *msg.Reached)
 	}
 	m.react()
 }
@@ -386,8 +402,10 @@ func (m *Machine) react() {
 			m.coordinator.resetGathering()
 			m.member.awaitProposal()
 		case m.phase == running:
+			m.admission.probeOutsiders()
 			m.coordinator.considerJoins()
 		case m.phase == idle:
+			m.admission.probeOutsiders()
 			m.coordinator.considerProposing()
 		}
 	}

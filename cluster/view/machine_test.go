@@ -223,7 +223,7 @@ func TestANodeWaitsForOthersThatCallsDoNotReach(t *testing.T) {
 		t.Errorf("it logs %q, want %q", note, want)
 	}
 	open = true
-	if play(time.Minute); len(m.peers.unreached) != 0 || m.peers.coordinator() != other.Node() {
+	if play(time.Minute); len(m.peers.unreached) != 0 || len(m.Peers()) != 1 {
 		t.Errorf("it still waits for %v", m.peers.unreached)
 	}
 	open = false

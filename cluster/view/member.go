@@ -45,7 +45,7 @@ func (m *member) onQuiet(s StateVersion, cause Cause, leaving []Node) {
 
 // announceProgress announces purely informational fields, unless the cluster is large.
 func (m *member) announceProgress() {
-	if m.peers.count(available) <= manyNodes {
+	if m.peers.count(electable) <= manyNodes {
 		m.announce()
 	}
 }
@@ -66,15 +66,20 @@ func (m *member) awaitProposal() {
 	}
 	n := m.peers.coordinator()
 	p := m.peers.byNode[n]
-	pause := m.pace(m.peers.count(available))
+	pause := m.pace(m.peers.count(electable))
 	if p == nil || p.pinging || m.since(p.pinged) < pause || !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry {
 		return
 	}
-	if m.peers.count(available) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
+	if m.peers.count(electable) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
 		return // a joining node may mistake several nodes in turn for the coordinator
 	}
 	if m.self.Following && p.fact.Entry != 0 {
 		m.waiting = m.now // a learner waits for no view yet
+		reason := ""
+		if !m.admitted {
+			reason = "admission: the members have to reach this node at " + m.self.Addr
+		}
+		m.waitFor(reason)
 	}
 	if m.since(m.waiting) > m.cfg.Patience {
 		m.peers.skip(p, m.cfg.Patience)
@@ -189,10 +194,18 @@ func (m *member) objection(v *View, name Name) string {
 		return m.notNewer(v.Generation)
 	case m.phase != idle && m.last.Rank(v.Proposer) < 0 && !v.Includes(m.last): // a member that proposes has left the group, so the group is breaking anyway
 		return fmt.Sprintf("it is training in generation %d, and the proposed view is missing some of its members", m.last.Generation)
+	case m.phase != idle && m.last.Rank(v.Proposer) < 0 && !m.hasReached(v.Proposer): // a former member that does not know that it is one
+		return fmt.Sprintf("it is training in generation %d, and has not been probed by the proposer", m.last.Generation)
 	case m.accepted != nil && m.accepted.Rank(v.Proposer) < 0 && (m.last == nil || m.last.Rank(v.Proposer) < 0) && !v.Includes(m.accepted): // the accepted view is dropped if its proposer is lost
 		return fmt.Sprintf("it is waiting for generation %d to start, and the proposed view is missing some of its members", m.accepted.Generation)
 	}
 	return ""
+}
+
+// hasReached reports whether this node and n have called each other in a probe.
+func (m *member) hasReached(n Node) bool {
+	p := m.peers.byNode[n]
+	return p != nil && !p.echoed.IsZero()
 }
 
 func (m *member) notNewer(generation uint64) string {

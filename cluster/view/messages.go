@@ -10,19 +10,23 @@ import (
 // Msg is a message about views from one node to another. It may be lost, duplicated or delayed: each is sent again until it is
 // answered, and stale messages are rejected or ignored. Exactly one of the pointers is set.
 type Msg struct {
-	From    Fact    // the sender, with the address to answer to
-	Hello   *Hello  // joining node or member → coordinator
-	Propose *View   `json:"-"` // coordinator → member; packed after the JSON
-	Change  *Change `json:"-"` // the same for a member that has the previous view; packed likewise
-	Ask     *Ask    // answers Change: send the whole view
-	Hold    *Hold   // answers a proposal: accepted, a step is running
-	Ack     *Ack    // answers a proposal: ready to start
-	Refuse  *Refuse // answers a proposal, or an Ack
-	Start   *Start  // coordinator → member: train
-	Stop    *Stop   // coordinator → member: end the run
-	Expel   *Expel  `json:",omitempty"`
-	Rest    *Rest   `json:",omitempty"` // coordinator → member
-	Call    *Call   `json:",omitempty"` // coordinator, or another node on standby → node on standby
+	From    Fact     // the sender, with the address to answer to
+	Hello   *Hello   // joining node or member → coordinator
+	Propose *View    `json:"-"` // coordinator → member; packed after the JSON
+	Change  *Change  `json:"-"` // the same for a member that has the previous view; packed likewise
+	Ask     *Ask     // answers Change: send the whole view
+	Hold    *Hold    // answers a proposal: accepted, a step is running
+	Ack     *Ack     // answers a proposal: ready to start
+	Refuse  *Refuse  // answers a proposal, or an Ack
+	Start   *Start   // coordinator → member: train
+	Stop    *Stop    // coordinator → member: end the run
+	Expel   *Expel   `json:",omitempty"`
+	Rest    *Rest    `json:",omitempty"` // coordinator → member
+	Call    *Call    `json:",omitempty"` // coordinator, or another node on standby → node on standby
+	Probe   *Probe   `json:",omitempty"` // coordinator → node outside its last view
+	Knock   *Knock   `json:",omitempty"` // that node → each node of the Probe
+	Echo    *Echo    `json:",omitempty"` // answers Knock
+	Reached *Reached `json:",omitempty"` // answers Probe
 }
 
 // Hello asks the coordinator for a view: from a joining node, which gossip may not have reported yet, or from a member whose
@@ -87,6 +91,18 @@ type Call struct {
 	Reason string
 	AtOnce bool // with the state that it has; otherwise it first catches up as a learner
 }
+
+// Probe asks a node to show that it and these nodes can call each other, before it enters a view with them.
+type Probe struct{ Nodes []Member }
+
+// Knock asks the recipient to call the sender.
+type Knock struct{}
+
+// Echo is that call.
+type Echo struct{}
+
+// Reached lists the nodes of a Probe that have sent an Echo.
+type Reached struct{ Nodes []Node }
 
 // startOnWire is a Start with donors as runs of ranks, [first, last]: mostly all members have the same state.
 type startOnWire struct {
@@ -174,6 +190,7 @@ func DecodeMsg(b []byte) (Msg, error) {
 	for _, is := range [...]bool{
 		m.Hello != nil, m.Propose != nil, m.Change != nil, m.Ask != nil, m.Hold != nil,
 		m.Ack != nil, m.Refuse != nil, m.Start != nil, m.Stop != nil, m.Expel != nil, m.Rest != nil, m.Call != nil,
+		m.Probe != nil, m.Knock != nil, m.Echo != nil, m.Reached != nil,
 	} {
 		if is {
 			set++

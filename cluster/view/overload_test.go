@@ -69,6 +69,7 @@ func TestOverloadIsAnnouncedWhenTheTimeoutsDouble(t *testing.T) {
 func TestInALargeClusterGossipCausesFewPings(t *testing.T) {
 	c := newCluster(1, 2*manyNodes)
 	c.settle(t, time.Minute)
+	c.run(c.now+2*time.Second, nil) // until all agree on the coordinator
 	pingsOf := func(late *Machine) (pings int) {
 		for _, n := range c.nodes {
 			if n.m != late {

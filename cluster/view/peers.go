@@ -57,28 +57,33 @@ type peer struct {
 	called        bool      // available though it is a learner: see callLearners
 	reported      bool      // as a node that trains another run
 
+	trial // see admission
+
 	inStrained, inExpiring bool // it is in the list of that name
 }
 
 // marks are what a peer counts as. The number of peers with each mark is kept, so that single peers are looked at only
 // where there are any.
-type marks uint8
+type marks uint16
 
 const (
-	available marks = 1 << iota // could be in the next view
-	joining                     // available, and no member of the last view
-	pinged                      // available, and being pinged
-	foreign                     // alive, and trains another run
-	source                      // has the final state of this run, and gives it to others
-	learner                     // could be available, but copies the state while others train
-	reserve                     // is on standby
-	numMarks  = iota
+	available   marks = 1 << iota // could be in the next view
+	joining                       // available, and no member of the last view
+	pinged                        // available, and being pinged
+	foreign                       // alive, and trains another run
+	source                        // has the final state of this run, and gives it to others
+	learner                       // could be available, but copies the state while others train
+	reserve                       // is on standby
+	electable                     // could be the coordinator: available, or would be if it had passed admission
+	applicant                     // no member of the last view, and has not passed admission yet
+	unreachable                   // the same after maxProbes
+	numMarks    = iota
 )
 
 // count returns the sum of the numbers of peers that have each of some marks.
 func (ps *peers) count(k marks) (n int) {
 	for ; k != 0; k &= k - 1 {
-		n += ps.counts[bits.TrailingZeros8(uint8(k))]
+		n += ps.counts[bits.TrailingZeros16(uint16(k))]
 	}
 	return n
 }
@@ -139,10 +144,19 @@ func (ps *peers) marksOf(p *peer) (k marks) {
 	if p.fact.Standby && (outside || p.fact.Generation >= ps.last.Generation) { // else it has returned since
 		return reserve
 	}
-	if p.fact.Following && !p.called && ps.last != nil && outside {
+	learns := p.fact.Following && !p.called && ps.last != nil && outside
+	if !learns {
+		k = electable
+	}
+	switch {
+	case outside && !p.passed && p.probes > maxProbes:
+		return k | unreachable
+	case outside && !p.passed:
+		return k | applicant
+	case learns:
 		return learner
 	}
-	k = available
+	k |= available
 	if p.pinging {
 		k |= pinged
 	}
@@ -219,6 +233,7 @@ func (ps *peers) learn(f Fact) {
 	if p.gone && p.lostSilent {
 		ps.allowMoreTime(p)
 	}
+	ps.onAddress(p, f.Addr)
 	p.fact, p.gone, p.pinging, p.reporter = f, false, false, Node{}
 	ps.update(p)
 	if f.Trajectory != ps.self.Trajectory && !p.reported {
@@ -274,6 +289,10 @@ func (ps *peers) enterView(v *View) {
 			ps.allowMoreTime(p)
 		}
 		p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
+		p.trial = trial{}
+	}
+	for _, p := range ps.byNode {
+		p.passed, p.due = false, time.Time{} // the nodes that it has to reach have changed
 	}
 	ps.updateAll()
 	ps.links.forgetOld()
@@ -318,7 +337,8 @@ const (
 )
 
 func (ps *peers) markDead(p *peer) {
-	p.gone, p.pinging, p.diedAt = true, false, ps.now
+	p.gone, p.pinging, p.diedAt, p.echoed = true, false, ps.now, time.Time{}
+	p.revoke()
 	ps.dead = append(ps.dead, deadPeer{p, ps.now})
 	ps.update(p)
 	ps.forgetDead()

@@ -85,7 +85,7 @@ func (m *Machine) OnStandby() bool { return m.self.Standby && m.phase == idle }
 func (m *Machine) Standbys() []Fact { return m.peers.marked(reserve) }
 
 // Joining reports whether other nodes are about to join a view.
-func (m *Machine) Joining() bool { return m.peers.count(joining|learner) > 0 }
+func (m *Machine) Joining() bool { return m.peers.count(joining|learner|applicant) > 0 }
 
 // StandsBy reports whether another node has announced its standby.
 func (m *Machine) StandsBy(n Node) bool {

@@ -12,6 +12,8 @@ import (
 var remedies = []struct{ wait, remedy string }{
 	{"(min_nodes)", "start more nodes, or restart the remaining ones with --min-nodes 1; the model is the same"},
 	{"gRPC port is unreachable", "open that port, or stop that node"},
+	{"to be reachable", "open the ports of those nodes, or stop one of them"},
+	{"admission: ", "let the other nodes connect to that address, or set --advertise to one that they can reach"},
 	{"belongs to another run", "stop that node, or open its gRPC port"},
 	{"data: ", "start a node that has the data"},
 }
