@@ -38,13 +38,14 @@ type Config struct {
 	Bind string
 
 	// Advertise is the address at which other nodes reach this node, "ip:port" or "ip"; set it behind NAT. The default is the
-	// address of Bind or, if that is a wildcard address, the local address of the first connection with another node; see
+	// address of Bind or, if that is a wildcard address, the address of this machine on the network of the other nodes; see
 	// Reached.
 	Advertise string
 
-	// Reached is called on the first contact with another node if AdvertiseIP could only guess this node's address. It receives
-	// the actual address, and returns the Addr to use in this node's facts from then on. It is called before the first event,
-	// from any goroutine. If it is nil, facts are announced unchanged.
+	// Reached is called on the first contact with another node if AdvertiseIP could only guess this node's address. It is called
+	// again if the machine loses that address, or if a node makes contact on another network while no live node is on the present one.
+	// It receives the address, and returns the Addr to use in this node's facts from then on. It is first called before the first
+	// event, from any goroutine. If it is nil, facts are announced unchanged.
 	Reached func(ip netip.Addr) (server string)
 
 	Secret   []byte   // of any length; its SHA-256 is the AES-256-GCM key of gossip. Empty: no encryption

@@ -29,6 +29,8 @@ type search struct {
 	started time.Time
 	rand    *rand.Rand    // jitter, drawn from the incarnation
 	met     chan struct{} // receives when another node has found this one
+	moved   chan struct{} // receives when the address of this node has changed
+	backoff time.Duration // the next pause of a node that is alone
 
 	mu      sync.Mutex
 	joined  bool          // another node was found, or there are no seeds
@@ -41,6 +43,8 @@ func newSearch(cfg Config, seeds []seed, p *peers) *search {
 		cfg: cfg, seeds: seeds, peers: p, started: time.Now(),
 		rand:    rand.New(rand.NewPCG(cfg.Incarnation, 0)),
 		met:     make(chan struct{}, 1),
+		moved:   make(chan struct{}, 1),
+		backoff: firstRetry,
 		joined:  len(seeds) == 0,
 		changed: make(chan struct{}),
 	}
@@ -48,18 +52,17 @@ func newSearch(cfg Config, seeds []seed, p *peers) *search {
 
 // run searches until ctx ends: often while the node is alone, else every RejoinEvery.
 func (s *search) run(ctx context.Context) {
-	backoff := firstRetry
 	for {
 		s.round(ctx)
 		pause := s.cfg.RejoinEvery + time.Duration(s.rand.Int64N(int64(s.cfg.RejoinEvery)))
 		if live, _ := s.peers.count(); live == 0 && len(s.seeds) > 0 {
-			pause = min(pause, backoff)
-			backoff *= 2
+			pause = min(pause, s.backoff)
+			s.backoff = 2 * pause
 			if joined, _, _ := s.state(); !joined {
 				pause = min(pause, lastRetry)
 			}
 		} else {
-			backoff = firstRetry
+			s.backoff = firstRetry
 		}
 		if !s.pause(ctx, pause) {
 			return
@@ -67,7 +70,7 @@ func (s *search) run(ctx context.Context) {
 	}
 }
 
-// pause waits for d, and notes whether another node finds this one meanwhile. It reports whether ctx is still active.
+// pause waits for d or a change of the address, and notes whether another node finds this one meanwhile. It reports whether ctx is still active.
 func (s *search) pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -75,6 +78,9 @@ func (s *search) pause(ctx context.Context, d time.Duration) bool {
 		select {
 		case <-t.C:
 			return ctx.Err() == nil
+		case <-s.moved:
+			s.backoff = firstRetry
+			return true
 		case <-s.met:
 			if joined, _, _ := s.state(); !joined {
 				s.record(true, nil)

@@ -59,6 +59,13 @@ func (m *mailbox) put(now Kind, fact view.Fact) bool {
 	return true
 }
 
+// factOf returns the newest fact that was put for a node.
+func (m *mailbox) factOf(n view.Node) view.Fact {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rows[n].fact
+}
+
 // settled returns a channel that is closed once the reader has handled everything that was put before.
 func (m *mailbox) settled() <-chan struct{} {
 	m.mu.Lock()

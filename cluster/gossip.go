@@ -116,51 +116,43 @@ func (g *Gossip) open(bind, advertise netip.AddrPort) (err error) {
 	}
 	at := netip.AddrPortFrom(advertise.Addr(), port)
 	g.addr.Store(&at)
-	g.net.serve()
-	if g.cfg.Advertise == "" && bind.Addr().IsUnspecified() {
-		return nil // the first contact determines the address
-	}
-	if err = g.begin(at); err != nil {
+	if g.floats() { // the first contact determines the address
+		g.tasks.Go(g.watchAddress)
+	} else if err = g.begin(at); err != nil {
 		g.stop()
-		return errors.Join(err, g.net.Shutdown())
+		return errors.Join(err, g.net.stop())
 	}
+	g.net.serve()
 	return nil
 }
 
-// reachedAt starts memberlist, if it does not run yet, under the address of this machine's end of a connection to another node.
-// A connection within the machine doesn't show which address other machines use.
-func (g *Gossip) reachedAt(local net.Addr) error {
-	at := *g.addr.Load()
-	if ip, ok := reachable(local); ok {
-		at = netip.AddrPortFrom(ip, at.Port())
-	}
-	return g.begin(at)
-}
-
-// begin starts memberlist under an address, if it does not run yet. memberlist can't change its address later.
+// begin starts memberlist under an address, in place of the instance that runs. The caller holds starting, or is Start.
 func (g *Gossip) begin(at netip.AddrPort) error {
-	g.starting.Lock()
-	defer g.starting.Unlock()
-	switch {
-	case g.list.Load() != nil:
-		return nil
-	case g.ctx.Err() != nil:
+	if g.ctx.Err() != nil {
 		return errClosed
 	}
-	guessed := *g.addr.Load()
-	g.addr.Store(&at)
-	if g.cfg.Reached != nil && g.cfg.Advertise == "" && g.net.bound.Addr().IsUnspecified() {
+	old, was := g.list.Load(), *g.addr.Swap(&at)
+	if old != nil {
+		if err := old.Shutdown(); err != nil {
+			return fmt.Errorf("cluster: end gossip at %s: %w", was, err)
+		}
+		g.forgetPeers()
+		g.cfg.Log.Info(fmt.Sprintf("the address of this node has changed from %s to %s", was.Addr(), at.Addr()))
+	} else if at != was {
+		g.cfg.Log.Info("other nodes reach this node at a different address than the auto-detected one", "gossip", at, "not", was)
+	}
+	if g.cfg.Reached != nil && g.floats() {
 		g.moveServer(g.cfg.Reached(at.Addr()))
 	}
 	list, err := memberlist.Create(g.settings(at))
 	if err != nil {
 		return fmt.Errorf("cluster: start gossip on %s: %w", g.net.bound, err)
 	}
-	if at != guessed {
-		g.cfg.Log.Info("other nodes reach this node at a different address than the auto-detected one", "gossip", at, "not", guessed)
+	if g.list.Store(list); old == nil {
+		close(g.net.started)
+	} else {
+		wake(g.search.moved)
 	}
-	g.list.Store(list)
-	close(g.net.started)
 	return nil
 }
 
@@ -180,6 +172,7 @@ func (g *Gossip) settings(at netip.AddrPort) *memberlist.Config {
 	c.ProbeInterval, c.ProbeTimeout = g.cfg.ProbeInterval, g.cfg.ProbeTimeout
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = g.cfg.SuspicionMult, 2
 	c.GossipInterval, c.GossipToTheDeadTime = g.cfg.GossipInterval, g.cfg.GhostFor
+	c.DeadNodeReclaimTime = time.Nanosecond // a failed node may return at another address
 	c.TCPTimeout = g.cfg.StreamTimeout
 	c.PushPullInterval = 15 * time.Second
 	c.EnableCompression = false // a fact is mostly a hash
@@ -205,8 +198,7 @@ func keyring(secrets [][]byte) *memberlist.Keyring {
 	return ring
 }
 
-// Addr returns the gossip address at which other nodes reach this node, "ip:port". It may change once, before the first event:
-// see Config.Reached.
+// Addr returns the gossip address at which other nodes reach this node, "ip:port". It may change: see Config.Reached.
 func (g *Gossip) Addr() string { return g.addr.Load().String() }
 
 // Joined waits until another node was found, or returns at once if there are no seeds. When it returns nil, emit has handled
@@ -358,7 +350,9 @@ func (g *Gossip) isSelf(addr netip.AddrPort) bool {
 func (g *Gossip) Leave(ctx context.Context) error {
 	g.stopWork()
 	done := make(chan error, 1)
-	list := g.list.Load()
+	g.starting.Lock()
+	list := g.list.Load() // it is not replaced any more, as work has ended
+	g.starting.Unlock()
 	g.exit.Lock()
 	if g.closed || g.left || list == nil {
 		g.exit.Unlock()
@@ -409,14 +403,14 @@ func (g *Gossip) Close() {
 	})
 }
 
-// shutdown stops memberlist, or the listeners that waited for its start.
+// shutdown stops the listeners and memberlist.
 func (g *Gossip) shutdown() error {
 	defer g.net.relays.Wait()
 	g.starting.Lock()
 	list := g.list.Load() // it does not start any more, as ctx has ended
 	g.starting.Unlock()
 	if list == nil {
-		return g.net.Shutdown()
+		return g.net.stop()
 	}
-	return list.Shutdown()
+	return errors.Join(g.net.stop(), list.Shutdown())
 }

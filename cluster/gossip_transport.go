@@ -33,7 +33,6 @@ type transport struct {
 	packets  chan *memberlist.Packet // likewise
 	started  chan struct{}           // closed when memberlist runs
 	down     chan struct{}           // closed when the listeners have ended
-	ended    sync.Once
 	relays   sync.WaitGroup
 	label    string // of this node
 	gate     *gate.Gate
@@ -183,13 +182,13 @@ func (t *transport) pass(conn net.Conn) {
 	}
 }
 
-// Shutdown stops listening. The relays end soon after.
-func (t *transport) Shutdown() (err error) {
-	t.ended.Do(func() {
-		close(t.down)
-		err = t.close()
-	})
-	return err
+// Shutdown is called at the end of an instance of memberlist. The sockets stay open for the next one.
+func (t *transport) Shutdown() error { return nil }
+
+// stop stops listening. It is called once, and the relays end soon after.
+func (t *transport) stop() error {
+	close(t.down)
+	return t.close()
 }
 
 // lost reports whether everything sent to addr is to be dropped.

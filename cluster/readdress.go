@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// A node that listens on all interfaces, and has no Config.Advertise, takes the address that its peers need. Its first contact with
+// another node replaces the guess of Config.AdvertiseIP. Later it moves if
+//
+//   - a node contacts it on another network, and no live node is on the present one, or
+//   - its machine loses the address, as a laptop may while it sleeps.
+//
+// memberlist can't change its address, so a move replaces it by a new instance on the same sockets.
+
+// floats reports whether the address of this node may change.
+func (g *Gossip) floats() bool { return g.cfg.Advertise == "" && g.net.bound.Addr().IsUnspecified() }
+
+// reachedAt is called with this machine's end of a connection to another node. When it returns nil, memberlist runs. A connection within
+// the machine doesn't show which address other machines use.
+func (g *Gossip) reachedAt(local net.Addr) error {
+	g.starting.Lock()
+	defer g.starting.Unlock()
+	at, runs := *g.addr.Load(), g.list.Load() != nil
+	ip, ok := reachable(local)
+	switch {
+	case ok && ip != at.Addr() && g.floats() && g.work.Err() == nil && !g.hasPeerOn(at.Addr()):
+		return g.begin(netip.AddrPortFrom(ip, at.Port()))
+	case !runs:
+		return g.begin(at)
+	}
+	return nil
+}
+
+// hasPeerOn reports whether packets to a live node are sent from this address.
+func (g *Gossip) hasPeerOn(ip netip.Addr) bool {
+	return slices.ContainsFunc(g.Others(), func(peer string) bool {
+		source, ok := route(peer)
+		return ok && source == ip
+	})
+}
+
+// watchInterval is the time between two checks that the machine still has the address.
+const watchInterval = time.Second
+
+// watchAddress replaces an address that the machine has lost, as soon as there is a route to a node that is or was known.
+func (g *Gossip) watchAddress() {
+	for sleep(g.work, watchInterval) {
+		at := *g.addr.Load()
+		if g.list.Load() == nil || slices.Contains(localAddrs(), at.Addr()) {
+			continue
+		}
+		for _, peer := range g.peers.known() {
+			if ip, ok := route(peer.String()); ok {
+				g.move(at, netip.AddrPortFrom(ip, at.Port()))
+				break
+			}
+		}
+	}
+}
+
+// move changes the address, unless it has changed meanwhile or the node is leaving.
+func (g *Gossip) move(from, to netip.AddrPort) {
+	g.starting.Lock()
+	defer g.starting.Unlock()
+	if from == to || from != *g.addr.Load() || g.work.Err() != nil {
+		return
+	}
+	if err := g.begin(to); err != nil {
+		g.cfg.Log.Warn("cannot change the address of this node", "err", err)
+	}
+}
+
+// forgetPeers follows the end of an instance of memberlist. The next one has to find the nodes again.
+func (g *Gossip) forgetPeers() {
+	for n := range g.peers.all() {
+		g.mail.put(Failed, g.mail.factOf(n))
+		g.peers.failed(time.Now(), n)
+	}
+}
