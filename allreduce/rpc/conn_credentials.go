@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -135,6 +136,16 @@ func infoOf(ctx context.Context) connInfo {
 		}
 	}
 	panic("rpc: the stream has no connection")
+}
+
+// CallerIP returns the source address of the call that a handler serves. It is invalid for a call over a Unix socket.
+func CallerIP(ctx context.Context) netip.Addr {
+	if from, ok := grpcpeer.FromContext(ctx); ok {
+		if at, ok := from.Addr.(*net.TCPAddr); ok {
+			return at.AddrPort().Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
 }
 
 // acceptCredentials are credentials that close new connections when the server stops. gRPC would wait for their handshake.

@@ -24,6 +24,8 @@ type Payload struct {
 var (
 	// Invitation is an agent.Invitation as JSON.
 	Invitation = Payload{"invitation", 64 << 20, 3 * time.Second}
+	// Callback makes the node connect to the addresses in the rest of the name, and describes the outcome as JSON.
+	Callback = Payload{"callback/", 1 << 16, 5 * time.Second}
 	// Copied is empty. It exists once a node that has joined by invitation has copied all data.
 	Copied = Payload{"data-copied", 1, 3 * time.Second}
 	// Start is the initial state of a fork, as a checkpoint blob.
@@ -40,7 +42,7 @@ var (
 
 // Of returns the payload that a request names and, if that is a directory, the rest of the name.
 func Of(name string) (p Payload, rest string) {
-	for _, p := range []Payload{Invitation, Copied, Start, Features, History, Checkpoints} {
+	for _, p := range []Payload{Invitation, Callback, Copied, Start, Features, History, Checkpoints} {
 		if rest, ok := strings.CutPrefix(name, p.Name); ok && (rest == "" || strings.HasSuffix(p.Name, "/")) {
 			return p, rest
 		}

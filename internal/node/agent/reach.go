@@ -1,0 +1,166 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Admission (package view) protects the run from a node that cannot be called, but only once that node has its data. So before a node
+// copies anything, it asks the members to call it back, and tells its user what is in the way.
+
+// callback is the answer to such a request.
+type callback struct {
+	Seen    netip.Addr // source address of the request; invalid within a machine
+	Failed  string     // the address that did not answer; "" if both did
+	Reason  string     // why
+	Members []string   // gRPC addresses of the other members, at most allreduce.MaxMesh
+}
+
+// callbackTimeout is the time in which a node must answer a callback.
+const callbackTimeout = 2 * time.Second
+
+// callBack connects to the two ports of a node that is starting. request is "GRPC GOSSIP".
+func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
+	grpc, gossip, ok := strings.Cut(request, " ")
+	if !ok {
+		return nil, errors.New("malformed callback request")
+	}
+	c := callback{Seen: rpc.CallerIP(ctx)}
+	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
+	defer cancel()
+	if _, err := s.agent.client.Ping(ctx, grpc, 0); err == nil { // it would answer errStarting
+		c.Failed, c.Reason = grpc, "another node has that address"
+	} else if wire.KindOf(err) != wire.Rejected {
+		c.Failed, c.Reason = grpc, connectReason(err)
+	} else if conn, err := new(net.Dialer).DialContext(ctx, "tcp", gossip); err != nil {
+		c.Failed, c.Reason = gossip, connectReason(err)
+	} else {
+		_ = conn.Close() // nothing was written
+	}
+	if status := s.status.Load(); status != nil {
+		for _, m := range status.Members[:min(len(status.Members), allreduce.MaxMesh)] {
+			if !m.Self {
+				c.Members = append(c.Members, m.Addr)
+			}
+		}
+	}
+	return json.Marshal(c)
+}
+
+// connectReason returns the end of an error such as "dial tcp 10.0.0.1:7947: connect: connection refused".
+func connectReason(err error) string {
+	if wire.KindOf(err) == wire.Timeout || errors.Is(err, context.DeadlineExceeded) {
+		return "no answer"
+	}
+	parts := strings.Split(err.Error(), ": ")
+	return parts[len(parts)-1]
+}
+
+// reachCheck repeats the callbacks of a node that is looking for data, less and less often. The zero value is ready.
+type reachCheck struct {
+	failures int    // in a row
+	reported string // the last obstacle that was reported
+}
+
+// delays reports whether something keeps this node and the members from calling each other, and pauses if so. found is a node of the run
+// that has answered, or nil.
+func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) bool {
+	if all := a.peers.training(); found == nil && len(all) > 0 {
+		found = &all[0]
+	}
+	obstacle := ""
+	if found != nil {
+		obstacle = a.findObstacle(ctx, found.Addr)
+	}
+	if obstacle == "" || ctx.Err() != nil {
+		*r = reachCheck{}
+		return false
+	}
+	if r.failures++; r.failures > 1 && obstacle != r.reported { // once may be a member that has just failed
+		r.reported = obstacle
+		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: "cannot join: " + obstacle + ". This node keeps trying"})
+	}
+	a.server.status.Store(&report.Status{
+		Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
+		Progress: report.Progress{Node: a.self.ID, Waiting: "admission: " + obstacle},
+	})
+	notify.Wait(ctx, nil, min(time.Duration(r.failures)*time.Second/2, 30*time.Second))
+	return true
+}
+
+// findObstacle requests a callback from the node at addr and from the other members. It describes the first that fails, or returns "".
+func (a *agent) findObstacle(ctx context.Context, addr string) string {
+	members, obstacle := a.requestCallback(ctx, addr)
+	if obstacle != "" {
+		return obstacle
+	}
+	obstacles := make([]string, len(members))
+	var calls sync.WaitGroup
+	for i, addr := range members {
+		calls.Go(func() { _, obstacles[i] = a.requestCallback(ctx, addr) })
+	}
+	calls.Wait()
+	return cmp.Or(obstacles...)
+}
+
+// requestCallback returns the members that the node at addr names, or what is in the way between it and this one.
+func (a *agent) requestCallback(ctx context.Context, addr string) (members []string, obstacle string) {
+	grpc, gossip := a.advertisedAddr(), a.gossip.Addr()
+	var c callback
+	answer, err := pull.Callback.Join(grpc+" "+gossip).Get(ctx, a.client, addr, 0, 0)
+	if err == nil {
+		err = json.Unmarshal(answer, &c)
+	}
+	switch kind := wire.KindOf(err); {
+	case kind == wire.Timeout, kind == wire.Unreachable:
+		return nil, fmt.Sprintf("this machine cannot reach the node that is announced at %s (%s). That address is probably on another network, or a firewall "+
+			"blocks it. Open the port there, route between the networks, or start that node with --advertise and an address that all machines reach", addr, connectReason(err))
+	case err != nil: // it is starting or exiting, so the network is not the cause
+		a.log.Debug("a node did not call back", "addr", addr, "error", err)
+	case c.Failed != "":
+		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, runtime.GOOS))
+	}
+	return c.Members, ""
+}
+
+// likelyCause returns the likely cause of a failed callback, and its remedy on an operating system.
+func likelyCause(c callback, grpc, gossip, system string) string {
+	if at, err := netip.ParseAddrPort(c.Failed); err == nil && c.Seen.IsValid() && c.Seen != at.Addr() {
+		if samehost.IsLocal(c.Seen) {
+			return fmt.Sprintf("That address is probably on another network: add --advertise %s", c.Seen)
+		}
+		return fmt.Sprintf("This machine is behind NAT: its calls arrive from %s. Connect the machines with a VPN such as WireGuard or Tailscale; "+
+			"in a container or virtual machine, use the network of the host", c.Seen)
+	}
+	port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+	text := fmt.Sprintf("A firewall probably blocks incoming connections. Allow the ports %s (TCP and UDP) and %s (TCP)", port(gossip), port(grpc))
+	program, err := os.Executable()
+	switch {
+	case system == "linux":
+		text += fmt.Sprintf(", with 'sudo ufw allow %s && sudo ufw allow %s/tcp' or 'sudo firewall-cmd --add-port={%[1]s/tcp,%[1]s/udp,%[2]s/tcp}'", port(gossip), port(grpc))
+	case system == "darwin":
+		text += ", or allow dlnode in System Settings > Network > Firewall > Options"
+	case system == "windows" && err == nil:
+		text += `, or run as administrator: netsh advfirewall firewall add rule name=dlnode dir=in action=allow program="` + program + `"`
+	}
+	return text
+}
