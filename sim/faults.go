@@ -222,6 +222,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 		o.withStandby()
 	}
 	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
+	o.sometimesSlow()
 	return o
 }
 

@@ -27,7 +27,7 @@ type Invitation struct {
 	Label  string // of the cluster
 	Nodes  int    // as in cluster.Config
 
-	EverySteps, Keep, Replicas, MinNodes int // as in job.Running
+	EverySteps, EveryMinutes, Keep, Replicas, MinNodes int // as in job.Running
 }
 
 // AskToJoin requests the Invitation of the node whose gRPC server is at addr.
@@ -63,7 +63,8 @@ func (s *server) firstInvitation() Invitation {
 	a, j := s.agent, s.agent.task.Job
 	return Invitation{
 		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label, Nodes: a.expectedNodes(),
-		EverySteps: j.Checkpoint.EverySteps, Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
+		EverySteps: j.Checkpoint.EverySteps, EveryMinutes: j.Checkpoint.EveryMinutes,
+		Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
 	}
 }
 
