@@ -330,10 +330,9 @@ func (g *Gossip) join(addr netip.AddrPort) error {
 		if err != nil {
 			return err
 		}
-		if err := g.reachedAt(conn.LocalAddr()); err != nil {
-			return errors.Join(err, conn.Close())
+		if err := errors.Join(g.reachedAt(conn.LocalAddr()), conn.Close()); err != nil {
+			return err
 		}
-		g.net.keep(addr.String(), conn)
 	}
 	_, err := g.list.Load().Join([]string{addr.String()})
 	return err

@@ -37,9 +37,6 @@ type transport struct {
 	label    string // of this node
 	gate     *gate.Gate
 	rejected *gate.Log
-
-	mu    sync.Mutex
-	ready map[string]net.Conn // opened before memberlist asks for them, by address
 }
 
 // listen opens the sockets.
@@ -51,7 +48,7 @@ func listen(ctx context.Context, cfg Config, at netip.AddrPort, log *logBridge, 
 	return &transport{
 		sockets: s, ctx: ctx, cut: cfg.Cut, log: cfg.Log, contact: contact,
 		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), started: make(chan struct{}), down: make(chan struct{}),
-		ready: map[string]net.Conn{}, label: wireLabel(cfg.Label), gate: gate.NewGate(), rejected: log.rejected,
+		label: wireLabel(cfg.Label), gate: gate.NewGate(), rejected: log.rejected,
 	}, nil
 }
 
@@ -219,9 +216,6 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 }
 
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if conn := t.take(to.Addr); conn != nil {
-		return conn, nil
-	}
 	if t.lost(to.Addr) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ETIMEDOUT}
 	}
@@ -231,21 +225,6 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 		return nil, err
 	}
 	return &stream{Conn: conn, release: context.AfterFunc(t.ctx, func() { _ = conn.Close() })}, nil
-}
-
-// keep stores a connection for the next DialAddressTimeout.
-func (t *transport) keep(addr string, conn net.Conn) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.ready[addr] = conn
-}
-
-func (t *transport) take(addr string) net.Conn {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	conn := t.ready[addr]
-	delete(t.ready, addr)
-	return conn
 }
 
 // stream is a connection that ends with a context.

@@ -116,17 +116,6 @@ func (p *peers) all() map[view.Node]netip.AddrPort {
 	return maps.Clone(p.live)
 }
 
-// known returns the addresses of the live nodes, and then those of the lost ones.
-func (p *peers) known() []netip.AddrPort {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	addrs := slices.Collect(maps.Values(p.live))
-	for _, l := range p.lost {
-		addrs = append(addrs, l.addr)
-	}
-	return addrs
-}
-
 // count returns the numbers of live and of lost nodes.
 func (p *peers) count() (live, lost int) {
 	p.mu.Lock()

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -42,34 +43,21 @@ func (g *Gossip) hasPeerOn(ip netip.Addr) bool {
 	})
 }
 
-// watchInterval is the time between two checks that the machine still has the address.
-const watchInterval = time.Second
-
-// watchAddress replaces an address that the machine has lost, as soon as there is a route to a node that is or was known.
+// watchAddress checks every second that the machine still has the address. If not, the node moves to the network of a live or lost
+// node, as soon as there is a route to one.
 func (g *Gossip) watchAddress() {
-	for sleep(g.work, watchInterval) {
-		at := *g.addr.Load()
-		if g.list.Load() == nil || slices.Contains(localAddrs(), at.Addr()) {
+	for sleep(g.work, time.Second) {
+		if slices.Contains(localAddrs(), g.addr.Load().Addr()) {
 			continue
 		}
-		for _, peer := range g.peers.known() {
+		for _, peer := range slices.AppendSeq(g.peers.search(time.Now(), g.cfg.LostFor, maxLost), maps.Values(g.peers.all())) {
 			if ip, ok := route(peer.String()); ok {
-				g.move(at, netip.AddrPortFrom(ip, at.Port()))
+				if err := g.reachedAt(&net.TCPAddr{IP: ip.AsSlice()}); err != nil {
+					g.cfg.Log.Warn("cannot change the address of this node", "err", err)
+				}
 				break
 			}
 		}
-	}
-}
-
-// move changes the address, unless it has changed meanwhile or the node is leaving.
-func (g *Gossip) move(from, to netip.AddrPort) {
-	g.starting.Lock()
-	defer g.starting.Unlock()
-	if from == to || from != *g.addr.Load() || g.work.Err() != nil {
-		return
-	}
-	if err := g.begin(to); err != nil {
-		g.cfg.Log.Warn("cannot change the address of this node", "err", err)
 	}
 }
 

@@ -243,6 +243,7 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	overtaken := slices.ContainsFunc(k.c.processes, func(q *process) bool {
 		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && q.node().String() == note.Blame
 	})
+	overtaken = overtaken || strings.HasSuffix(note.Reason, "starts from a later state") // it had begun without the others
 	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
 	}

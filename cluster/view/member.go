@@ -13,9 +13,9 @@ type member struct {
 
 	state StateVersion // valid while idle; it does not change between an acknowledgement and the start of that view
 
-	accepted    *View     // acknowledged, or held until the group has ended; nil again when that view starts or is dropped
-	ackSent     time.Time // when accepted was last acknowledged
-	groupBroken bool      // accepted omits a member of the running group that does not leave: the group must have broken
+	accepted *View     // acknowledged, or held until the group has ended; nil again when that view starts or is dropped
+	ackSent  time.Time // when accepted was last acknowledged
+	abandon  string    // why the running group does not finish a long step before accepted starts; "" if it does
 
 	waiting    time.Time // since when this node waits for a proposal or, while it has accepted one, for the start
 	helloSent  time.Time // when it last asked the coordinator for a view
@@ -238,7 +238,14 @@ func (m *member) rejoin(generation uint64) {
 func (m *member) accept(v *View) {
 	m.generation, m.generationName, m.accepted = v.Generation, v.Name(), v
 	m.restartWait()
-	m.groupBroken = m.phase != idle && m.losesMember(v)
+	m.abandon = ""
+	switch p := m.peers.byNode[v.Proposer]; {
+	case m.phase == idle:
+	case m.losesMember(v): // the group must have broken
+		m.abandon = "excludes a member of this group"
+	case m.last.Rank(v.Proposer) < 0 && p.fact.Transition > m.self.Transition: // the others would wait for a step that they have
+		m.abandon = "starts from a later state"
+	}
 	m.endGroup("another view was accepted")
 	if m.phase == idle {
 		m.acknowledge()
@@ -288,9 +295,9 @@ func (m *member) awaitStart() (gone bool) {
 	}
 	waited := m.since(m.waiting)
 	if m.phase != idle {
-		if m.groupBroken && waited >= 2*m.cfg.Retry { // news of the break may still be on its way from neighbour to neighbour
-			m.groupBroken = false
-			m.halt(Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d excludes a member of this group", m.accepted.Generation)})
+		if m.abandon != "" && waited >= 2*m.cfg.Retry { // news of the break may still be on its way from neighbour to neighbour
+			m.halt(Cause{By: m.accepted.Proposer, Reason: fmt.Sprintf("generation %d %s", m.accepted.Generation, m.abandon)})
+			m.abandon = ""
 		}
 		return false
 	}
@@ -329,7 +336,7 @@ func (m *member) install(s Start) {
 	m.peers.enterView(v)
 	m.phase, m.accepted = running, nil
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
-	m.waitingFor, m.lost, m.reportLoss, m.groupBroken = "", Node{}, false, false
+	m.waitingFor, m.lost, m.reportLoss = "", Node{}, false
 	if entered {
 		m.announce()
 	} else {

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -11,9 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // The ports of a node that other machines join.
@@ -33,23 +29,6 @@ func nodeAddress(text string) (string, error) {
 		return "", usage("%q is not an address (want a host or host:port, such as 10.0.0.1 or 10.0.0.1:%s)", text, grpcPort)
 	}
 	return net.JoinHostPort(host, port), nil
-}
-
-// isOtherProtocol reports whether a call failed because the other end accepted the connection and closed it, as a gossip port does.
-func isOtherProtocol(err error) bool {
-	call, ok := errors.AsType[*wire.Error](err)
-	return ok && call.Kind == wire.Unreachable && !strings.HasPrefix(call.Message, "dial ")
-}
-
-// besideGossip returns the address of the default gRPC port, if addr has the default gossip port and a node answers beside it.
-func besideGossip(ctx context.Context, client *rpc.Client, addr string) (grpc string, ok bool) {
-	host, ok := strings.CutSuffix(addr, ":"+gossipPort)
-	if !ok {
-		return "", false
-	}
-	grpc = host + ":" + grpcPort
-	_, err := client.Ping(ctx, grpc, 0)
-	return grpc, wire.KindOf(err) != wire.Unreachable && wire.KindOf(err) != wire.Timeout
 }
 
 // bindHost returns the host of --bind; "" is all interfaces.

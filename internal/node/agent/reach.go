@@ -77,8 +77,8 @@ func connectReason(err error) string {
 
 // reachCheck repeats the callbacks of a node that is looking for data, less and less often. The zero value is ready.
 type reachCheck struct {
-	failures int    // in a row
-	reported string // the last obstacle that was reported
+	since    time.Time // when the first of the checks began that have failed in a row
+	reported string    // the last obstacle that was reported
 }
 
 // delays reports whether something keeps this node and the members from calling each other, and pauses if so. found is a node of the run
@@ -88,6 +88,7 @@ func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) boo
 		found = &all[0]
 	}
 	obstacle := ""
+	r.since = cmp.Or(r.since, time.Now())
 	if found != nil {
 		obstacle = a.findObstacle(ctx, found.Addr)
 	}
@@ -95,7 +96,7 @@ func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) boo
 		*r = reachCheck{}
 		return false
 	}
-	if r.failures++; r.failures > 1 && obstacle != r.reported { // once may be a member that has just failed
+	if time.Since(r.since) >= callbackTimeout && obstacle != r.reported { // until then, it may be a member that has just failed
 		r.reported = obstacle
 		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: "cannot join: " + obstacle + ". This node keeps trying"})
 	}
@@ -103,7 +104,7 @@ func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) boo
 		Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
 		Progress: report.Progress{Node: a.self.ID, Waiting: "admission: " + obstacle},
 	})
-	notify.Wait(ctx, nil, min(time.Duration(r.failures)*time.Second/2, 30*time.Second))
+	notify.Wait(ctx, nil, min(searchInterval+time.Since(r.since)/4, 30*time.Second))
 	return true
 }
 
