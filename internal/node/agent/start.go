@@ -109,7 +109,7 @@ func (a *agent) start(s *step.State) error {
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: a.cfg.Expect, ExpectFor: a.cfg.ExpectFor,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
-		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store,
+		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host.Pong(), a.group) // from now on, the server handles calls
@@ -250,6 +250,9 @@ func (a *agent) onGossip(e cluster.Event) {
 		a.peers.up(e.Fact)
 	} else {
 		a.peers.down(e.Fact)
+	}
+	if up && e.Fact.Stopped && e.Fact.ID != a.cfg.Gossip.Name {
+		a.server.stopIfIn(e.Fact.Trajectory)
 	}
 	switch {
 	case e.Fact.Trajectory == ([32]byte{}):

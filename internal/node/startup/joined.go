@@ -35,6 +35,7 @@ func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
 	j := job.Default()
 	j.Maths, j.MinNodes = *maths, max(inv.MinNodes, 1)
 	j.Checkpoint.EverySteps, j.Checkpoint.Keep, j.Checkpoint.Replicas = max(inv.EverySteps, 0), max(inv.Keep, 0), max(inv.Replicas, 1)
+	j.Checkpoint.EveryMinutes = max(inv.EveryMinutes, 0)
 	return j, nil
 }
 
