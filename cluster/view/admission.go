@@ -169,7 +169,10 @@ func (a *admission) report(partial bool) {
 		a.probe = nil
 	}
 	if complete || partial {
-		a.admitted = a.admitted || members
+		if members && !a.admitted {
+			a.admitted = true
+			a.waitFor("")
+		}
 		a.peers.tell(a.prober, Msg{Reached: &r})
 	}
 }

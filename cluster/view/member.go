@@ -75,11 +75,9 @@ func (m *member) awaitProposal() {
 	}
 	if m.self.Following && p.fact.Entry != 0 {
 		m.waiting = m.now // a learner waits for no view yet
-		reason := ""
-		if !m.admitted {
-			reason = "admission: the members have to reach this node at " + m.self.Addr
-		}
-		m.waitFor(reason)
+	}
+	if !m.admitted && m.last == nil && p.fact.Entry != 0 {
+		m.waitFor("admission: the members have to reach this node at " + m.self.Addr)
 	}
 	if m.since(m.waiting) > m.cfg.Patience {
 		m.peers.skip(p, m.cfg.Patience)
@@ -98,8 +96,12 @@ func (m *member) awaitProposal() {
 	}
 }
 
-// onPong skips a coordinator that proposes nothing and does not consider itself the coordinator.
+// onPong skips a coordinator that proposes nothing and does not consider itself the coordinator. One that is training is
+// waited for: it proposes only between two steps, however long they take.
 func (m *member) onPong(n Node, a Pong) {
+	if a.Coordinator == n && m.peers.coordinator() == n && a.Running != (Name{}) && m.accepted == nil {
+		m.restartWait()
+	}
 	if a.Coordinator != n && m.peers.coordinator() == n && m.since(m.waiting) > 3*m.cfg.Retry {
 		m.peers.skip(m.peers.byNode[n], 5*m.cfg.Retry)
 	}
