@@ -12,21 +12,26 @@ import (
 // DotProductAttention is the core of attention, without projections or weights. Each head computes softmax(q·k/√dim)·v. The layer's three
 // inputs are the queries [queries, heads, dim], the keys [keys, groups, dim] and the values [keys, groups, value_dim], and its output has
 // the shape [queries, heads, value_dim]. Consecutive heads share the keys and values of a group. Masked keys receive a weight of zero.
+// In self-attention, a fourth input may add a bias to the scores: see [RelativePositionBias].
 type DotProductAttention struct {
 	Dropout       float64 `yaml:"dropout" json:"dropout"`                 // dropout rate of the attention weights, in [0, 1)
 	UseCausalMask bool    `yaml:"use_causal_mask" json:"use_causal_mask"` // whether to apply a causal mask, so that a timestep cannot attend to later ones
-	Place         `yaml:",inline"`
+	// If set, a timestep attends only to those at a smaller distance (sliding window attention). Time grows with the window, not with
+	// the square of the sequence length.
+	Window int `yaml:"window,later,omitempty" json:"window,omitempty"`
+	Place  `yaml:",inline"`
 }
 
 func (*DotProductAttention) Kind() string { return "dot_product_attention" }
 
 // Validate implements [LayerSpec].
 func (a *DotProductAttention) Validate() error {
-	const want = "three names: query, key and value"
+	const want = "three names: query, key and value, and optionally a position bias"
 	if a.Inputs == "" {
 		return field.Missing("inputs", want)
 	}
-	return errors.Join(checkFraction("dropout", a.Dropout), field.Check(len(a.Inputs.List()) == 3, "inputs", a.Inputs, want))
+	n := len(a.Inputs.List())
+	return errors.Join(checkFraction("dropout", a.Dropout), field.Between("window", a.Window, 0, maxInput), field.Check(n == 3 || n == 4, "inputs", a.Inputs, want))
 }
 
 func (a *DotProductAttention) add(b *builder) error {
@@ -38,8 +43,14 @@ func (a *DotProductAttention) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	// A causal mask compares positions, so two sequences with different masks must both store all their rows.
-	compares := a.UseCausalMask && core.queries != core.keys
+	biased := len(b.sources) > 3
+	if biased {
+		if err := b.checkBias(b.m.stages[b.sources[3]], core); err != nil {
+			return err
+		}
+	}
+	// If positions are compared, two sequences with different masks must both store all their rows.
+	compares := (a.UseCausalMask || a.Window > 0 || biased) && core.queries != core.keys
 	if compares || key.mask != value.mask {
 		b.readsAll(core.keys.slot)
 	}
@@ -72,7 +83,7 @@ func (a *DotProductAttention) core(b *builder, q, k, v []int, queryMask, keyMask
 	case a.UseCausalMask && q[0] > k[0]:
 		return c, fmt.Errorf("use_causal_mask requires at least as many keys as queries, got %d queries and %d keys", q[0], k[0])
 	}
-	c.Attention = kernel.Attention{Heads: q[1], Groups: k[1], Dim: q[2], ValueDim: v[2], Causal: a.UseCausalMask}
+	c.Attention = kernel.Attention{Heads: q[1], Groups: k[1], Dim: q[2], ValueDim: v[2], Causal: a.UseCausalMask, Window: a.Window}
 	c.queries, c.keys = timeAxis{queryMask, q[0]}, timeAxis{keyMask, k[0]}
 	c.cache.sequences, c.cache.steps = b.sequences, b.kept
 	if draw := b.draw(); a.Dropout > 0 {
@@ -103,7 +114,18 @@ func (a *attention) shape() []int { return []int{a.queries.steps, a.Heads, a.Val
 func (a *attention) width() int { return a.Heads * a.ValueDim }
 
 func (a *attention) flops() int64 {
-	return 2 * int64(a.queries.steps) * int64(a.keys.steps) * int64(a.Heads) * int64(a.Dim+a.ValueDim)
+	return 2 * int64(a.queries.steps) * int64(a.within(a.keys.steps)) * int64(a.Heads) * int64(a.Dim+a.ValueDim)
+}
+
+// within returns how many of some keys are in the window of a query.
+func (a *attention) within(keys int) int {
+	switch {
+	case a.Window == 0:
+		return keys
+	case a.Causal:
+		return min(keys, a.Window)
+	}
+	return min(keys, 2*a.Window-1)
 }
 
 // attentionOp is attention with its buffers, wherever its operands are stored.
@@ -134,18 +156,17 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 }
 
 // of returns the span of sample i that a part computes, and its statistics. The items of a part are the head groups of all
-// samples. drop is storage for the result.
-func (a *attention) of(p part, i int, drop *kernel.WeightDrop) (at kernel.Span, stats []float32) {
+// samples.
+func (a *attention) of(p part, i int) (at kernel.Span, stats []float32) {
 	queries, _ := a.queries.stored(p.w, i)
 	keys, _ := a.keys.stored(p.w, i)
 	at = kernel.Span{Queries: queries.len(), Keys: keys.len(), Mask: a.keys.mask(p.w, i), First: max(p.lo-i*a.Groups, 0)}
 	at.Groups = min(p.hi-i*a.Groups, a.Groups) - at.First
 	if a.drop.active {
-		*drop = kernel.WeightDrop{
+		at.Drop = kernel.WeightDrop{
 			Stream: a.drop.streams[i], Threshold: a.drop.threshold, Scale: a.drop.scale,
 			Queries: a.queries.steps, Keys: a.keys.steps, FirstQuery: queries.lo, FirstKey: keys.lo,
 		}
-		at.Drop = drop
 	}
 	return at, a.queries.sample(p.w, a.stats, i, a.Heads*kernel.AttentionStats)
 }
@@ -161,7 +182,19 @@ func (a *attention) rotate(w *Workspace, i int, at kernel.Span, x qkv, reverse b
 }
 
 // qkv holds the operands of attention, or their gradients.
-type qkv struct{ q, k, v vectors }
+type qkv struct {
+	q, k, v vectors
+	bias    []float32 // [n, heads, 2·steps-1], or nil
+}
+
+// biasOf returns the part of sample i in a bias, or in its gradient, for the distances between some keys.
+func (a *attention) biasOf(bias []float32, i, keys int) kernel.Steps {
+	if bias == nil {
+		return kernel.Steps{}
+	}
+	distances := 2*a.keys.steps - 1
+	return kernel.Steps{X: row(bias, i, a.Heads*distances)[a.keys.steps-keys:], Stride: distances}
+}
 
 // vectors is one part of a matrix [rows, stride], from element at of each row on.
 type vectors struct {
@@ -191,7 +224,7 @@ type attentionArgs struct {
 
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
-	cost := kernel.ProductCost(a.queries.rows(w), a.keys.rows(w)/w.n, a.Heads*(a.Dim+a.ValueDim))
+	cost := kernel.ProductCost(a.queries.rows(w), a.within(a.keys.rows(w)/w.n), a.Heads*(a.Dim+a.ValueDim))
 	divide(w, w.scratch.Dynamic(cost), w.n*a.Groups, a, y, nil, do)
 }
 
@@ -202,10 +235,10 @@ func (a *attention) forward(w *Workspace, x qkv) []float32 {
 	}
 	y := w.output(a.queries.rows(w) * a.width())
 	attentionArgs{attention: a, x: x}.divide(w, y, func(a attentionArgs, p part) {
-		var drop kernel.WeightDrop
 		x, y := a.x, vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
-			at, stats := a.of(p, i, &drop)
+			at, stats := a.of(p, i)
+			at.Bias = a.biasOf(x.bias, i, at.Keys)
 			a.rotate(p.w, i, at, x, false)
 			a.Forward(p.s, at, x.q.of(p.w, i), x.k.of(p.w, i), x.v.of(p.w, i), y.of(p.w, i), stats, p.work(a.Room(at.Keys)))
 		}
@@ -215,46 +248,55 @@ func (a *attention) forward(w *Workspace, x qkv) []float32 {
 
 func (a *attention) backward(w *Workspace, dy []float32, x, dx qkv) {
 	attentionArgs{a, x, dx}.divide(w, dy, func(a attentionArgs, p part) {
-		var drop kernel.WeightDrop
 		x, dx, dy := a.x, a.dx, vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
-			at, stats := a.of(p, i, &drop)
+			at, stats := a.of(p, i)
+			at.Bias, at.BiasGrad = a.biasOf(x.bias, i, at.Keys), a.biasOf(dx.bias, i, at.Keys)
 			a.Backward(p.s, at, x.q.of(p.w, i), x.k.of(p.w, i), x.v.of(p.w, i), dy.of(p.w, i), dx.q.of(p.w, i), dx.k.of(p.w, i), dx.v.of(p.w, i), stats, p.work(a.Room(at.Keys)))
 			a.rotate(p.w, i, at, dx, true)
 		}
 	})
 }
 
-// mergedAttention is attention whose queries, keys and values are the outputs of three stages.
+// mergedAttention is attention whose queries, keys, values and bias are the outputs of stages.
 type mergedAttention struct{ attention }
 
 type mergedAttentionOp struct {
 	plan  attention
 	core  attentionOp
-	spare [3][]float32 // for the gradients of sources that other layers take, too; they grow on first use
+	spare [4][]float32 // for the gradients of sources that other layers take, too; they grow on first use
 }
 
 func (a mergedAttention) bind(mem *arena, maxBatch int) mergeOp {
 	return &mergedAttentionOp{plan: a.attention, core: a.bound(mem, maxBatch)}
 }
 
-// separate returns the queries, keys and values of three matrices, or their gradients.
-func (a *attention) separate(q, k, v []float32) qkv {
+// separate returns the queries, keys, values and bias in four matrices, or their gradients.
+func (a *attention) separate(x [4][]float32) qkv {
 	return qkv{
-		vectors{x: q, time: a.queries, stride: a.Heads * a.Dim},
-		vectors{x: k, time: a.keys, stride: a.Groups * a.Dim},
-		vectors{x: v, time: a.keys, stride: a.Groups * a.ValueDim},
+		vectors{x: x[0], time: a.queries, stride: a.Heads * a.Dim},
+		vectors{x: x[1], time: a.keys, stride: a.Groups * a.Dim},
+		vectors{x: x[2], time: a.keys, stride: a.Groups * a.ValueDim},
+		x[3],
 	}
 }
 
+func (a *mergedAttentionOp) operands(sources []*stageOp) qkv {
+	var x [4][]float32
+	for i, s := range sources {
+		x[i] = s.y
+	}
+	return a.plan.separate(x)
+}
+
 func (a *mergedAttentionOp) forward(w *Workspace, sources []*stageOp) []float32 {
-	return a.core.forward(w, a.plan.separate(sources[0].y, sources[1].y, sources[2].y))
+	return a.core.forward(w, a.operands(sources))
 }
 
 // backward writes directly into the gradient of a source, unless that already holds a contribution.
 func (a *mergedAttentionOp) backward(w *Workspace, dy []float32, sources []*stageOp) {
-	var d [3][]float32
-	var adds [3]bool
+	var d [4][]float32
+	var adds [4]bool
 	for i, s := range sources {
 		switch n := len(s.y); {
 		case !s.learns():
@@ -265,7 +307,8 @@ func (a *mergedAttentionOp) backward(w *Workspace, dy []float32, sources []*stag
 			d[i], s.given = s.grad[:n], true
 		}
 	}
-	a.core.backward(w, dy, a.plan.separate(sources[0].y, sources[1].y, sources[2].y), a.plan.separate(d[0], d[1], d[2]))
+	clear(d[3])
+	a.core.backward(w, dy, a.operands(sources), a.plan.separate(d))
 	for i, s := range sources {
 		if adds[i] {
 			s.receive(w, d[i])

@@ -132,7 +132,7 @@ func (a *attention) concatenated(x []float32) qkv {
 	q := vectors{x: x, time: a.queries, stride: values + a.Groups*a.ValueDim}
 	k, v := q, q
 	k.at, v.at = keys, values
-	return qkv{q, k, v}
+	return qkv{q: q, k: k, v: v}
 }
 
 func (a *selfAttentionOp) forward(w *Workspace, x []float32) []float32 {

@@ -10,7 +10,7 @@ import (
 )
 
 // attend is [DotProductAttention] by its textbook.
-func (tw *batchTwin) attend(a *DotProductAttention, query, key, value twinOutput) ([][]float64, []int) {
+func (tw *batchTwin) attend(a *DotProductAttention, query, key, value twinOutput, bias ...twinOutput) ([][]float64, []int) {
 	mask := value.mask
 	if mask == nil {
 		mask = key.mask
@@ -26,7 +26,7 @@ func (tw *batchTwin) attend(a *DotProductAttention, query, key, value twinOutput
 			g := h / (heads / groups)
 			weights, sum := make([]float64, keys), 0.0
 			for j := range keys {
-				if mask != nil && !mask[i][j] || a.UseCausalMask && j > t {
+				if mask != nil && !mask[i][j] || a.UseCausalMask && j > t || a.Window > 0 && max(j-t, t-j) >= a.Window {
 					continue
 				}
 				dot := 0.0
@@ -34,6 +34,9 @@ func (tw *batchTwin) attend(a *DotProductAttention, query, key, value twinOutput
 					dot += q * row64(key.y[i], j*groups+g, dim)[c]
 				}
 				weights[j] = math.Exp(dot / math.Sqrt(float64(dim)))
+				for _, b := range bias {
+					weights[j] *= math.Exp(row64(b.y[i], h, 2*keys-1)[keys-1+j-t])
+				}
 				sum += weights[j]
 			}
 			for j, w := range weights {
@@ -55,6 +58,19 @@ func (tw *batchTwin) project(p *Projection, x [][]float64, shape []int) ([][]flo
 	d.UseBias = p.UseBias
 	y, _ := tw.layer(d, x, []int{shape[0], len(x[0]) / shape[0]})
 	return y, p.shape(shape[0])
+}
+
+// biases looks up the bias of each head and distance. The families' tests compare the buckets with those of transformers.
+func (tw *batchTwin) biases(l *RelativePositionBias, samples, steps int) ([][]float64, []int) {
+	table := tw.cut(l.NumBuckets * l.NumHeads)
+	var y []float64
+	for h := range l.NumHeads {
+		for _, bucket := range l.Buckets(steps) {
+			y = append(y, table[bucket*l.NumHeads+h])
+		}
+	}
+	tw.mask = nil
+	return slices.Repeat([][]float64{y}, samples), []int{l.NumHeads, 2*steps - 1}
 }
 
 // rotated applies rotary embeddings: elements c and dim/2+c of a head are a point in a plane.
@@ -123,9 +139,9 @@ func drawnAttention(t *rapid.T, at int) (layers []LayerSpec) {
 	return append(layers, a)
 }
 
-// drawnComposedBlock draws causal self-attention from primitive layers, with a residual connection for 4 features. Only some draws are
-// fused: others normalize the heads, rotate an output that the attention also takes, or take one output twice.
-func drawnComposedBlock(t *rapid.T) *Block {
+// drawnComposedBlock draws self-attention from primitive layers, with a residual connection for 4 features. Only some draws are
+// fused: others normalize the heads, rotate an output that the attention also takes, take one output twice, or have a bias.
+func drawnComposedBlock(t *rapid.T, decodes bool) *Block {
 	yes := rapid.Bool()
 	var e expansion
 	project := func(name string, heads int) string {
@@ -136,7 +152,7 @@ func drawnComposedBlock(t *rapid.T) *Block {
 	normalizes, rotates := yes.Draw(t, "normalizes"), yes.Draw(t, "rotates")
 	place := func(x string) string {
 		if normalizes {
-			x = e.add(x+"_norm", &RMSNormalization{Epsilon: 0.1, Common: defaultCommon})
+			x = e.add(x+"_norm", &RMSNormalization{Epsilon: 0.1, ZeroCentered: x == "key", Common: defaultCommon})
 		}
 		if rotates {
 			x = e.add(x+"_rotary", &RotaryEmbedding{MaxWavelength: 100})
@@ -148,7 +164,13 @@ func drawnComposedBlock(t *rapid.T) *Block {
 	if yes.Draw(t, "values of their own") {
 		v = project("value", groups)
 	}
-	e.add("attention", &DotProductAttention{UseCausalMask: true, Dropout: rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "dropout")}, q, k, v)
+	inputs := []string{q, k, v}
+	if !decodes && rapid.IntRange(0, 2).Draw(t, "biased") == 0 {
+		inputs = append(inputs, e.add("bias", &RelativePositionBias{NumHeads: 2, NumBuckets: 8, MaxDistance: 4, Common: defaultCommon}, wholeSample))
+	}
+	a := &DotProductAttention{UseCausalMask: decodes || yes.Draw(t, "causal"), Window: rapid.IntRange(0, 3).Draw(t, "window")}
+	a.Dropout = rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "dropout")
+	e.add("attention", a, inputs...)
 	e.add("sum", &Add{}, e.add("output", NewProjection(4)), wholeSample)
 	return NewBlock(e...)
 }

@@ -383,7 +383,11 @@ func (b *builder) reshape(shape ...int) error {
 }
 
 func (b *builder) setShape(shape []int, keepsTime bool) error {
-	width, err := volume(shape)
+	limit := maxInput
+	if len(shape) == 2 {
+		limit = maxSequence
+	}
+	width, err := volumeUpTo(limit, shape)
 	if err != nil {
 		return fmt.Errorf("its output is too large: %w", err)
 	}

@@ -133,7 +133,7 @@ func (a *cachedAttention) forward(w *Workspace, x qkv) []float32 {
 	for i := 0; i < sequences && a.newest >= 0; i++ {
 		copy(row(a.mask, i, a.keys.steps)[w.past:], row(w.masks[a.newest].values, i, w.fresh))
 	}
-	cost := kernel.ProductCost(w.n+transposing*sequences, w.past+w.fresh, a.Heads*(a.Dim+a.ValueDim))
+	cost := kernel.ProductCost(w.n+transposing*sequences, a.within(w.past+w.fresh), a.Heads*(a.Dim+a.ValueDim))
 	divide(w, w.scratch.Dynamic(cost), sequences*a.Groups, call{a, x}, y, nil, func(c call, p part) {
 		for item := p.lo; item < p.hi; item++ {
 			c.attend(p, c.x, item/c.Groups, item%c.Groups)

@@ -25,7 +25,7 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 			layers = append(layers, NewResidual(NewLayerNormalization(), a), NewResidual(NewDense(8, "gelu"), NewDense(e.OutputDim, "linear")))
 		}
 		if yes.Draw(t, "composed") {
-			layers = append(layers, NewDense(4, "tanh"), drawnComposedBlock(t))
+			layers = append(layers, NewDense(4, "tanh"), drawnComposedBlock(t, true))
 		}
 		layers = append(layers, NewDense(vocabulary, "softmax"))
 		whole := append(slices.Clone(layers), NewFlatten()) // as the loss wants it

@@ -84,7 +84,7 @@ func (tw *batchTwin) run(layers []LayerSpec, x [][]float64, shape []int) ([][]fl
 			x, shape = tw.layer(first.layer, x, shape)
 			tw.params = rest
 		} else if a, ok := l.(*DotProductAttention); ok {
-			x, shape = tw.attend(a, sources[0], sources[1], sources[2])
+			x, shape = tw.attend(a, sources[0], sources[1], sources[2], sources[3:]...)
 		} else if c, ok := l.(composite); ok && len(sources) > 1 {
 			x, shape = tw.compose(c, sources)
 		} else if joinsInputs(l) {
@@ -242,6 +242,8 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return placed(x, waves(shape, l.MaxWavelength)), shape
 	case *RMSNormalization:
 		return tw.rms(l, x, in), shape
+	case *RelativePositionBias:
+		return tw.biases(l, len(x), shape[0])
 	case *Projection:
 		return tw.project(l, x, shape)
 	case *RotaryEmbedding:

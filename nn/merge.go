@@ -252,7 +252,7 @@ func combined(how combine, shapes [][]int, padded []timeAxis) (merger, []int, er
 	if err != nil {
 		return nil, nil, err
 	}
-	width, err := volume(shape)
+	width, err := volumeUpTo(maxSequence, shape)
 	return elementwise{operands: ops, width: width, how: how, padded: padded}, shape, err
 }
 

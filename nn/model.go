@@ -71,10 +71,12 @@ type Row struct {
 	Inputs []string // names of its input layers; nil means the previous layer
 }
 
-// Limits on values of one sample and on parameters of one flat vector (8 GiB).
+// Limits on values of one sample and on parameters of one flat vector (8 GiB). A sequence inside a model may be larger, since the logits of
+// a language model are never all in memory.
 const (
-	maxInput  = 1 << 30
-	maxParams = math.MaxInt32
+	maxInput    = 1 << 30
+	maxSequence = 1 << 40
+	maxParams   = math.MaxInt32
 )
 
 // Build checks a spec against the shapes of one sample and its label, and returns the model. An error in a layer is a
@@ -171,11 +173,13 @@ func (m *Model) Metrics() []Metric { return m.metrics }
 func (m *Model) Summary() []Row { return m.rows }
 
 // volume returns the number of values of a shape.
-func volume(shape []int) (int, error) {
+func volume(shape []int) (int, error) { return volumeUpTo(maxInput, shape) }
+
+func volumeUpTo(limit int, shape []int) (int, error) {
 	n := 1
 	for _, d := range shape {
-		if d < 1 || d > maxInput/n {
-			return 0, fmt.Errorf("input shape %s: every axis must be at least 1, with at most %d values in total", shapeString(shape), maxInput)
+		if d < 1 || d > limit/n {
+			return 0, fmt.Errorf("input shape %s: every axis must be at least 1, with at most %d values in total", shapeString(shape), limit)
 		}
 		n *= d
 	}

@@ -156,7 +156,8 @@ func narrow(dst []float32, x []float64) {
 // values has its own statistics. Those of [RMSNormalization] have the mean 0.
 type layerNorm struct {
 	norm
-	rms bool // the mean counts as 0
+	rms          bool // the mean counts as 0
+	zeroCentered bool // the factor is 1 + gamma
 
 	at, inv []float64 // [n, width/c] mean and s of each row
 	sum     []float64 // [2, c]: Σ dy and Σ dy·x̂
@@ -177,6 +178,9 @@ func (l *layerNorm) forward(w *Workspace, x []float32) []float32 {
 	factors, shifts := l.factors[:l.c], l.factors[l.c:]
 	for j := range factors {
 		factors[j], shifts[j] = float64(factor(gamma, j)), 0
+		if l.zeroCentered {
+			factors[j]++
+		}
 	}
 	for j, v := range beta {
 		shifts[j] = float64(v)

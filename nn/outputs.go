@@ -7,7 +7,7 @@ func (s *Spec) OutputLen(input []int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return volume(shape)
+	return volumeUpTo(maxSequence, shape)
 }
 
 // OutputShape returns the output shape of the last layer for one sample of the given shape.

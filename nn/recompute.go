@@ -21,7 +21,7 @@ func (m *Model) segments() (all []interval) {
 		if i == lo {
 			open = last[m.stages[i].from[0]]
 		}
-		if open <= i {
+		if open <= i || i == lo && m.stages[i].lasting {
 			all, lo = append(all, interval{lo, i + 1}), i+1
 		}
 		open = max(open, last[i])

@@ -54,6 +54,7 @@ var layerKinds = map[string]func() LayerSpec{
 	"position_embedding":           func() LayerSpec { return NewPositionEmbedding(0) },
 	"prelu":                        func() LayerSpec { return NewPReLU() },
 	"projection":                   func() LayerSpec { return NewProjection() },
+	"relative_position_bias":       func() LayerSpec { return NewRelativePositionBias(0) },
 	"repeat_vector":                func() LayerSpec { return &RepeatVector{} },
 	"rescaling":                    func() LayerSpec { return &Rescaling{Offset: Numbers{0}} },
 	"reshape":                      func() LayerSpec { return NewReshape() },

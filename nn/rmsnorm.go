@@ -6,7 +6,9 @@ import "errors"
 // scale·x/sqrt(mean(x²) + Epsilon). A layer named NAME has the tensor NAME/scale.
 type RMSNormalization struct {
 	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the mean square to avoid division by zero
-	Common  `yaml:",inline"`
+	// Whether the factor is 1 + scale, with a scale that starts at zero, as in Gemma.
+	ZeroCentered bool `yaml:"zero_centered,later,omitempty" json:"zero_centered,omitempty"`
+	Common       `yaml:",inline"`
 }
 
 // NewRMSNormalization returns a layer with Keras' defaults.
@@ -26,8 +28,12 @@ func (l *RMSNormalization) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	if n.gamma, err = b.tensor("scale", "ones", n.c); err != nil {
+	initializer := "ones"
+	if l.ZeroCentered {
+		initializer = "zeros"
+	}
+	if n.gamma, err = b.tensor("scale", initializer, n.c); err != nil {
 		return err
 	}
-	return b.push(operation{plan: layerNorm{norm: n, rms: true}, name: l.Kind(), reusable: true, packed: true, flops: 5 * int64(b.width)})
+	return b.push(operation{plan: layerNorm{norm: n, rms: true, zeroCentered: l.ZeroCentered}, name: l.Kind(), reusable: true, packed: true, flops: 5 * int64(b.width)})
 }

@@ -14,6 +14,8 @@ type stage struct {
 	chain  *chain
 	taken  bool // another stage takes its output
 
+	lasting bool // its output serves all blocks of the model, so it is not recomputed with the first of them
+
 	learner string // its first trainable layer; "" if there is none
 
 	lo    int   // of an input: where it begins in a sample

@@ -23,7 +23,7 @@ func (tw *batchTwin) compose(c composite, inputs []twinOutput) ([][]float64, []i
 }
 
 func (tw *batchTwin) rms(l *RMSNormalization, x [][]float64, c int) [][]float64 {
-	scale := tw.cut(c)
+	scale, offset := tw.cut(c), map[bool]float64{true: 1}[l.ZeroCentered]
 	y := make([][]float64, len(x))
 	for i := range x {
 		for r := range len(x[i]) / c {
@@ -32,7 +32,7 @@ func (tw *batchTwin) rms(l *RMSNormalization, x [][]float64, c int) [][]float64 
 				square += e * e / float64(c)
 			}
 			for j, e := range row64(x[i], r, c) {
-				y[i] = append(y[i], scale[j]*e/math.Sqrt(square+l.Epsilon))
+				y[i] = append(y[i], (offset+scale[j])*e/math.Sqrt(square+l.Epsilon))
 			}
 		}
 	}
@@ -125,7 +125,7 @@ func drawnBlock(t *rapid.T, steps, at int) (layers []LayerSpec) {
 	b.Normalization = rapid.SampledFrom([]string{"layer_normalization", "rms_normalization"}).Draw(t, "normalization")
 	switch rapid.IntRange(0, 6).Draw(t, "block") {
 	case 5:
-		return append(layers, drawnComposedBlock(t))
+		return append(layers, drawnComposedBlock(t, false))
 	case 0:
 		p := NewPositionEmbedding(steps + few.Draw(t, "more steps"))
 		p.Trainable = yes.Draw(t, "learns")

@@ -51,22 +51,51 @@ func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) *valu
 		}
 		return e.reshape(x, heads, steps, width)
 	}
-	p := e.attentionWeights(apart(e.on("MatMul", together(q, dim), k), seen), l.UseCausalMask, steps, seen, cmp.Or(values.mask, keys.mask))
+	scores := apart(e.on("MatMul", together(q, dim), k), seen)
+	if len(at.in) > 3 {
+		places := byDistance(steps, seen, func(d int) int64 { return int64(seen - 1 + d) })
+		indices := e.constant(fmt.Sprintf("constant/distances_%d", seen), onnxpb.TensorProto_INT64, []int{steps, seen}, places)
+		scores = e.on("Add", scores, e.node("Gather", []string{e.asLast(at.in[3]), indices}, integer("axis", 2)))
+	}
+	p := e.attentionWeights(scores, l, steps, seen, cmp.Or(values.mask, keys.mask))
 	y := apart(e.on("MatMul", together(p, seen), v), valueDim)
 	return &value{shape: at.output, last: e.transpose(y, 0, 2, 1, 3), mask: query.mask}
 }
 
-// attentionWeights applies the masks and softmax to the scores. Masked keys get weight 0, even if all keys of a query are masked.
-func (e *exporter) attentionWeights(scores string, causal bool, queries, keys int, m *mask) string {
-	visible := ""
-	if causal {
-		triangle := make([]float32, queries*keys)
-		for i := range queries {
-			for j := range min(i+1, keys) {
-				triangle[i*keys+j] = 1
-			}
+// byDistance returns a matrix [queries, keys] whose elements depend on the distance from the query to the key.
+func byDistance[T any](queries, keys int, of func(d int) T) []T {
+	all := make([]T, queries*keys)
+	for i := range all {
+		all[i] = of(i%keys - i/keys)
+	}
+	return all
+}
+
+// relativePositionBias is a constant, repeated for each sample.
+func (e *exporter) relativePositionBias(l *nn.RelativePositionBias, at site) *value {
+	table, _ := e.tensor(at, "embeddings")
+	var biases []float32
+	for h := range l.NumHeads {
+		for _, bucket := range l.Buckets(at.in[0].shape[0]) {
+			biases = append(biases, table.Data[bucket*l.NumHeads+h])
 		}
-		visible = e.floats(fmt.Sprintf("constant/causal_%dx%d", queries, keys), []int{queries, keys}, triangle)
+	}
+	batch := e.on("Slice", e.on("Shape", e.asLast(at.in[0])), e.ints(0), e.ints(1))
+	shape := e.node("Concat", []string{batch, e.ints(at.output...)}, integer("axis", 0))
+	return &value{shape: at.output, last: e.on("Expand", e.floats(table.Name, at.output, biases), shape)}
+}
+
+// attentionWeights applies the masks and softmax to the scores. Masked keys get weight 0, even if all keys of a query are masked.
+func (e *exporter) attentionWeights(scores string, l *nn.DotProductAttention, queries, keys int, m *mask) string {
+	visible := ""
+	if l.UseCausalMask || l.Window > 0 {
+		band := byDistance(queries, keys, func(d int) float32 {
+			if l.UseCausalMask && d > 0 || l.Window > 0 && max(d, -d) >= l.Window {
+				return 0
+			}
+			return 1
+		})
+		visible = e.floats(fmt.Sprintf("constant/visible_%dx%d_%t_%d", queries, keys, l.UseCausalMask, l.Window), []int{queries, keys}, band)
 	}
 	if m != nil {
 		real := e.on("Unsqueeze", e.cast(m.steps, onnxpb.TensorProto_FLOAT), e.ints(1, 2))

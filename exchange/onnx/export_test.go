@@ -42,6 +42,8 @@ var everyLayer = []struct {
 	{[]int{5}, `token_and_position_embedding: {vocabulary_size: 9, sequence_length: 8, embedding_dim: 4, position_offset: 2, mask_zero: true, name: a},
 		transformer_decoder: {intermediate_dim: 8, num_heads: 2, rotary: 10000, normalization: rms_normalization}, shared: {layer: a, reverse: true},
 		token_pooling: {mode: last}`},
+	{[]int{5, 2, 4}, `rms_normalization: {zero_centered: true, name: a}, relative_position_bias: {num_heads: 2, name: b},
+		dot_product_attention: {window: 2, inputs: [a, a, a, b]}, flatten`},
 	{[]int{2, 2, 4}, `patch_position_embedding, layer_normalization, layer_scale, reshape: {target_shape: [4, 5]}, flatten`},
 }
 

@@ -120,6 +120,8 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 		v = e.rotaryEmbedding(l, at)
 	case *nn.Projection:
 		v = e.projection(l, at)
+	case *nn.RelativePositionBias:
+		v = e.relativePositionBias(l, at)
 	case *nn.DotProductAttention:
 		v = e.dotProductAttention(l, at)
 	case *nn.TokenPooling:
@@ -178,7 +180,11 @@ func (e *exporter) layerNormalization(l *nn.LayerNormalization, at site) *value 
 
 func (e *exporter) rmsNormalization(l *nn.RMSNormalization, at site) *value {
 	in := at.in[0]
-	return &value{shape: in.shape, last: e.on("Mul", e.divideByRMS(e.asLast(in), l.Epsilon), e.constantOf(at, "scale")), mask: in.mask}
+	scale := e.constantOf(at, "scale")
+	if l.ZeroCentered {
+		scale = e.on("Add", scale, e.scalar(1))
+	}
+	return &value{shape: in.shape, last: e.on("Mul", e.divideByRMS(e.asLast(in), l.Epsilon), scale), mask: in.mask}
 }
 
 // divideByRMS divides x by its root mean square along the last axis.

@@ -138,6 +138,21 @@ def composed(x):
     return out, [w for layer in (e, query, norms[0], key, norms[1], value, output, last) for w in layer.weights]
 
 
+def biased(x):
+    """Attention in a window, with a position bias for 8 buckets and a maximum distance of 4."""
+    e, table, last = K.Embedding(7, 6), K.Embedding(8, 2), K.Dense(7, activation="softmax")
+    heads = K.EinsumDense("btf,fhd->bthd", (None, 2, 4), bias_axes="hd")
+    distance = torch.arange(6)[None] - torch.arange(6)[:, None]
+    buckets = keras.ops.expand_dims(x, -1) * 0 + distance.abs().clamp(max=3) + 4 * (distance > 0)
+
+    def attend(inputs):
+        h, bias = inputs[0].transpose(1, 2), inputs[1].permute(0, 3, 1, 2).masked_fill(distance.abs() >= 5, -torch.inf)
+        return torch.nn.functional.scaled_dot_product_attention(h, h, h, bias).transpose(1, 2).flatten(2)
+
+    out = last(K.Lambda(attend, output_shape=(6, 8))([heads(e(x)), table(buckets)]))
+    return out, [w for layer in (e, heads, table, last) for w in layer.weights]
+
+
 def main():
     heads = [layer for name, n in (("q", 2), ("k", 1)) for layer in (
         L("projection", output_shape=[n, 4], inputs="input"), L("rms_normalization"), L("rotary_embedding", max_wavelength=100, name=name))]
@@ -159,6 +174,10 @@ def main():
         case("a block of primitive layers", 5,
              [L("embedding", input_dim=7, output_dim=6), L("block", layers=primitives), L("dense", units=7, activation="softmax")],
              composed, 7, 7, True, padded=False),
+        case("a window and a position bias", 6,
+             [L("embedding", input_dim=7, output_dim=6), L("projection", output_shape=[2, 4], name="h"),
+              L("relative_position_bias", num_heads=2, num_buckets=8, max_distance=4, name="bias"), L("dot_product_attention", window=5, inputs="h, h, h, bias"),
+              L("reshape", target_shape=[6, 8]), L("dense", units=7, activation="softmax")], biased, 7, 7, True, padded=False),
     ]
     lines = [json.dumps(c, separators=(",", ":")) for c in cases]
     pathlib.Path(__file__).with_suffix(".json").write_text('{"cases":[\n' + ",\n".join(lines) + "\n]}\n")

@@ -13,11 +13,12 @@ import (
 //		g := h / (Heads/Groups)
 //		for j in 0..n(i):                          // the keys that i sees, see Span
 //			s[j] = Σ q[i,h,c]*k[j,g,c]             // one chain, like an element of GemmNN
+//			s[j] += bias[h,j-i]*sqrt(Dim)          // if there is one
 //		top := the greatest s[j]
 //		p[j] = 2^((s[j]-top)*scale·log₂e)          // see power
 //		o[i,h,:] = Σ p[j]*v[j,g,:] * (1/Σ p[j])    // a chain, and a sum in 16 lanes, like Sum
 //
-// where scale is 1/sqrt(Dim). A key that is masked has p[j] = +0, and a query without any key o = 0.
+// where scale is 1/sqrt(Dim). A key that is masked or outside the window has p[j] = +0, and a query without any key o = 0.
 //
 // The full attention matrix is never formed: a block of queries at a time is compared with all its keys. The weights stay in the
 // cache, and Backward recomputes them from the maximum score and the sum of each row. Results don't depend on the block size. Keys
@@ -27,6 +28,7 @@ type Attention struct {
 	Heads, Groups int // query heads and key-value heads; each key-value head serves Heads/Groups query heads
 	Dim, ValueDim int // of a head's queries and keys, and of its values
 	Causal        bool
+	Window        int // if set, a query sees only the keys at a smaller distance, and the others cost no time
 }
 
 // Span describes which keys each query of a sample attends to.
@@ -36,8 +38,11 @@ type Span struct {
 	Past int
 	// Mask is 0 for each key that no query sees, or nil.
 	Mask []float32
-	// Drop is dropout of the weights after their division by the sum.
-	Drop *WeightDrop
+	// Drop is dropout of the weights after their division by the sum. The zero value drops nothing.
+	Drop WeightDrop
+	// Bias is empty, or has a row for each head with the bias of the scores at the distances from 1-Keys to Keys-1. Queries then equals
+	// Keys. Backward adds its gradient to BiasGrad, which must be zero or empty.
+	Bias, BiasGrad Steps
 	// If Groups is set, only that many head groups are computed, starting at group First. Groups write disjoint results.
 	First, Groups int
 
@@ -105,7 +110,7 @@ const AttentionStats = 2
 
 // Room returns the number of scratch elements that Forward and Backward need for the given number of keys.
 func (a Attention) Room(keys int) int {
-	return (a.Dim + a.ValueDim + 2*a.rows()) * padded(keys)
+	return (a.Dim + a.ValueDim + 2*a.rows() + 2) * padded(keys)
 }
 
 // padded rounds a row length up to whole cache lines.
@@ -117,23 +122,23 @@ func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []
 	at = at.measured()
 	width, some := padded(at.Keys), a.rows()
 	keysT, p := room[:a.Dim*width], room[a.Dim*width:][:some*width]
+	unseen := a.tile(at, 0).first // a decoder's cache may hold many keys before the window
 	for h, end := a.heads(at); h < end; h++ {
-		g := h / (a.Heads / a.Groups)
+		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
 		if h%(a.Heads/a.Groups) == 0 {
-			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
+			transposeSteps(keysT[unseen:], k.from(unseen, g*a.Dim), at.Keys-unseen, a.Dim, width, k.Stride)
 		}
 		for i := 0; i < at.Queries; i += some {
-			rows := min(some, at.Queries-i)
-			keys := a.seen(at, i+rows)
-			s.gemm(rows, keys, a.Dim, matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{keysT, width, 1}, p, width, false, epilogue{})
-			at.hide(p, rows, keys, width)
-			own := stats[(h*at.Queries+i)*AttentionStats:][:rows*AttentionStats]
-			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
-				softmaxKernel.run(p[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale())
+			t := a.tile(at, i)
+			s.gemm(t.rows, t.keys, a.Dim, matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{keysT[t.first:], width, 1}, p, width, false, epilogue{})
+			a.adjust(at, t, p, bias)
+			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
+			a.eachRows(t, func(r, rows, seen int) {
+				softmaxKernel.run(p[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(t.keys), a.log2Scale())
 			})
-			at.Drop.apply(p, h, i, rows, keys, width)
-			s.gemm(rows, a.ValueDim, keys, matrix{p, width, 1}, v.matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
-			for r := range rows {
+			at.Drop.apply(p, h, t)
+			s.gemm(t.rows, a.ValueDim, t.keys, matrix{p, width, 1}, v.After(t.first).matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
+			for r := range t.rows {
 				y := o.from(i+r, h*a.ValueDim)[:a.ValueDim]
 				scaleKernel.run(y, y, own[r*AttentionStats+1])
 			}
@@ -149,7 +154,7 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 	p := room[(a.Dim+a.ValueDim)*width:][:some*width]
 	dp := room[(a.Dim+a.ValueDim+some)*width:][:some*width]
 	for h, end := a.heads(at); h < end; h++ {
-		g := h / (a.Heads / a.Groups)
+		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
 		if h%(a.Heads/a.Groups) == 0 {
 			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
 			transposeSteps(valuesT, v.from(0, g*a.ValueDim), at.Keys, a.ValueDim, width, v.Stride)
@@ -157,27 +162,33 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 			clearSteps(dv, g*a.ValueDim, at.Keys, a.ValueDim)
 		}
 		for i := 0; i < at.Queries; i += some {
-			rows := min(some, at.Queries-i)
-			keys := a.seen(at, i+rows)
+			t := a.tile(at, i)
 			queries, out := matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{do.from(i, h*a.ValueDim), do.Stride, 1}
-			s.gemm(rows, keys, a.Dim, queries, matrix{keysT, width, 1}, p, width, false, epilogue{})
-			s.gemm(rows, keys, a.ValueDim, out, matrix{valuesT, width, 1}, dp, width, false, epilogue{})
-			at.hide(p, rows, keys, width)
-			at.Drop.apply(dp, h, i, rows, keys, width)
-			own := stats[(h*at.Queries+i)*AttentionStats:][:rows*AttentionStats]
-			a.eachRows(at, i, rows, keys, func(r, rows, seen int) {
-				softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(keys), a.log2Scale(), a.scale())
+			s.gemm(t.rows, t.keys, a.Dim, queries, matrix{keysT[t.first:], width, 1}, p, width, false, epilogue{})
+			s.gemm(t.rows, t.keys, a.ValueDim, out, matrix{valuesT[t.first:], width, 1}, dp, width, false, epilogue{})
+			a.adjust(at, t, p, bias)
+			at.Drop.apply(dp, h, t)
+			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
+			a.eachRows(t, func(r, rows, seen int) {
+				softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(t.keys), a.log2Scale(), a.scale())
 			})
+			for r := 0; r < t.rows && at.BiasGrad.X != nil && t.keys > 0; r++ {
+				AddBias(t.distances(at, at.BiasGrad.from(h, 0), r), t.row(dp, r))
+			}
 			if dq.X != nil {
-				s.gemm(rows, a.Dim, keys, matrix{dp, width, 1}, k.matrix(g*a.Dim), dq.from(i, h*a.Dim), dq.Stride, false, epilogue{})
+				s.gemm(t.rows, a.Dim, t.keys, matrix{dp, width, 1}, k.After(t.first).matrix(g*a.Dim), dq.from(i, h*a.Dim), dq.Stride, false, epilogue{})
 			}
 			if dv.X != nil {
-				at.Drop.apply(p, h, i, rows, keys, width)
-				s.gemm(keys, a.ValueDim, rows, matrix{p, 1, width}, out, dv.from(0, g*a.ValueDim), dv.Stride, true, epilogue{})
+				at.Drop.apply(p, h, t)
+				s.gemm(t.keys, a.ValueDim, t.rows, matrix{p, 1, width}, out, dv.from(t.first, g*a.ValueDim), dv.Stride, true, epilogue{})
 			}
 			if dk.X != nil {
-				s.gemm(keys, a.Dim, rows, matrix{dp, 1, width}, queries, dk.from(0, g*a.Dim), dk.Stride, true, epilogue{})
+				s.gemm(t.keys, a.Dim, t.rows, matrix{dp, 1, width}, queries, dk.from(t.first, g*a.Dim), dk.Stride, true, epilogue{})
 			}
+		}
+		if at.BiasGrad.X != nil {
+			d := at.BiasGrad.from(h, 0)[:len(bias)]
+			Scale(d, d, a.root())
 		}
 	}
 }
@@ -191,23 +202,6 @@ func (a Attention) heads(at Span) (first, end int) {
 	return at.First * each, (at.First + at.Groups) * each
 }
 
-// seen returns how many keys are visible to any of the queries before the given one.
-func (a Attention) seen(at Span, queries int) int {
-	if a.Causal {
-		return at.Past + queries
-	}
-	return at.there
-}
-
-// eachRows calls do for blocks of rows from query i on, each small enough for one assembly call: see piece. The first row sees the
-// given number of keys.
-func (a Attention) eachRows(at Span, i, rows, keys int, do func(r, rows, seen int)) {
-	some := max(1, 8192/max(keys, 1))
-	for r := 0; r < rows; r += some {
-		do(r, min(some, rows-r), a.seen(at, i+r+1))
-	}
-}
-
 // slope is how many keys more each query sees than the one before it.
 func (a Attention) slope() int {
 	if a.Causal {
@@ -215,6 +209,8 @@ func (a Attention) slope() int {
 	}
 	return 0
 }
+
+func (a Attention) root() float32 { return float32(math.Sqrt(float64(a.Dim))) }
 
 func (a Attention) scale() float32 { return float32(1 / math.Sqrt(float64(a.Dim))) }
 
@@ -230,36 +226,6 @@ func AffineColumns(s *Scratch, m, n, k int, a, b, bias, c []float32, ldc int) {
 		panic("kernel: AffineColumns: mismatched matrix sizes")
 	}
 	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, n, 1}, c, ldc, false, epilogue{bias: bias})
-}
-
-// hide sets the scores of masked keys below all others.
-func (at Span) hide(p []float32, rows, keys, width int) {
-	if at.Mask == nil {
-		return
-	}
-	for j, there := range at.Mask[:keys] {
-		if there != 0 {
-			continue
-		}
-		for i := range rows {
-			p[i*width+j] = float32(math.Inf(-1))
-		}
-	}
-}
-
-// apply drops weights, or their gradients, of some rows from query i of head h on.
-func (d *WeightDrop) apply(p []float32, h, i, rows, keys, width int) {
-	if d == nil {
-		return
-	}
-	k0, k1 := d.Stream.Key()
-	for r := range rows {
-		first := (h*d.Queries+d.FirstQuery+i+r)*((d.Keys+3)/4) + d.FirstKey/4
-		for lo, hi := piece(0, keys); lo < hi; lo, hi = piece(hi, keys) {
-			x := p[r*width:][lo:hi]
-			dropKernel.run(x, x, k0, k1, uint64(first+lo/4), int32(d.Threshold)-1, d.Scale)
-		}
-	}
 }
 
 // transposeSteps sets dst, whose rows lie width apart, to the transpose of n steps of dim elements: blocks of 8 by 8 the fast way, if

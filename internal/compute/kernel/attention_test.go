@@ -52,7 +52,10 @@ func (a attentionCase) slow() (o, dq, dk, dv []float32) {
 			s, top := make([]float32, seen), float32(-math.MaxFloat32)
 			for j := range s {
 				s[j] = chain32(q, key(a.k, j))
-				if a.at.Mask != nil && a.at.Mask[j] == 0 {
+				if b := a.at.Bias; b.X != nil {
+					s[j] += float32(b.X[h*b.Stride+a.at.Keys-1+j-i] * a.root())
+				}
+				if far := max(a.at.Past+i-j, j-i-a.at.Past); a.at.Mask != nil && a.at.Mask[j] == 0 || a.Window > 0 && far >= a.Window {
 					s[j] = float32(math.Inf(-1))
 				}
 				top = max(top, s[j])
@@ -69,7 +72,7 @@ func (a attentionCase) slow() (o, dq, dk, dv []float32) {
 			for j := range dp {
 				dp[j] = chain32(do, value(a.v, j))
 			}
-			if d := a.at.Drop; d != nil {
+			if d := a.at.Drop; d.Scale != 0 {
 				for j := range p {
 					keep := float32(0)
 					if word := (h*a.at.Queries+i)*((a.at.Keys+3)/4*4) + j; d.Stream.Uint32(uint64(word))>>8 >= d.Threshold {
@@ -92,7 +95,7 @@ func (a attentionCase) slow() (o, dq, dk, dv []float32) {
 			mean := tree(&lanes16)
 			for j := range p {
 				ds := float32(float32(p[j]*(dp[j]-mean)) * factor)
-				if a.at.Drop != nil {
+				if a.at.Drop.Scale != 0 {
 					dropped[j] = 0
 					if a.at.Drop.Stream.Uint32(uint64((h*a.at.Queries+i)*((a.at.Keys+3)/4*4)+j))>>8 >= a.at.Drop.Threshold {
 						dropped[j] = float32(p[j] * a.at.Drop.Scale)
@@ -129,8 +132,8 @@ func someAttention(src *source, a Attention, at Span) attentionCase {
 }
 
 func TestAttentionMatchesItsLoops(t *testing.T) {
-	drop := func(queries, keys int) *WeightDrop {
-		return &WeightDrop{Stream: rng.New(1, rng.Dropout, 2, 3, 4), Threshold: 1 << 22, Scale: 4.0 / 3, Queries: queries, Keys: keys}
+	drop := func(queries, keys int) WeightDrop {
+		return WeightDrop{Stream: rng.New(1, rng.Dropout, 2, 3, 4), Threshold: 1 << 22, Scale: 4.0 / 3, Queries: queries, Keys: keys}
 	}
 	src := source(31)
 	var all checks
@@ -138,14 +141,18 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 		a  Attention
 		at Span
 	}{
-		{Attention{1, 1, 1, 1, false}, Span{Queries: 1, Keys: 1}},
-		{Attention{2, 2, 4, 4, true}, Span{Queries: 5, Keys: 5}},
-		{Attention{2, 1, 32, 16, true}, Span{Queries: 64, Keys: 64}},
-		{Attention{4, 2, 5, 7, false}, Span{Queries: 33, Keys: 70}},
-		{Attention{2, 2, 8, 8, true}, Span{Queries: 3, Keys: 45, Past: 42}},
-		{Attention{1, 1, 64, 64, true}, Span{Queries: 130, Keys: 130}},
-		{Attention{2, 2, 8, 8, false}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
-		{Attention{2, 1, 8, 8, true}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},
+		{Attention{1, 1, 1, 1, false, 0}, Span{Queries: 1, Keys: 1}},
+		{Attention{2, 2, 4, 4, true, 0}, Span{Queries: 5, Keys: 5}},
+		{Attention{2, 1, 32, 16, true, 0}, Span{Queries: 64, Keys: 64}},
+		{Attention{4, 2, 5, 7, false, 0}, Span{Queries: 33, Keys: 70}},
+		{Attention{2, 2, 8, 8, true, 0}, Span{Queries: 3, Keys: 45, Past: 42}},
+		{Attention{1, 1, 64, 64, true, 0}, Span{Queries: 130, Keys: 130}},
+		{Attention{2, 2, 8, 8, false, 0}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
+		{Attention{2, 1, 8, 8, true, 0}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},
+		{Attention{2, 1, 8, 8, true, 20}, Span{Queries: 100, Keys: 100, Drop: drop(100, 100)}},
+		{Attention{2, 1, 8, 8, true, 5}, Span{Queries: 3, Keys: 45, Past: 42}},
+		{Attention{1, 1, 4, 4, false, 3}, Span{Queries: 130, Keys: 130, Drop: drop(130, 130)}},
+		{Attention{2, 1, 5, 4, false, 30}, Span{Queries: 70, Keys: 70, Bias: Steps{src.normal(2 * 139), 139}}},
 	} {
 		for _, masked := range []int{0, 3, c.at.Keys} {
 			c.at.Mask = nil
@@ -169,10 +176,23 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 	all.run(t)
 }
 
+func TestAWindowCostsByItsWidth(t *testing.T) {
+	const steps, window = 8192, 64
+	for _, causal := range []bool{false, true} {
+		a, at, scores := Attention{Causal: causal, Window: window}, Span{Queries: steps, Keys: steps}.measured(), 0
+		for i := 0; i < steps; i += a.rows() {
+			scores += a.tile(at, i).rows * a.tile(at, i).keys
+		}
+		if scores > 4*window*steps {
+			t.Errorf("causal %t: %d scores for each query, with a window of %d", causal, scores/steps, window)
+		}
+	}
+}
+
 // Parts of a model may not learn, so that nobody wants their gradients.
 func TestEachGradientOfAttentionIsComputedAlone(t *testing.T) {
 	src := source(35)
-	x := someAttention(&src, Attention{2, 1, 5, 3, false}, Span{Queries: 7, Keys: 9})
+	x := someAttention(&src, Attention{2, 1, 5, 3, false, 0}, Span{Queries: 7, Keys: 9})
 	_, dq, dk, dv := x.run()
 	for wanted := range 8 {
 		var s Scratch
@@ -299,7 +319,7 @@ func BenchmarkAttention(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			src := source(34)
-			a := Attention{c.heads, c.heads, c.dim, c.dim, c.causal}
+			a := Attention{c.heads, c.heads, c.dim, c.dim, c.causal, 0}
 			at, width := Span{Queries: c.steps, Keys: c.steps}, c.heads*c.dim
 			all := Steps{src.normal(c.n * c.steps * 3 * width), 3 * width}
 			grad := Steps{make([]float32, len(all.X)), 3 * width}
