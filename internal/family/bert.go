@@ -55,27 +55,32 @@ type encoder struct {
 	query, key, value, output, attentionNorm, up, down, outputNorm string
 }
 
-// encoder adds the text input, the embeddings and the blocks of an encoder.
-func (n *network) encoder(d *directory, e encoder) {
-	if n.Length, n.Width = e.positions-e.offset, e.width; e.width%e.heads != 0 {
-		d.fail(fmt.Errorf("%s: the hidden size (%d) must be divisible by the number of heads (%d)", ConfigFile, e.width, e.heads))
-	}
+// encoderEmbeddings adds the text input and the layers before the blocks of an encoder. It returns the name of the last one.
+func (n *network) encoderEmbeddings(d *directory, e encoder) string {
+	n.Length, n.Width, n.norms = e.positions-e.offset, e.width, norms{epsilon: e.epsilon, bias: true}
 	tokens := nn.NewTokenAndPositionEmbedding(e.vocabulary, n.Length, e.width)
 	tokens.Name, tokens.NumSegments, tokens.PositionOffset = "embeddings", e.segments, e.offset
-	tokens.MaskZero, tokens.PaddingID = true, n.textInput(d, tokens)
-	norm := nn.NewLayerNormalization()
-	norm.Name, norm.Epsilon = "embeddings_norm", e.epsilon
-	if n.add(tokens, norm); n.dropout > 0 {
-		n.add(nn.NewDropout(n.dropout))
-	}
+	tokens.MaskZero, tokens.PaddingID = true, n.textInput(d, e.vocabulary, e.segments)
+	n.add(tokens)
 	n.ignore("embeddings.position_ids", "embeddings.token_type_ids")
 	n.tensor(e.base+"embeddings.word_embeddings.weight", nil, "embeddings/token_embedding/embeddings")
 	n.tensor(e.base+"embeddings.position_embeddings.weight", nil, "embeddings/position_embedding/embeddings")
 	if e.segments > 0 {
 		n.tensor(e.base+"embeddings.token_type_embeddings.weight", nil, "embeddings/token_embedding/segment_embeddings")
 	}
-	n.norm(e.base+"embeddings.LayerNorm", norm.Name)
+	n.addNorm(e.base+"embeddings.LayerNorm", "embeddings_norm")
+	if n.addDropout(); n.dropout > 0 {
+		return "dropout" // the default name
+	}
+	return "embeddings_norm"
+}
 
+// encoder adds the text input, the embeddings and the blocks of an encoder.
+func (n *network) encoder(d *directory, e encoder) {
+	if e.width%e.heads != 0 {
+		d.fail(fmt.Errorf("%s: the hidden size (%d) must be divisible by the number of heads (%d)", ConfigFile, e.width, e.heads))
+	}
+	n.encoderEmbeddings(d, e)
 	for i := range e.blocks {
 		b := nn.NewTransformerEncoder(e.intermediate, e.heads)
 		b.Name, b.Activation, b.LayerNormEpsilon, b.Dropout = blockName(i), e.activation, e.epsilon, n.dropout

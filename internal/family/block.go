@@ -19,13 +19,16 @@ type block struct {
 	last      string // the output of the last layer
 }
 
-// blockInput is the name of a block's input.
-const blockInput = "input"
+// The names of a block's inputs.
+const (
+	blockInput  = "input"
+	secondInput = "input_1"
+)
 
-// block appends an empty block to the model.
-func (n *network) block(name, published string) *block {
+// block appends an empty block to the model. It takes the output of the previous layer, or else the given inputs.
+func (n *network) block(name, published string, inputs ...string) *block {
 	b := &block{n: n, spec: nn.NewBlock(), published: published, last: blockInput}
-	b.spec.Name = name
+	b.spec.Name, b.spec.Inputs = name, nn.NamesOf(inputs...)
 	n.add(b.spec)
 	return b
 }
@@ -51,10 +54,34 @@ func (b *block) push(l nn.LayerSpec) string {
 	return b.last
 }
 
-// rmsNorm normalizes the last axis of x: the features, or each head.
-func (b *block) rmsNorm(x, name, module string, epsilon float64) string {
-	b.n.tensor(b.published+module+".weight", nil, b.spec.Name+"/"+name+"/scale")
-	return b.push(&nn.RMSNormalization{Epsilon: epsilon, Common: b.common(name, x)})
+// norm normalizes the last axis of x: the features, or each head.
+func (b *block) norm(x, name, module string) string {
+	return b.push(b.n.normalization(b.published+module, b.spec.Name+"/"+name, b.common(name, x)))
+}
+
+// norms describes all normalization layers of a model.
+type norms struct {
+	epsilon      float64
+	rms          bool // RMS normalization, instead of layer normalization
+	zeroCentered bool // see nn.RMSNormalization
+	bias         bool // of layer normalization
+}
+
+// normalization returns a layer of the model's kind, and adds its tensors to the table. ours is its full name.
+func (n *network) normalization(published, ours string, c nn.Common) nn.LayerSpec {
+	if n.norms.rms {
+		n.tensor(published+".weight", nil, ours+"/scale")
+		return &nn.RMSNormalization{Epsilon: n.norms.epsilon, ZeroCentered: n.norms.zeroCentered, Common: c}
+	}
+	if n.tensor(published+".weight", nil, ours+"/gamma"); n.norms.bias {
+		n.tensor(published+".bias", nil, ours+"/beta")
+	}
+	return &nn.LayerNormalization{Epsilon: n.norms.epsilon, Center: n.norms.bias, Scale: true, Common: c}
+}
+
+// addNorm appends a normalization outside the blocks.
+func (n *network) addNorm(published, name string) {
+	n.add(n.normalization(published, name, nn.Common{Name: name, Trainable: true}))
 }
 
 // projection is a torch.nn.Linear that splits features into heads, or merges them.
@@ -73,17 +100,23 @@ func (b *block) dense(x, name, module string, bias bool, units int, activation s
 	return b.push(l)
 }
 
-func (b *block) rotary(x string, wavelength float64, scaling nn.RotaryScaling) string {
-	return b.push(&nn.RotaryEmbedding{MaxWavelength: wavelength, Scaling: scaling, Place: b.place(x+"_rotary", x)})
+// gated is a feedforward network whose hidden units are multiplied by gates. The strings gate, up and down name its published modules.
+func (b *block) gated(x, gate, up, down string, bias bool, units int, activation string) string {
+	gates := b.dense(x, "feedforward_gate_dense", gate, bias, units, activation)
+	h := b.dense(x, "feedforward_intermediate_dense", up, bias, units, "linear")
+	h = b.push(&nn.Multiply{Place: b.place(gates+"_product", gates, h)})
+	return b.dense(h, "feedforward_output_dense", down, bias, b.n.Width, "linear")
 }
 
-// attention has the dropout rate of the model.
-func (b *block) attention(q, k, v string, causal bool) string {
-	return b.push(&nn.DotProductAttention{UseCausalMask: causal, Dropout: b.n.dropout, Place: b.place("attention", q, k, v)})
+func (b *block) rotary(x string, r nn.RotaryEmbedding) string {
+	r.Place = b.place(x+"_rotary", x)
+	return b.push(&r)
 }
 
-func (b *block) multiply(x, y string) string {
-	return b.push(&nn.Multiply{Place: b.place(x+"_product", x, y)})
+// attention takes queries, keys, values and optionally a position bias. It has the dropout rate of the model.
+func (b *block) attention(a nn.DotProductAttention, inputs ...string) string {
+	a.Dropout, a.Place = b.n.dropout, b.place("attention", inputs...)
+	return b.push(&a)
 }
 
 // residual adds the output h of a sublayer to its input x, after the dropout of the model.

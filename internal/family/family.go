@@ -7,7 +7,7 @@
 //
 // A family is one function in one file. It reads config.json, lists the layers, and lists in a table where the published files store
 // each of their tensors. That table serves both directions. If no layer of package nn is the family's transformer block, the family
-// composes it from primitive layers: see [block]. Every setting of a directory is applied, known to be harmless, or rejected by name: see
+// composes it from primitive layers: see [block]. Every setting of a directory is applied, known to be harmless, or reported by name: see
 // [settings].
 //
 // The families are used only when a run starts. An expanded job holds the layers and an [Origin], from which the model is exported, so a
@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/nn"
@@ -60,13 +59,15 @@ type Model struct {
 	Dim       int
 
 	prefix  string   // of the backbone's tensors in a model with a head, such as "bert."; files may have it or not
-	ignored []string // patterns of tensors that hold no weights, or copies of others
+	ignored []string // patterns of tensors that hold no weights
+	tied    string   // the output projection, if it is the first tensor of the table again; files may have both
 }
 
 // network is a model while a family describes it. The family may read Head, Labels, Outputs and dropout, which are set beforehand.
 type network struct {
 	Model
 	dropout float64
+	norms   norms
 	pooling []string       // the modes of an encoder's pooling; none means the mean
 	edits   map[string]any // the values that differ in the exported config.json; nil removes a key
 }
@@ -100,9 +101,10 @@ func describe(d *directory, o Options) (*Model, error) {
 	}
 	family, ok := families[n.Type]
 	if !ok {
-		c.reject("model_type", "%s", strings.Join(Types(), ", "))
+		rejectFamily(c)
 		return nil, d.failed()
 	}
+	rejectQuantized(c)
 	own := n.readHead(c)
 	n.Head = cmp.Or(o.Head, own)
 	family(d, n)
@@ -111,6 +113,9 @@ func describe(d *directory, o Options) (*Model, error) {
 	}
 	if n.Head == Language && n.Preprocessing != nil {
 		checkCausalTokenizer(d, TokenizerOf(n.Preprocessing.Preprocess))
+	}
+	if n.Type != timmType {
+		n.Unread = d.unread()
 	}
 	if err := d.check(); err != nil {
 		return nil, err
@@ -127,6 +132,13 @@ func describe(d *directory, o Options) (*Model, error) {
 
 // add appends layers to the model.
 func (n *network) add(layers ...nn.LayerSpec) { n.Layers = append(n.Layers, layers...) }
+
+// addDropout appends the dropout of the model, if it has any.
+func (n *network) addDropout() {
+	if n.dropout > 0 {
+		n.add(nn.NewDropout(n.dropout))
+	}
+}
 
 // base sets the prefix of the backbone's tensors, such as "bert.", and returns it if the model has a head. Without a head,
 // transformers stores the tensors without the prefix.

@@ -24,9 +24,8 @@ func gpt2(d *directory, n *network) {
 
 	tokens := nn.NewTokenAndPositionEmbedding(c.size("vocab_size", 50257), n.Length, n.Width)
 	tokens.Name = "embeddings"
-	if n.add(tokens); n.dropout > 0 {
-		n.add(nn.NewDropout(n.dropout))
-	}
+	n.add(tokens)
+	n.addDropout()
 	n.tensor(base+"wte.weight", nil, "embeddings/token_embedding/embeddings")
 	n.tensor(base+"wpe.weight", nil, "embeddings/position_embedding/embeddings")
 
@@ -50,10 +49,8 @@ func gpt2(d *directory, n *network) {
 		conv1D("mlp.c_proj", "feedforward_output_dense")
 	}
 
-	norm := nn.NewLayerNormalization()
-	norm.Name, norm.Epsilon = "output_norm", block.LayerNormEpsilon
-	n.add(norm)
-	n.norm(base+"ln_f", norm.Name)
+	n.norms = norms{epsilon: block.LayerNormEpsilon, bias: true}
+	n.addNorm(base+"ln_f", "output_norm")
 	n.languageHead(d, tokens.VocabularySize, get(c, "tie_word_embeddings", true))
 }
 

@@ -1,15 +1,22 @@
 package family
 
-import "github.com/dlnode/dlnode/nn"
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/nn"
+)
 
 // languageHead adds the input of a language model, and the layers that turn its hidden states into the probabilities of the next
 // token. A tied head uses the table of the layer named "embeddings".
 func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	const name = "lm_head"
-	n.Length = min(n.Length, maxLogits/vocabulary)
 	n.languageInput(d)
 	if tied {
-		n.ignore(name + ".weight")
+		n.tied = name + ".weight"
 		n.add(&nn.Shared{Layer: "embeddings", Reverse: true, Place: nn.Place{Name: name}}, nn.NewActivation("softmax"))
 		return
 	}
@@ -19,18 +26,17 @@ func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	n.tensor(name+".weight", linearAxes, name+"/kernel")
 }
 
-// maxLogits is the limit of package nn on the outputs for one sample. It shortens the context of a model with a large vocabulary.
-const maxLogits = 1 << 30
-
-// minEpsilon is a lower limit of positive numbers that remain positive in float32.
-const minEpsilon = 1e-30
-
-// number returns a number in a range. With a fallback outside the range, the key is required.
-func (s *settings) number(key string, fallback, least, most float64) float64 {
-	v := get(s, key, fallback)
-	if v < least || v > most {
-		s.reject(key, "a number from %g to %g", least, most)
-		return least
+// checkTied returns an error if the output projection of a file is not a copy of its embeddings. Version 4 of transformers then uses the
+// embeddings, and version 5 the projection, so the file does not tell which model is meant.
+func checkTied(f *weights.File, table, head weights.Tensor) error {
+	x, err := f.Read(table)
+	if err != nil {
+		return err
 	}
-	return v
+	if sum := sha256.Sum256(pages.BytesOf(x)); slices.Equal(table.Shape, head.Shape) {
+		if err := f.ReadInto(x, head); err != nil || sha256.Sum256(pages.BytesOf(x)) == sum {
+			return err
+		}
+	}
+	return fmt.Errorf("%s differs from %s, although %s ties them (to use both, as transformers 5 does, set tie_word_embeddings to false)", head.Name, table.Name, ConfigFile)
 }

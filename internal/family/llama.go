@@ -3,8 +3,6 @@ package family
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/dlnode/dlnode/nn"
 )
@@ -51,23 +49,25 @@ func (n *network) llamaStack(d *directory, headDim int, addBlock func(t nn.Trans
 	c.harmless("attention_dropout")
 	n.Head, n.Width = Language, c.size("hidden_size", 0)
 	base, block := n.base("model."), llamaBlock(c, n.Width, headDim)
-	n.ignore("rotary_emb.inv_freq")
-
-	tokens := nn.NewEmbedding(c.size("vocab_size", 0), n.Width)
-	tokens.Name = "embeddings"
-	n.add(tokens)
-	n.tensor(base+"embed_tokens.weight", nil, "embeddings/embeddings")
-
+	n.norms = norms{epsilon: block.LayerNormEpsilon, rms: true}
+	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 0))
 	for i := range c.count("num_hidden_layers", 0) {
 		block.Name = blockName(i)
 		addBlock(block, fmt.Sprintf("%slayers.%d.", base, i))
 	}
 
-	norm := nn.NewRMSNormalization()
-	norm.Name, norm.Epsilon = "output_norm", block.LayerNormEpsilon
-	n.add(norm)
-	n.tensor(base+"norm.weight", nil, "output_norm/scale")
+	n.addNorm(base+"norm", "output_norm")
 	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", false))
+}
+
+// embeddings appends the token embeddings of a model with rotary position embeddings.
+func (n *network) embeddings(published string, vocabulary int) *nn.Embedding {
+	tokens := nn.NewEmbedding(vocabulary, n.Width)
+	tokens.Name = "embeddings"
+	n.add(tokens)
+	n.tensor(published+".weight", nil, "embeddings/embeddings")
+	n.ignore("rotary_emb.inv_freq")
+	return tokens
 }
 
 // llamaBlock reads the settings that all blocks share.
@@ -75,41 +75,8 @@ func llamaBlock(c *settings, width, headDim int) nn.TransformerBlock {
 	b := nn.NewTransformerDecoder(c.size("intermediate_size", 0), c.size("num_attention_heads", 0)).TransformerBlock
 	b.Gated, b.NormalizeFirst, b.Normalization = true, true, "rms_normalization"
 	b.Activation, b.LayerNormEpsilon = c.activation("hidden_act", "silu"), c.number("rms_norm_eps", 1e-6, minEpsilon, 1)
-	if b.NumKeyValueHeads = c.size("num_key_value_heads", b.NumHeads); b.NumHeads%b.NumKeyValueHeads != 0 {
-		c.reject("num_key_value_heads", "a divisor of num_attention_heads (%d)", b.NumHeads)
-	}
-	if b.KeyDim = c.size("head_dim", cmp.Or(headDim, width/b.NumHeads)); b.KeyDim%2 != 0 {
-		c.reject("head_dim", "an even number")
-	}
-	b.Rotary, b.RotaryScaling = rotary(c)
+	b.NumKeyValueHeads, b.KeyDim = c.keyHeads(b.NumHeads, b.NumHeads, cmp.Or(headDim, width/b.NumHeads))
+	r := rotary(c)
+	b.Rotary, b.RotaryScaling = r.MaxWavelength, r.Scaling
 	return b
-}
-
-// rotary reads the settings of rotary position embeddings. Version 5 of transformers moved them to rope_parameters.
-func rotary(c *settings) (wavelength float64, scaling nn.RotaryScaling) {
-	section, kind := "rope_parameters", "rope_type"
-	if c.has("rope_scaling") {
-		section = "rope_scaling"
-	}
-	s := c.section(section)
-	if s.harmless("type"); s.has("type") && !s.has(kind) {
-		kind = "type"
-	}
-	c.only("partial_rotary_factor", 1)
-	s.only("partial_rotary_factor", 1)
-	wavelength = s.number("rope_theta", c.number("rope_theta", 10000, 1, 1e12), 1, 1e12)
-	switch get(s, kind, "default") {
-	case "default":
-	case "llama3":
-		scaling.OriginalLength = s.size("original_max_position_embeddings", 0)
-		scaling.LowFrequencyFactor = s.number("low_freq_factor", 0, minEpsilon, maxSize)
-		scaling.HighFrequencyFactor = s.number("high_freq_factor", 0, scaling.LowFrequencyFactor, maxSize)
-		fallthrough
-	case "linear":
-		scaling.Factor = s.number("factor", 0, 1, 1e6)
-	default:
-		s.reject(kind, "default, linear, llama3")
-		s.harmless(slices.Collect(maps.Keys(s.values))...) // the type is reported, not each of its parameters
-	}
-	return wavelength, scaling
 }

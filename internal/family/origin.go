@@ -22,6 +22,7 @@ type Origin struct {
 	Lora    nn.Lora           `json:"lora"`              // the defaults of the job's lora.layers and lora.trainable
 	Tensors []Tensor          `json:"tensors"`           // in the order of the layers
 	Dropped []string          `json:"dropped,omitempty"` // the published tensors that the model doesn't use, such as another head
+	Unread  []string          `json:"unread,omitempty"`  // the settings that are ignored: see [directory.unread]
 	Pooling bool              `json:"pooling,omitempty"` // the classifier replaces the pooling of sentence-transformers
 	Merged  bool              `json:"merged,omitempty"`  // Name is an adapter or a run, whose weights were merged
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing

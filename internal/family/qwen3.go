@@ -11,22 +11,20 @@ func qwen3(d *directory, n *network) {
 	bias := get(c, "attention_bias", false)
 	n.exportAs("Qwen3ForCausalLM")
 	n.Length = c.size("max_position_embeddings", 32768)
-	const defaultHeadDim, causal = 128, true
+	const defaultHeadDim = 128
 	n.llamaStack(d, defaultHeadDim, func(t nn.TransformerBlock, published string) {
-		b, x, epsilon := n.block(t.Name, published), blockInput, t.LayerNormEpsilon
+		b, x, rope := n.block(t.Name, published), blockInput, nn.RotaryEmbedding{MaxWavelength: t.Rotary, Scaling: t.RotaryScaling}
 
-		h := b.rmsNorm(x, "self_attention_layer_norm", "input_layernorm", epsilon)
+		h := b.norm(x, "self_attention_layer_norm", "input_layernorm")
 		q := b.projection(h, "query", "self_attn.q_proj", bias, t.NumHeads, t.KeyDim)
-		q = b.rotary(b.rmsNorm(q, "query_norm", "self_attn.q_norm", epsilon), t.Rotary, t.RotaryScaling)
+		q = b.rotary(b.norm(q, "query_norm", "self_attn.q_norm"), rope)
 		k := b.projection(h, "key", "self_attn.k_proj", bias, t.NumKeyValueHeads, t.KeyDim)
-		k = b.rotary(b.rmsNorm(k, "key_norm", "self_attn.k_norm", epsilon), t.Rotary, t.RotaryScaling)
+		k = b.rotary(b.norm(k, "key_norm", "self_attn.k_norm"), rope)
 		v := b.projection(h, "value", "self_attn.v_proj", bias, t.NumKeyValueHeads, t.KeyDim)
-		h = b.attention(q, k, v, causal)
+		h = b.attention(nn.DotProductAttention{UseCausalMask: true}, q, k, v)
 		x = b.residual(x, b.projection(h, "attention_output", "self_attn.o_proj", bias, n.Width))
 
-		h = b.rmsNorm(x, "feedforward_layer_norm", "post_attention_layernorm", epsilon)
-		gate := b.dense(h, "feedforward_gate_dense", "mlp.gate_proj", false, t.IntermediateDim, t.Activation)
-		h = b.multiply(gate, b.dense(h, "feedforward_intermediate_dense", "mlp.up_proj", false, t.IntermediateDim, "linear"))
-		b.residual(x, b.dense(h, "feedforward_output_dense", "mlp.down_proj", false, n.Width, "linear"))
+		h = b.norm(x, "feedforward_layer_norm", "post_attention_layernorm")
+		b.residual(x, b.gated(h, "mlp.gate_proj", "mlp.up_proj", "mlp.down_proj", false, t.IntermediateDim, t.Activation))
 	})
 }

@@ -11,6 +11,11 @@ func init() {
 // They differ from BERT in their head, and in that positions are counted from pad_token_id + 1.
 func roberta(d *directory, n *network, class string) {
 	bertBackbone(d, n, n.base("roberta."), d.config.between("pad_token_id", 1, 0, maxSize/2)+1)
+	n.robertaHead(class)
+}
+
+// robertaHead adds the layers after the encoder.
+func (n *network) robertaHead(class string) {
 	if n.Head == Embedding {
 		n.exportAs(class + "Model")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")

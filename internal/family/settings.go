@@ -13,7 +13,7 @@ import (
 )
 
 // settings is a JSON object in a model directory. Each of its keys must be read ([get], size, oneOf), restricted to some values (only),
-// or declared harmless; any other key is rejected, since it may change the result. A null counts as absent, and keys that begin with an
+// or declared harmless. Any other key is rejected, since it may change the result, or at least reported: see [directory.unread]. A null counts as absent, and keys that begin with an
 // underscore are metadata. A method that fails records the error in the directory and returns a usable value, so that a family needs no
 // error handling.
 type settings struct {
@@ -80,6 +80,19 @@ func (s *settings) between(key string, fallback, least, most int) int {
 		return least
 	}
 	return n
+}
+
+// minEpsilon is a lower limit of positive numbers that remain positive in float32.
+const minEpsilon = 1e-30
+
+// number returns a number in a range. With a fallback outside the range, the key is required.
+func (s *settings) number(key string, fallback, least, most float64) float64 {
+	v := get(s, key, fallback)
+	if v < least || v > most {
+		s.reject(key, "a number from %g to %g", least, most)
+		return least
+	}
+	return v
 }
 
 // oneOf returns a string that must be one of allowed.

@@ -31,8 +31,12 @@ var (
 	convAxes   = []int{2, 3, 1, 0} // [out, in, height, width] to [height, width, in, out]
 )
 
-// tensor adds a row to the table.
+// tensor adds a row to the table. If the published tensor has a row, it is fused from several layers, and gets another part.
 func (n *network) tensor(published string, axes []int, ours ...string) {
+	if i := slices.IndexFunc(n.Tensors, func(t Tensor) bool { return t.Name == published }); i >= 0 {
+		n.Tensors[i].Ours = append(n.Tensors[i].Ours, ours...)
+		return
+	}
 	n.Tensors = append(n.Tensors, Tensor{Name: published, Ours: ours, Axes: axes})
 }
 
@@ -69,6 +73,15 @@ func (m *Model) match(f *weights.File) error {
 	left := map[string]weights.Tensor{}
 	for _, t := range f.Tensors() {
 		left[plain(t.Name)] = t
+	}
+	if head, ok := left[m.tied]; ok {
+		delete(left, m.tied)
+		name := plain(m.Tensors[0].Name)
+		if table, both := left[name]; !both {
+			left[name] = head
+		} else if err := checkTied(f, table, head); err != nil {
+			return err
+		}
 	}
 	var table []Tensor
 	var missing []string

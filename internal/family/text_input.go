@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // The files with the settings of a tokenizer.
@@ -21,9 +20,9 @@ const (
 	addedTokensFile     = "added_tokens.json"
 )
 
-// textInput sets the preprocessing of an encoder whose first layer is tokens, and returns the id of the padding token. As in transformers,
+// textInput sets the preprocessing of an encoder with the given numbers of token and segment embeddings, and returns the id of the padding token. As in transformers,
 // tokenizer_config.json overrides tokenizer.json.
-func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) (padding int) {
+func (n *network) textInput(d *directory, vocabulary, segments int) (padding int) {
 	if d.path == "" {
 		return get(d.config, "pad_token_id", 0)
 	}
@@ -52,15 +51,15 @@ func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) 
 			c.reject(key, wantOwnToken)
 		}
 	}
-	if t.Subwords.Size() > tokens.VocabularySize {
+	if t.Subwords.Size() > vocabulary {
 		d.config.reject("vocab_size", "at least %d, the size of the tokenizer", t.Subwords.Size())
 	}
 	inputs := []string{"token_type_ids"}
 	if isGeneric(c) {
 		inputs = nil
 	}
-	segments := slices.Contains(get(c, "model_input_names", inputs), "token_type_ids") && tokens.NumSegments > 1
-	t.Pair = file.pair(t.Subwords, segments, tokens.VocabularySize)
+	segmented := slices.Contains(get(c, "model_input_names", inputs), "token_type_ids") && segments > 1
+	t.Pair = file.pair(t.Subwords, segmented, vocabulary)
 	t.Padding, t.Truncating = "post", map[bool]string{true: "pre", false: "post"}[t.Subwords.CutsLeft()]
 	n.Preprocessing = &dataset.Preprocessing{Input: []int{t.MaxLen}, Preprocess: &dataset.Preprocess{Text: t}}
 	return t.PaddingID()
@@ -70,7 +69,7 @@ func (n *network) textInput(d *directory, tokens *nn.TokenAndPositionEmbedding) 
 func isGeneric(c *settings) bool {
 	generic := []string{"PreTrainedTokenizer", "TokenizersBackend"}
 	class := strings.TrimSuffix(get(c, "tokenizer_class", get(c.dir.config, "tokenizer_class", "")), "Fast")
-	if known := append([]string{"BertTokenizer", "DistilBertTokenizer", "RobertaTokenizer", "XLMRobertaTokenizer"}, generic...); class != "" && !slices.Contains(known, class) {
+	if known := append([]string{"BertTokenizer", "DistilBertTokenizer", "RobertaTokenizer", "XLMRobertaTokenizer", "MPNetTokenizer"}, generic...); class != "" && !slices.Contains(known, class) {
 		c.reject("tokenizer_class", "%s", strings.Join(known, ", "))
 	}
 	return slices.Contains(generic, class)

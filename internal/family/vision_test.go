@@ -42,7 +42,7 @@ func TestDINOv2(t *testing.T) {
 	t.Parallel()
 	checkFamily(t, "dinov2")
 	checkFamily(t, "dinov2-backbone")
-	checkRejects(t, "dinov2", ConfigFile, `{"use_swiglu_ffn": true, "num_register_tokens": 4}`)
+	checkRejects(t, "dinov2", ConfigFile, `{"use_swiglu_ffn": true, "auto_map": {"AutoModel": "own.Model"}}`)
 }
 
 func TestImageModelsCanBeFrozenOrAdapted(t *testing.T) {

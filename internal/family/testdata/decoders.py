@@ -25,4 +25,7 @@ decoder("llama", hf.LlamaConfig(**sizes, num_key_value_heads=1, head_dim=8, tie_
 linear = dict(rope_type="linear", rope_theta=50.0, factor=2.0)
 decoder("llama-biases", hf.LlamaConfig(**sizes | dict(num_hidden_layers=1), attention_bias=True, mlp_bias=True, hidden_act="gelu", rope_parameters=linear))
 decoder("qwen2", hf.Qwen2Config(**sizes, num_key_value_heads=1, rms_norm_eps=0.01), hf.Qwen2Tokenizer)
+ropes = {"full_attention": linear, "sliding_attention": dict(rope_type="default", rope_theta=20.0)}
+gemma = dict(num_key_value_heads=1, head_dim=6, query_pre_attn_scalar=3, sliding_window=4, sliding_window_pattern=2, rope_parameters=ropes)
+decoder("gemma3", hf.Gemma3TextConfig(**sizes, **gemma))
 decoder("qwen3", hf.Qwen3Config(**sizes, num_key_value_heads=1, head_dim=6, attention_bias=True, tie_word_embeddings=True), hf.Qwen2Tokenizer)

@@ -54,6 +54,14 @@ classifier("distilbert", hf.DistilBertForSequenceClassification(distil), hf.Dist
 config = dict(max_position_embeddings=19, type_vocab_size=1, **sizes, **labels("no", "yes"))
 classifier("roberta", hf.RobertaForSequenceClassification(hf.RobertaConfig(vocab_size=len(roberta), **config)), roberta, softmax)
 classifier("xlm-roberta", hf.XLMRobertaForSequenceClassification(hf.XLMRobertaConfig(vocab_size=len(unigram), **config)), unigram, softmax)
+modern = dict(local_attention=4, global_attn_every_n_layers=2, classifier_pooling="mean", attention_bias=True, max_position_embeddings=16)
+ids = dict(pad_token_id=0, bos_token_id=2, cls_token_id=2, eos_token_id=3, sep_token_id=3)
+generic = hf.PreTrainedTokenizerFast(tokenizer_object=bert.backend_tokenizer, pad_token="[PAD]", model_max_length=16)
+classifier("modernbert", hf.ModernBertForSequenceClassification(hf.ModernBertConfig(vocab_size=len(bert), **modern, **ids, **sizes)), generic, softmax)
+texts.append({"text": "the good soup was fine, " * 25})  # longer than the last bucket of distances
+mpnet = hf.MPNetTokenizer(vocabulary("<s> <pad> </s> [UNK] <mask>".split() + words), model_max_length=150)
+classifier("mpnet", hf.MPNetForSequenceClassification(hf.MPNetConfig(vocab_size=len(mpnet), max_position_embeddings=152, **sizes)), mpnet, softmax)
+texts.pop()
 
 
 def sentences(name, tokenizer, *after):

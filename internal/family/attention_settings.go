@@ -1,0 +1,98 @@
+package family
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+// keyHeads reads the number of key-value heads and the size of a head, given the number of query heads and the defaults.
+func (s *settings) keyHeads(heads, groups, dim int) (int, int) {
+	if groups = s.size("num_key_value_heads", groups); heads%groups != 0 {
+		s.reject("num_key_value_heads", "a divisor of num_attention_heads (%d)", heads)
+	}
+	if dim = s.size("head_dim", dim); dim%2 != 0 {
+		s.reject("head_dim", "an even number")
+	}
+	return groups, dim
+}
+
+// headSize returns the size of the heads that divide the hidden size among them.
+func (s *settings) headSize(width, heads int) int {
+	if width%heads != 0 {
+		s.reject("num_attention_heads", "a divisor of hidden_size (%d)", width)
+	}
+	return max(1, width/heads)
+}
+
+// rotary reads the settings of rotary position embeddings. Version 5 of transformers moved them to rope_parameters.
+func rotary(c *settings) nn.RotaryEmbedding {
+	section := "rope_parameters"
+	if c.has("rope_scaling") {
+		section = "rope_scaling"
+	}
+	c.only("partial_rotary_factor", 1)
+	return rotaryOf(c.section(section), c.number("rope_theta", 10000, 1, 1e12))
+}
+
+// rotaryOf reads one object with the parameters of rotary position embeddings.
+func rotaryOf(s *settings, wavelength float64) (r nn.RotaryEmbedding) {
+	kind := "rope_type"
+	if s.harmless("type"); s.has("type") && !s.has(kind) {
+		kind = "type"
+	}
+	s.only("partial_rotary_factor", 1)
+	r.MaxWavelength = s.number("rope_theta", wavelength, 1, 1e12)
+	switch get(s, kind, "default") {
+	case "default":
+	case "llama3":
+		r.Scaling.OriginalLength = s.size("original_max_position_embeddings", 0)
+		r.Scaling.LowFrequencyFactor = s.number("low_freq_factor", 0, minEpsilon, maxSize)
+		r.Scaling.HighFrequencyFactor = s.number("high_freq_factor", 0, r.Scaling.LowFrequencyFactor, maxSize)
+		fallthrough
+	case "linear":
+		r.Scaling.Factor = s.number("factor", 0, 1, 1e6)
+	default:
+		s.reject(kind, "default, linear, llama3")
+		s.harmless(slices.Collect(maps.Keys(s.values))...) // the type is reported, not each of its parameters
+	}
+	return r
+}
+
+// The values of layer_types.
+const (
+	fullAttention    = "full_attention"
+	slidingAttention = "sliding_attention"
+)
+
+// layerTypes reads which blocks have a sliding window. By default, every n-th block from the given one has none.
+func (s *settings) layerTypes(blocks, first, n int) []string {
+	types := slices.Repeat([]string{slidingAttention}, blocks)
+	for i := first; i < blocks; i += n {
+		types[i] = fullAttention
+	}
+	given := get(s, "layer_types", types)
+	if len(given) != blocks || slices.ContainsFunc(given, func(t string) bool { return t != fullAttention && t != slidingAttention }) {
+		s.reject("layer_types", "%d times %s or %s", blocks, fullAttention, slidingAttention)
+		return types
+	}
+	return given
+}
+
+// typedRotary reads the rotary position embeddings of the blocks of one type. Version 4 of transformers reads their wavelength from key,
+// and their scaling from old, which may be nil; an export has both forms.
+func (n *network) typedRotary(c, all *settings, layerType, key string, wavelength float64, old *settings) nn.RotaryEmbedding {
+	s := all.section(layerType)
+	if old != nil {
+		old.inherit(s)
+		s = old
+	}
+	r := rotaryOf(s, c.number(key, wavelength, 1, 1e12))
+	if n.edits[key] = r.MaxWavelength; r.Scaling != (nn.RotaryScaling{}) {
+		if n.edits["rope_scaling"] = s.values; old == nil {
+			s.reject("rope_type", "default")
+		}
+	}
+	return r
+}

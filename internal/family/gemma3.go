@@ -1,0 +1,58 @@
+package family
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+func init() { register("gemma3_text", gemma3) }
+
+// gemma3 describes the text models of Gemma 3 (Gemma Team 2025). They normalize before and after each sublayer, and most of their blocks
+// attend to a sliding window.
+func gemma3(d *directory, n *network) {
+	c := d.config
+	c.harmless("attention_dropout", "cache_implementation")
+	c.only("use_bidirectional_attention", false)
+	c.only("attn_logit_softcapping", nil)
+	c.only("final_logit_softcapping", nil)
+	n.exportAs("Gemma3ForCausalLM")
+	n.Head, n.Length, n.Width = Language, c.size("max_position_embeddings", 131072), c.size("hidden_size", 2304)
+	n.norms = norms{epsilon: c.number("rms_norm_eps", 1e-6, minEpsilon, 1), rms: true, zeroCentered: true}
+	heads, bias := c.size("num_attention_heads", 8), get(c, "attention_bias", false)
+	groups, dim := c.keyHeads(heads, 4, 256)
+	queryScale := math.Sqrt(float64(dim) / c.number("query_pre_attn_scalar", 256, 1, maxSize))
+	units, activation := c.size("intermediate_size", 9216), c.activation("hidden_activation", "gelu_pytorch_tanh")
+	parameters, pattern := c.section("rope_parameters"), c.size("sliding_window_pattern", 6)
+	windows := map[string]int{slidingAttention: c.size("sliding_window", 4096)}
+	ropes := map[string]nn.RotaryEmbedding{
+		fullAttention:    n.typedRotary(c, parameters, fullAttention, "rope_theta", 1e6, c.section("rope_scaling")),
+		slidingAttention: n.typedRotary(c, parameters, slidingAttention, "rope_local_base_freq", 1e4, nil),
+	}
+
+	base := n.base("model.")
+	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 262208))
+	n.add(nn.NewRescaling(float64(float32(math.Sqrt(float64(n.Width))))))
+	for i, kind := range c.layerTypes(c.count("num_hidden_layers", 26), pattern-1, pattern) {
+		b, x := n.block(blockName(i), fmt.Sprintf("%slayers.%d.", base, i)), blockInput
+
+		h := b.norm(x, "self_attention_layer_norm", "input_layernorm")
+		q := b.projection(h, "query", "self_attn.q_proj", bias, heads, dim)
+		if q = b.rotary(b.norm(q, "query_norm", "self_attn.q_norm"), ropes[kind]); queryScale != 1 {
+			q = b.push(&nn.Rescaling{Scale: nn.Numbers{queryScale}, Offset: nn.Numbers{0}, Place: b.place("query_scale", q)})
+		}
+		k := b.projection(h, "key", "self_attn.k_proj", bias, groups, dim)
+		k = b.rotary(b.norm(k, "key_norm", "self_attn.k_norm"), ropes[kind])
+		v := b.projection(h, "value", "self_attn.v_proj", bias, groups, dim)
+		h = b.attention(nn.DotProductAttention{UseCausalMask: true, Window: windows[kind]}, q, k, v)
+		h = b.projection(h, "attention_output", "self_attn.o_proj", bias, n.Width)
+		x = b.residual(x, b.norm(h, "attention_output_norm", "post_attention_layernorm"))
+
+		h = b.norm(x, "feedforward_layer_norm", "pre_feedforward_layernorm")
+		h = b.gated(h, "mlp.gate_proj", "mlp.up_proj", "mlp.down_proj", false, units, activation)
+		b.residual(x, b.norm(h, "feedforward_output_norm", "post_feedforward_layernorm"))
+	}
+	n.addNorm(base+"norm", "output_norm")
+	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", true))
+}
