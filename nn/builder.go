@@ -20,13 +20,14 @@ type builder struct {
 	chain *chain // of the last stage, to which operations are appended
 
 	scope
-	closed   bool  // the next layer starts a new stage, because other layers take the output of the last one
-	several  bool  // the data have several inputs
-	numerics int   // as in Spec
-	lora     *Lora // likewise
-	holds    bool  // Spec.HoldFrozen
-	ragged   bool  // Spec.Padded
-	unfused  bool  // every primitive layer is added on its own, for Spec.Graph
+	closed   bool   // the next layer starts a new stage, because other layers take the output of the last one
+	several  bool   // the data have several inputs
+	numerics int    // as in Spec
+	lora     *Lora  // likewise
+	holds    bool   // Spec.HoldFrozen
+	heldBy   *Model // Spec.HeldBy
+	ragged   bool   // Spec.Padded
+	unfused  bool   // every primitive layer is added on its own, for Spec.Graph
 
 	adaptable []string // names of the layers that could have adapters
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
@@ -103,7 +104,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 // newBuilder returns a builder with the settings of a spec, and without layers.
 func newBuilder(spec Spec) *builder {
 	b := &builder{
-		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, ragged: spec.Padded,
+		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded,
 		m: &Model{recompute: spec.Recompute}, scope: newScope(nil), deterministic: true,
 	}
 	for _, o := range spec.Outputs {
@@ -273,7 +274,7 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 	if b.frozen {
 		t.Use = Frozen
 		if b.holds {
-			t.held = make([]float32, n)
+			t.held = b.heldBy.valuesOf(t)
 			b.m.held = append(b.m.held, t)
 			return t, nil
 		}

@@ -136,6 +136,16 @@ func Outputs(layers []LayerSpec, input []int) (int, error) {
 // Tensors returns the tensors of the parameter vector. The caller must not modify the result.
 func (m *Model) Tensors() []Tensor { return m.tensors }
 
+// valuesOf returns the values of the held tensor that has the name and the length of t, or else new memory. m may be nil.
+func (m *Model) valuesOf(t Tensor) []float32 {
+	for i := 0; m != nil && i < len(m.held); i++ {
+		if h := m.held[i]; h.Name == t.Name && h.Len == t.Len {
+			return h.held
+		}
+	}
+	return make([]float32, t.Len)
+}
+
 // Held returns the frozen tensors that the model stores outside the parameter vector, with their values. The caller must fill
 // these before the first forward pass. See [Spec.HoldFrozen].
 func (m *Model) Held() ([]Tensor, [][]float32) {

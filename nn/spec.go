@@ -22,6 +22,7 @@ type Spec struct {
 	// HoldFrozen keeps frozen tensors out of the parameter vector, so that gradients and optimizer state cover only the trainable
 	// parameters. The values of the frozen tensors are in [Model.Held].
 	HoldFrozen bool
+	HeldBy     *Model // with HoldFrozen, a model of the same layers whose frozen tensors are shared instead of allocated; optional
 	Loss       string
 	Metrics    []string // reported in addition to the loss
 
