@@ -4,8 +4,8 @@
     pip install --no-deps --target transformers4 'transformers==4.57.*' 'tokenizers==0.22.*' 'huggingface_hub<1'
     python readers.py DLNODE --transformers4 transformers4 --converter llama.cpp/convert_hf_to_gguf.py
 
-llama-server and ollama must be in PATH. Both listen on free loopback ports, and Ollama keeps its models in the working directory. The
-exit code is 1 if a reader differs.
+llama-server and ollama must be in PATH. With conda, give each its own environment, since Ollama crashes with the ggml of llama.cpp. Both
+listen on free loopback ports, and Ollama keeps its models in the working directory. The exit code is 1 if a reader differs.
 """
 
 from __future__ import annotations
@@ -175,17 +175,14 @@ def check_llama_cpp(want: dict[str, Any]) -> None:
 
 
 def check_ollama(want: dict[str, Any]) -> None:
-    """The Modelfile alone provides the template, the temperature and the stop tokens, and the system prompt if it has one."""
-    text = pathlib.Path("chat/Modelfile").read_text()
-    system = {} if "\nSYSTEM " in text else {"system": SYSTEM}
-    report("Modelfile", "system prompt", [system], [{}])
-    pathlib.Path("Modelfile").write_text(text.replace("\nFROM .\n", "\nFROM chat.gguf\n"))
+    """The Modelfile alone provides the system prompt, the template, the temperature and the stop tokens."""
+    pathlib.Path("Modelfile").write_text(pathlib.Path("chat/Modelfile").read_text().replace("\nFROM .\n", "\nFROM chat.gguf\n"))
     home = os.path.abspath("ollama")
     with serve("ollama serve", "/api/version", OLLAMA_HOST="127.0.0.1:{port}", OLLAMA_MODELS=home, HOME=home, OLLAMA_NO_CLOUD="1") as address:
         for name, file in (("gguf", "Modelfile"), ("directory", "chat/Modelfile")):
             run("ollama", "create", name, "-f", file, OLLAMA_HOST=address, HOME=home)
             options = {"num_predict": MAX_TOKENS, "num_thread": 1}
-            replies = [post(address, "/api/generate", {"model": name, "prompt": q, "stream": False, "options": options} | system) for q in QUESTIONS]
+            replies = [post(address, "/api/generate", {"model": name, "prompt": q, "stream": False, "options": options}) for q in QUESTIONS]
             # Ollama's own converter doesn't know the pre-tokenizer of this model, so only llama.cpp's guarantees the ids.
             ids = [r["context"][: r["prompt_eval_count"]] for r in replies]
             report(f"Ollama, from the {name}", "token ids", ids, want["ids"], allowed=0 if name == "gguf" else len(ids))
