@@ -18,7 +18,7 @@ type RowRoles struct {
 	SplitByTime  string `yaml:"split_by_time,later,omitempty" json:"split_by_time,omitempty"`   // column of dates or numbers; the most recent rows are used as the test set, and the preceding rows as the validation set
 	SplitByGroup string `yaml:"split_by_group,later,omitempty" json:"split_by_group,omitempty"` // column that identifies groups, such as a patient ID; rows in the same group are always assigned to the same split; the column is not used as a feature unless it is explicitly listed as one
 	SampleWeight string `yaml:"sample_weight,later,omitempty" json:"sample_weight,omitempty"`   // column that contains the loss weight for each row; the column is not used as a feature unless it is explicitly listed as one
-	MultiLabel   string `yaml:"multi_label,later,omitempty" json:"multi_label,omitempty"`       // label separator for a multi-label target, such as ";"; a value may also be a JSON array; the model needs one sigmoid unit per label
+	MultiLabel   string `yaml:"multi_label,later,omitempty" json:"multi_label,omitempty"`       // label separator for a multi-label target, such as ";"; a value may also be a JSON array of labels; "multi_hot" reads vectors such as [1, 0, 1]; the model needs one sigmoid unit per label
 }
 
 func (r RowRoles) validate(targets []string) error {

@@ -61,6 +61,19 @@ func (l *evidence) guessSplit(ctx context.Context) error {
 	return nil
 }
 
+// groupPairs selects a split by the first text of a pair if it repeats, as a query does, and no other split is selected.
+func (l *evidence) groupPairs(ctx context.Context) error {
+	if l.input == "" || len(l.Texts) != 2 || l.SplitByTime+l.SplitByGroup != "" {
+		return nil
+	}
+	groups, err := l.distinct(ctx, slices.Index(l.Header, l.Texts[0]))
+	if n := len(groups); n >= minGroups && 10*n <= 9*len(l.sample) {
+		l.SplitByGroup = l.Texts[0]
+		l.note("The texts of column %s repeat, so validation uses texts that are not in the training set", l.Texts[0])
+	}
+	return err
+}
+
 // dateOrder returns the order of day and month in a column. known is false if the column has no dates, or ambiguous ones.
 func dateOrder(s *column.Survey) (order column.Order, known bool) {
 	if s.Kind() != column.Date {

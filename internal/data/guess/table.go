@@ -52,7 +52,7 @@ type evidence struct {
 	words   []float64 // mean number of words in the first fields of each column
 	used    []bool    // whether each column is a target, a copy of one, a text or an image
 
-	input string // "text" or "image" if the model takes nothing else
+	input string // "text", "pair" or "image" if the model takes nothing else
 }
 
 func (l *evidence) look(ctx context.Context) (err error) {
@@ -67,12 +67,22 @@ func (l *evidence) look(ctx context.Context) (err error) {
 	}
 	l.words, l.used = make([]float64, len(l.Header)), make([]bool, len(l.Header))
 	some := l.Train[:min(len(l.Train), 200)]
-	return l.Each(ctx, some, func(_ int, fields [][]byte) error {
+	paths := make([]column.Survey, len(l.Header))
+	err = l.Each(ctx, some, func(row int, fields [][]byte) error {
 		for i := range l.words {
-			l.words[i] += float64(countWords(fields[i])) / float64(len(some))
+			l.words[i] += float64(countWords(fields[i]))
+			if paths[i].Exact = true; l.surveys[i].Kind() == column.Number && imagefile.IsPath(string(column.Trim(fields[i]))) {
+				paths[i].Add(row, fields[i])
+			}
 		}
 		return nil
 	})
+	for i, s := range paths {
+		if l.words[i] /= float64(max(1, len(some))); s.Rows > 0 { // 0001.png is not a number with a unit
+			l.surveys[i], l.surveys[i].Many = s, true
+		}
+	}
+	return err
 }
 
 // countWords counts the words of a field. In languages that are written without spaces, three characters count as a word.
@@ -121,6 +131,9 @@ func (l *evidence) guess(ctx context.Context, path, target string) error {
 		return err
 	}
 	l.guessFeatures()
+	if err := l.groupPairs(ctx); err != nil {
+		return err
+	}
 	l.guessLosses(targets)
 	return l.clues(targets).check(path)
 }
@@ -156,7 +169,9 @@ func (l *evidence) guessLosses(targets []int) {
 		stats := s.Stats(false)
 		switch sep := labelSeparator(s); {
 		case sep != "" && len(targets) == 1:
-			l.MultiLabel = sep
+			if l.MultiLabel = sep; sep == tabular.MultiHot {
+				l.note("Column %s holds multi-hot vectors, so the labels are named by their positions: 0, 1 and so on", name)
+			}
 		case sep != "":
 			l.note("Column %s appears to contain multiple labels per row; because there are other targets, each combination is treated as one class", name)
 		case l.OnlyText && !l.hasClasses(i):
@@ -167,8 +182,18 @@ func (l *evidence) guessLosses(targets []int) {
 	}
 }
 
+// multiHot matches a vector of zeros and ones, which a survey may have truncated.
+var multiHot = regexp.MustCompile(`^\[\s*([01](\.0*)?([,\s]+|\]$|$)){2,}\]?$`)
+
 // labelSeparator returns the separator of a column whose fields combine a few labels in many ways or are lists, or else "".
 func labelSeparator(s *column.Survey) string {
+	vectors := multiHot.MatchString(s.Others.Field)
+	for value := range s.Names() {
+		vectors = vectors && multiHot.MatchString(value)
+	}
+	if vectors {
+		return tabular.MultiHot
+	}
 	for _, sep := range []string{";", "|", ","} {
 		labels, lists := map[string]bool{}, 0
 		for value := range s.Names() {
@@ -200,7 +225,7 @@ func (l *evidence) guessFeatures() {
 			continue
 		case audioFile.MatchString(s.Others.Field):
 			l.note("Column %s contains audio, which dlnode cannot read", name)
-		case l.hasTexts(i) && l.words[i] >= phrase && !imagefile.IsPath(s.Others.Field):
+		case (l.hasTexts(i) || l.repeatsTexts(i)) && l.words[i] >= phrase && !imagefile.IsPath(s.Others.Field):
 			texts, l.Texts, l.used[i] = append(texts, i), append(l.Texts, name), true
 			continue
 		case s.Kind() == column.Date:
@@ -208,6 +233,10 @@ func (l *evidence) guessFeatures() {
 		}
 		others = append(others, i)
 		l.Impute = l.Impute || s.Missing.N > 0 && s.Missing.N < s.Rows
+	}
+	if k := slices.IndexFunc(others, l.hasShortTexts); k >= 0 && texts == nil && l.takesTexts() {
+		texts, l.Texts, l.used[others[k]] = []int{others[k]}, []string{l.Header[others[k]]}, true
+		others = slices.Delete(others, k, k+1)
 	}
 	l.Dates = l.Dates && !ambiguous
 	l.TextOptions = Texts(len(texts)*len(l.Train), func(k int) string {
@@ -221,19 +250,23 @@ func (l *evidence) guessFeatures() {
 }
 
 // selectInput selects the features for a model that takes only images or only texts, given the columns of texts and the other
-// candidates. Two columns of texts are a pair; of more, it takes the one with the longest texts.
+// candidates. Two columns of texts are a pair. Of more, a model gets the longest texts, and a reranker gets a query before them.
 func (l *evidence) selectInput(texts, others []int) {
 	why, unused := "the model takes only "+l.input+"s", slices.Concat(texts, others)
+	shorter := func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) }
 	alone := len(texts) == 1 && l.Images == nil && !slices.ContainsFunc(others, l.isFeature)
 	switch {
 	case l.input == "image" && l.Images != nil:
 		l.Texts = nil
 		l.ignore(unused)
-	case l.input == "text" && len(texts) == 2 && l.Images == nil:
-		unused = others
+	case l.takesTexts() && l.Images == nil && (len(texts) == 2 || len(texts) > 2 && l.input == "pair"):
+		first := max(0, slices.IndexFunc(texts, func(i int) bool { return l.input == "pair" && queryColumn.MatchString(plainName(l.Header[i])) }))
+		pair := []int{texts[first], slices.MaxFunc(slices.Concat(texts[:first], texts[first+1:]), shorter)}
+		l.Texts, why = []string{l.Header[pair[0]], l.Header[pair[1]]}, "the model takes only a pair of texts"
+		unused = slices.DeleteFunc(unused, func(i int) bool { return slices.Contains(pair, i) })
 		l.ignore(unused)
-	case len(l.Targets) == 1 && (alone || l.input == "text" && len(texts) > 0):
-		longest := slices.MaxFunc(texts, func(a, b int) int { return cmp.Compare(l.words[a], l.words[b]) })
+	case len(l.Targets) == 1 && (alone || l.takesTexts() && len(texts) > 0):
+		longest := slices.MaxFunc(texts, shorter)
 		unused = slices.DeleteFunc(unused, func(i int) bool { return i == longest })
 		if l.OnlyText, l.Texts, why = true, []string{l.Header[longest]}, "the model takes only one text"; alone {
 			why = "it holds IDs, dates or a constant"
@@ -245,6 +278,9 @@ func (l *evidence) selectInput(texts, others []int) {
 		l.note("Column %s is not used as a feature: %s", tabular.ShownName(l.Header[i]), why)
 	}
 }
+
+// queryColumn matches the plain names of columns that a reranker reads first.
+var queryColumn = regexp.MustCompile(`^(query|question)(text)?$`)
 
 // ignore excludes all numeric, categorical and date features, which are in the given columns.
 func (l *evidence) ignore(columns []int) {
@@ -286,12 +322,22 @@ func (l *evidence) clues(targets []int) *clues {
 	return c
 }
 
-// guessImages selects the first column of image paths whose first image can be read.
+// guessImages selects the first column of image paths whose first image can be read. For an image model, file names without an
+// extension will do if there are no others.
 func (l *evidence) guessImages() {
-	for i, name := range l.Header {
-		if l.used[i] || !imagefile.IsPath(l.surveys[i].Others.Field) {
-			continue
+	var paths, bare []int
+	for i := range l.Header {
+		lacks := func(row int) bool { return !l.HasImage("", row, i) }
+		switch {
+		case l.used[i]:
+		case imagefile.IsPath(l.surveys[i].Others.Field):
+			paths = append(paths, i)
+		case l.input == "image" && !slices.ContainsFunc(l.Train[:min(len(l.Train), minIDs)], lacks):
+			bare = append(bare, i)
 		}
+	}
+	for _, i := range append(paths, bare...) {
+		name := l.Header[i]
 		read := func(row int) ([]byte, error) {
 			fields, err := l.Fields(l.Train[row], nil)
 			if err != nil {
@@ -304,7 +350,9 @@ func (l *evidence) guessImages() {
 			continue
 		}
 		l.Images, l.Size, l.Columns[i] = []string{name}, Images(len(l.Train), read), tabular.ShownName(name)+": image paths"
-		l.used[i] = true
+		if l.used[i] = true; slices.Contains(bare, i) {
+			l.note("Column %s is assumed to name the image files", name)
+		}
 		return
 	}
 }
@@ -313,6 +361,22 @@ func (l *evidence) guessImages() {
 func (l *evidence) hasTexts(i int) bool {
 	s := &l.surveys[i]
 	return s.Kind() == column.Text || s.Kind() == column.Name && l.words[i] >= sentence && 2*len(s.Names()) > s.Rows
+}
+
+// takesTexts reports whether the model takes only texts.
+func (l *evidence) takesTexts() bool { return l.input == "text" || l.input == "pair" }
+
+// hasShortTexts reports whether a column that is not an ID has words that rarely repeat. It will do for a text model that finds no others.
+func (l *evidence) hasShortTexts(i int) bool {
+	s := &l.surveys[i]
+	words := s.Kind() == column.Text || s.Kind() == column.Name && 2*len(s.Names()) > s.Rows
+	return words && !tabular.IsID(l.Header[i]) && !imagefile.IsPath(s.Others.Field) && !audioFile.MatchString(s.Others.Field)
+}
+
+// repeatsTexts reports whether a column of values that repeat is an input of a text model, such as the query of several passages.
+func (l *evidence) repeatsTexts(i int) bool {
+	s := &l.surveys[i]
+	return s.Kind() == column.Name && len(s.Names()) > 1 && (l.input == "pair" || l.input == "text" && l.words[i] >= sentence)
 }
 
 // hasValues reports whether a column could be a feature or a target.
@@ -388,7 +452,7 @@ func (l *evidence) probableTarget() int {
 
 // Table guesses the task for the table at path. target names one column, or several separated by commas. If it is empty,
 // Table also guesses the target. It fails if header, which says whether t was opened with a header row, is probably wrong.
-// If input is "text" or "image" and the table has such a column, that is the only feature.
+// If input is "text", "pair" (of a reranker) or "image" and the table has such columns, they are the only features.
 func Table(ctx context.Context, t *source.Records, path string, header bool, target, input string) (*Task, error) {
 	l := &evidence{Table: tabular.Table{Records: t}, input: input}
 	if err := l.look(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -15,12 +16,35 @@ import (
 // MultiLabel reports whether c is a target whose fields hold any number of the labels in Names.
 func MultiLabel(c *Column) bool { return c.Read != nil && c.Read.Separator != "" }
 
-// SplitLabels returns the non-empty labels in a field, which is a JSON array or has a separator between its labels.
+// MultiHot takes the place of the separator for fields such as [1, 0, 1], which have 1 or 0 for each label. The labels are named by
+// their positions.
+const MultiHot = "multi_hot"
+
+// ParseMultiHot returns the elements of a vector such as [1, 0, 1] or [1. 0. 1.].
+func ParseMultiHot(field []byte) (vector []float32, err error) {
+	for item := range bytes.FieldsFuncSeq(column.Trim(field), func(r rune) bool { return r == '[' || r == ']' || r == ',' || r <= ' ' }) {
+		v, err := strconv.ParseFloat(string(item), 32)
+		if err != nil || v != 0 && v != 1 {
+			return nil, fmt.Errorf("%q is not a multi-hot vector, such as [1, 0, 1]", column.Short(field))
+		}
+		vector = append(vector, float32(v))
+	}
+	return vector, nil
+}
+
+// SplitLabels returns the non-empty labels in a field, which is a JSON array or has a separator between its labels. For [MultiHot], it
+// returns the names of all positions.
 func SplitLabels(field []byte, separator string) (labels [][]byte, err error) {
 	field = column.Trim(field)
 	var items []json.RawMessage
 	var parts [][]byte
 	switch {
+	case separator == MultiHot:
+		vector, err := ParseMultiHot(field)
+		for i := range vector {
+			labels = append(labels, strconv.AppendInt(nil, int64(i), 10))
+		}
+		return labels, err
 	case bytes.HasPrefix(field, []byte("['")):
 		return nil, fmt.Errorf("%q is a Python list (write a JSON array, or join the labels with %q)", column.Short(field), separator)
 	case bytes.HasPrefix(field, []byte("[")) && json.Unmarshal(field, &items) == nil:
@@ -60,6 +84,13 @@ func (r *Fitted) surveyLabels(ctx context.Context, at int) (*column.Survey, erro
 
 // encodeLabels fills y with 1 for each label in a field, and 0 for the others.
 func (l *labelColumn) encodeLabels(field []byte, y []float32) error {
+	if l.separator == MultiHot {
+		vector, err := ParseMultiHot(field)
+		if copy(y, vector); err == nil && l.classes != nil && len(vector) != len(l.classes) {
+			return fmt.Errorf("the multi-hot vector has %d elements, but there are %d labels", len(vector), len(l.classes))
+		}
+		return err
+	}
 	labels, err := SplitLabels(field, l.separator)
 	if err != nil {
 		return err
