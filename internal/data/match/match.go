@@ -126,6 +126,12 @@ func (c *Classes) Report(log *diag.Log) error {
 			present = append(present, c.Names[i])
 		}
 	}
+	if n := c.Unknown[""]; n > 0 { // files that are in no folder
+		if delete(c.Unknown, ""); len(present)+len(c.Unknown) == 0 {
+			return fmt.Errorf("no class folders found: put the files of each class into a folder with its name (%s), or use dlnode predict for unlabeled files", diag.List(c.Names))
+		}
+		log.Warn("skipped files that are in no class folder: %d", n)
+	}
 	if len(c.Unknown) > 0 && (len(present) == 0 || c.renumbered()) {
 		there := append(present, slices.Collect(maps.Keys(c.Unknown))...)
 		column.Sort(there)
