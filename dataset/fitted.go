@@ -69,8 +69,8 @@ func (m *Preprocessing) adoptClasses(r *source.Records) error {
 	if m == nil || m.ClassNames == nil {
 		return nil
 	}
-	ids := match.Index(m.ClassNames)
-	if i := slices.IndexFunc(r.Classes, func(c string) bool { _, known := ids[c]; return !known }); i >= 0 {
+	known := match.NewClasses(m.ClassNames, 0)
+	if i := slices.IndexFunc(r.Classes, func(c string) bool { return known.Find(c) < 0 }); i >= 0 {
 		return fmt.Errorf("%s: %s is not a class of the trained model (expected one of %s)", r.Path, r.Classes[i], diag.List(m.ClassNames))
 	}
 	r.Classes = m.ClassNames

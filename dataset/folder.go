@@ -89,10 +89,10 @@ func (e Env) openArchive(path string, version int) (*source.Archive, error) {
 
 // writeFiles applies info.Preprocess to the image or text files of a folder, as inference does.
 func (w *setWriter) writeFiles(ctx context.Context, r *source.Records, info Info) error {
-	m, classes := PreprocessingOf(info), match.Index(r.Classes)
+	m, classes := PreprocessingOf(info), match.NewClasses(r.Classes, 0)
 	warnings := make([]string, r.Len()) // how each text is unlike the training data, if it is
 	err := w.write(ctx, r, info, func(row int, fields [][]byte, x, y []float32) error {
-		y[0] = float32(classes[string(fields[source.ClassField])])
+		y[0] = float32(classes.Find(string(fields[source.ClassField])))
 		if s := m.Preprocess.Image; s != nil {
 			return w.budget.Decode(ctx, s, fields[source.ContentField], x)
 		}

@@ -80,11 +80,11 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, r *source.Records) 
 		}
 		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
 	}
-	classes := match.Index(r.Classes)
+	classes := match.NewClasses(r.Classes, 0)
 	c := &labeledTexts{name: "text_folder", classes: r.Classes, options: f.Options, encoding: usual}
 	c.read = func(fields [][]byte) (string, int, error) {
 		s, err := decode(fields[source.ContentField])
-		return s, classes[string(fields[source.ClassField])], err
+		return s, classes.Find(string(fields[source.ClassField])), err
 	}
 	return c.fill(ctx, w, r)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -94,6 +95,31 @@ func (n *network) nameOutputs() {
 	}
 	n.Preprocessing.ClassNames = n.Labels
 }
+
+// KnowsNames reports whether each of some classes is a different label of the published classifier. Case and whitespace are ignored.
+func (o *Origin) KnowsNames(classes []string) bool {
+	labels, found := match.NewClasses(o.Labels, 0), map[int]bool{}
+	for _, class := range classes {
+		found[labels.Find(class)] = true
+	}
+	return len(classes) > 0 && len(found) == len(classes) && !found[-1]
+}
+
+// KnowsIDs reports whether some labels are 0, 1 and so on, one for each output of the published classifier. transformers takes such
+// labels for the IDs of the outputs.
+func (o *Origin) KnowsIDs(labels []string) bool {
+	return o.Outputs > 1 && slices.Equal(labels, match.NewClasses(nil, o.Outputs).Names)
+}
+
+// AdoptIDs names the outputs of the published classifier by their IDs if those are the labels of some data, so that [Origin.Plan] keeps it.
+func (o *Origin) AdoptIDs(net *nn.Model, data *dataset.Preprocessing) {
+	if labels := outputLabels(data); o.KnowsIDs(labels) && net.OutputLen() == o.Outputs {
+		o.Labels = labels
+	}
+}
+
+// DescribeHead describes the outputs of the published classifier.
+func (o *Origin) DescribeHead() string { return describeOutputs(o.Outputs, o.Labels) }
 
 // headDense appends a dense layer between the backbone and the output layer of a classifier. published is its name in the files,
 // which may lack it.

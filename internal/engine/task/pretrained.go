@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
@@ -53,7 +54,11 @@ func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, te
 		return nil, nil, errors.Join(j.Blame("data", err), dataset.Close(train, test))
 	}
 	unknown := func(class string) bool { return !slices.Contains(published.ClassNames, class) }
-	if info.ClassNames == nil || slices.ContainsFunc(info.ClassNames, unknown) || slices.Equal(info.ClassNames, published.ClassNames) || j.Named().Loss == "binary_crossentropy" {
+	known := info.ClassNames != nil && !slices.ContainsFunc(info.ClassNames, unknown)
+	if numerics.Of(j.Numerics) > numerics.V4 {
+		known = published.ClassNames != nil && m.KnowsNames(info.ClassNames)
+	}
+	if !known || slices.Equal(info.ClassNames, published.ClassNames) || j.Named().Loss == "binary_crossentropy" {
 		return train, test, nil
 	}
 	if err := dataset.Close(train, test); err != nil {
@@ -108,7 +113,11 @@ func (t *Task) readPretrained(path string) (params []float32, notes []dataset.No
 	if err != nil {
 		return nil, nil, err
 	}
-	plan, err := origin.Plan(t.Model, dataset.PreprocessingOf(t.Train.Info()))
+	data := dataset.PreprocessingOf(t.Train.Info())
+	if numerics.Of(t.Job.Numerics) > numerics.V4 {
+		origin.AdoptIDs(t.Model, data)
+	}
+	plan, err := origin.Plan(t.Model, data)
 	if err != nil {
 		return nil, nil, err
 	}
