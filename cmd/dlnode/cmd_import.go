@@ -193,7 +193,7 @@ func importPublished(ctx context.Context, m *Main, model, dir string) error {
 		return err
 	}
 	m.stdout.printf("%s: fine-tunes a model of type %s. %s.\nSet the job's data field to your dataset, then start training:\n"+
-		"  dlnode launch -n 1 --dir runs/%s %[1]s\n", d.File, base.Type, d.Notes[0], d.Name)
+		"  dlnode train %[1]s\n", d.File, base.Type, d.Notes[0])
 	return nil
 }
 

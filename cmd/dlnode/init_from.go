@@ -23,13 +23,20 @@ const (
 // baseModel is a published model in the form in which a job trains it.
 type baseModel struct {
 	*family.Model
-	files *hub.Model
+	files      *hub.Model
+	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
 }
 
-// openBase reads the settings of a published model. It does not download the weights.
+// openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
+// first token, which a classifier would read, is a much worse summary of a text.
 func openBase(ctx context.Context, name string, env dataset.Env) (b baseModel, err error) {
 	if b.files, err = hub.Open(ctx, name, env); err == nil {
 		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier})
+	}
+	if b.classifier = b.Model; err == nil && b.Pooling && b.Outputs == 0 {
+		if m, unsupported := family.Open(b.files.Dir, family.Options{Head: family.Embedding}); unsupported == nil { // else the run says that the pooling is dropped
+			b.Model = m
+		}
 	}
 	return b, exit(codeData, err)
 }
@@ -56,6 +63,12 @@ func (cmd *initCommand) draftFineTuning(ctx context.Context, data string) (strin
 	if err != nil {
 		return "", err
 	}
+	if base.input() != languageInput {
+		cmd.addNotes(&d, base.fitHead(&d))
+		if !draft.Validates(d) {
+			cmd.addNotes(&d, []string{"There are so few samples per class that none are held out for validation; to measure the model, use dlnode eval --on with other data"})
+		}
+	}
 	text, err := base.job(ctx, d)
 	if err != nil {
 		return "", err
@@ -63,12 +76,25 @@ func (cmd *initCommand) draftFineTuning(ctx context.Context, data string) (strin
 	return draft.ForMachines(text, d.Samples, cmd.machines)
 }
 
-// detect returns the spec with which the model reads files, and sets its preprocessing in env.
-func (b baseModel) detect(ctx context.Context, data string, cmd *initCommand, env *dataset.Env) (*dataset.Guess, error) {
+// addNotes prints notes, and adds them to the comments of the job.
+func (cmd *initCommand) addNotes(d *draft.Data, notes []string) {
+	for _, n := range notes {
+		if d.Notes = append(d.Notes, n); cmd.output != "-" {
+			cmd.stdout.lines("note: " + n)
+		}
+	}
+}
+
+// detect returns the spec with which the model reads files, and sets its preprocessing in env. For pairs, it selects the classifier.
+func (b *baseModel) detect(ctx context.Context, data string, cmd *initCommand, env *dataset.Env) (*dataset.Guess, error) {
 	g, err := b.guess(ctx, data, cmd, *env)
 	if err != nil {
 		return nil, err
 	}
+	if isPair(g.Spec) {
+		b.Model = b.classifier
+	}
+	*draft.TestSplit(g.Spec) = 0 // one held-out set is enough for a fixed schedule, and dlnode eval uses the validation set
 	steps := b.Preprocessing
 	if table, ok := g.Spec.(*dataset.CSV); b.input() == imageInput {
 		g.Spec, err = dataset.WithImageSteps(g.Spec, *steps.Preprocess.Image)
@@ -92,7 +118,11 @@ func (b baseModel) guess(ctx context.Context, data string, cmd *initCommand, env
 			return nil, mismatch("csv")
 		}
 	}
-	g, err := dataset.GuessSpec(ctx, data, cmd.hints(b.input()), env)
+	hints := cmd.hints(b.input())
+	if b.scoresTexts() {
+		hints.Input = "pair"
+	}
+	g, err := dataset.GuessSpec(ctx, data, hints, env)
 	if err == nil && !b.adapt(g.Spec) {
 		err = mismatch(g.Spec.Kind())
 	}

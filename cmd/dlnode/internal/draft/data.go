@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
+	table "github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // data writes the data section with the fields that differ from the defaults.
@@ -101,7 +102,9 @@ func (b *writer) columns(s *dataset.CSV) {
 }
 
 func (b *writer) roles(r dataset.RowRoles) {
-	if r.MultiLabel != "" {
+	if r.MultiLabel == table.MultiHot {
+		b.line("    multi_label: %s # a row has 1 or 0 for each label", r.MultiLabel)
+	} else if r.MultiLabel != "" {
 		b.line("    multi_label: %s # a row can have several labels, in a list or with this separator", Quote(r.MultiLabel))
 	}
 	if r.SplitByTime != "" {

@@ -33,7 +33,7 @@ func Job(d Data) string {
 		b.languageJob(d, c)
 		return b.String()
 	}
-	b.header(d, summary(d), fmt.Sprintf("To test:     dlnode eval --job %s runs/%s", d.File, d.Name))
+	b.header(d, summary(d), fmt.Sprintf("To test:     dlnode eval runs/%s", d.Name))
 	b.data(d)
 	b.line("")
 	kind := kindOf(d)
@@ -174,7 +174,7 @@ func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", 
 
 // header writes the opening comments and the name. use is the command that uses the trained model.
 func (b *writer) header(d Data, summary, use string) {
-	b.line("# %s: %s\n# To train:    dlnode launch -n 1 --dir runs/%[1]s %[3]s", d.Name, summary, d.File)
+	b.line("# %s: %s\n# To train:    dlnode train %s", d.Name, summary, d.File)
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
 	}

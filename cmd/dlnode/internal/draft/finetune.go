@@ -3,6 +3,7 @@ package draft
 import (
 	"fmt"
 	"math"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/family"
@@ -11,40 +12,98 @@ import (
 // method is a way to fine-tune a model.
 type method struct {
 	name         string
+	pretrained   string // the fields of that section other than from, as indented lines
 	fields       string // select what is trained
 	rate         string // learning rate
 	batch, micro int
 	epochs       int
-	steps        int    // minimum length of the run, for small datasets
-	use          string // the command that uses the result, with a verb for the run directory
+	steps        int     // minimum length of the run, for small datasets
+	perEpoch     int     // steps; 0 means one pass
+	validation   float64 // the fraction that is held out
+	stopsEarly   bool    // if there is a validation set
+	use          string  // the command that uses the result, with a verb for the run directory
 }
 
-// methodFor returns the method that suits a CPU. The features of an image model transfer well and can be cached, a text encoder
-// is small enough to be trained as a whole, and a language model is not.
-func methodFor(m *family.Model) method {
+// The numbers of samples per class that decide the method. bench/firstjobs/pretrained.py compares the results with logistic regression.
+const (
+	enoughToValidate = 30  // with fewer, holding out a tenth costs accuracy, and measures little
+	enoughToAdapt    = 100 // with fewer, adapters do not beat a frozen backbone
+)
+
+// samplesPerClass returns the mean number of samples per class or label. A regression counts as two classes.
+func samplesPerClass(d Data) int { return d.Samples / max(2, d.Info.Classes, d.Info.Target) }
+
+// Validates reports whether the job that fine-tunes an encoder or an image model on some data has a validation set.
+func Validates(d Data) bool {
+	return d.Held || d.Samples == 0 || samplesPerClass(d) >= enoughToValidate
+}
+
+// methodFor returns the method for an encoder or an image model. The features of image models and of embedding models transfer well, and
+// those of a frozen backbone are computed only once. Other encoders must learn to summarize a text, and are small enough to be trained
+// as a whole.
+func methodFor(d Data, m *family.Model) method {
+	how := method{use: "predict %s FILE..."}
+	if Validates(d) {
+		how.validation = 0.1
+	}
+	if m.Head == family.Embedding {
+		how.pretrained = "\n  head: embedding # the head reads the model's sentence embeddings"
+	}
 	switch {
-	case m.Head == family.Language:
-		return method{
-			name: "LoRA", rate: "0.001", batch: 8, micro: 2, epochs: 3, steps: 60, use: "generate %s --prompt 'The'",
-			fields: "lora: {rank: 8, layers: [query, key, value, attention_output]} # trains low-rank adapters; the model stays frozen",
-		}
 	case m.Length == 0:
-		return method{
-			name: "a new head on the frozen backbone", rate: "0.003", batch: 32, micro: 8, epochs: 20, steps: 300, use: "predict %s IMAGE...",
-			fields: fmt.Sprintf("trainable_from: %s # to train all layers, remove this line and use a learning rate of 0.0001", m.HeadLayers[0]),
+		how.use = "predict %s IMAGE..."
+		how.linearProbe(d, m)
+		how.fields += " # to train all layers, remove this line and use a learning rate of 0.0001"
+	case m.Head == family.Embedding && samplesPerClass(d) < enoughToAdapt:
+		how.linearProbe(d, m)
+		how.fields += fmt.Sprintf(" # with %d samples per class or more, lora: {rank: 8, alpha: 1} is better", enoughToAdapt)
+	case m.Head == family.Embedding:
+		how.name, how.rate, how.batch, how.micro, how.epochs, how.steps = "LoRA and a new head", "0.01", 16, 8, 2, 100
+		how.fields = "lora: {rank: 8, alpha: 1} # the small alpha lets the adapters learn more slowly than the head"
+		how.shrink(d)
+	default:
+		how.name, how.rate, how.batch, how.micro, how.epochs, how.steps = "full fine-tuning", "0.00005", 16, 8, 3, 150
+		how.fields, how.stopsEarly = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001", true
+		how.shrink(d)
+	}
+	return how
+}
+
+// linearProbe makes m train only the output layer. With the penalty, a new one converges to a regularized logistic or ridge regression,
+// so it needs no early stopping.
+func (m *method) linearProbe(d Data, model *family.Model) {
+	const batch, minSteps = 32, 50
+	m.name, m.fields = "the head on the frozen backbone", "trainable_from: "+family.OutputLayer
+	m.rate, m.batch, m.micro, m.epochs = "0.001", batch, batch/4, 20
+	if !model.KnowsNames(d.Info.ClassNames) && !model.KnowsIDs(d.Info.ClassNames) {
+		m.name, m.rate = "a new head on the frozen backbone", "0.01"
+		if d.Samples > 0 { // the loss is a mean over the samples and the targets
+			l2 := strconv.FormatFloat(1/(m.samples(d)*float64(d.Info.Target)), 'g', 2, 64)
+			m.pretrained += "\n  head_l2: " + l2 + " # the L2 penalty of the new head; lower it if you add samples"
 		}
 	}
-	return method{
-		name: "full fine-tuning", rate: "0.00005", batch: 16, micro: 8, epochs: 3, steps: 150, use: "predict %s FILE...",
-		fields: "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001",
+	if d.Samples == 0 {
+		return
+	}
+	steps := math.Ceil(m.samples(d) / batch)
+	m.batch = int(math.Ceil(m.samples(d) / steps)) // a short last batch would have a noisy gradient
+	m.micro = (m.batch + 3) / 4
+	if steps < minSteps {
+		m.perEpoch = minSteps
 	}
 }
+
+// samples returns the approximate number of samples that remain for training.
+func (m *method) samples(d Data) float64 { return math.Ceil(float64(d.Samples) * (1 - m.validation)) }
 
 // shrink adapts a method to a small number of training samples: the batch shrinks to as little as a quarter, and the number of epochs
 // grows up to fivefold.
-func (m *method) shrink(samples float64) {
+func (m *method) shrink(d Data) {
 	const stepsPerEpoch = 10
-	steps := func() float64 { return math.Ceil(samples / float64(m.batch)) }
+	if d.Samples == 0 {
+		return
+	}
+	steps := func() float64 { return math.Ceil(m.samples(d) / float64(m.batch)) }
 	for least := m.batch / 4; m.batch > least && steps() < stepsPerEpoch; {
 		m.batch /= 2
 	}
@@ -55,43 +114,58 @@ func (m *method) shrink(samples float64) {
 // FineTuning returns the text of a job that fine-tunes a published model. from is its name or directory. If d.Samples is 0, the data
 // is a placeholder.
 func FineTuning(d Data, from string, m *family.Model) string {
-	b, how := &writer{published: true}, methodFor(m)
-	if _, ok := d.Spec.(*dataset.Chats); ok {
-		how.use = "generate %s --chat 'Hello'"
+	if m.Head == family.Language {
+		return languageFineTuning(d, from, m)
 	}
-	summary := how.name + ". Replace the data with your own."
+	return methodFor(d, m).job(d, from, publishedHead(d, m))
+}
+
+// job returns the text of a job that uses the method.
+func (m method) job(d Data, from string, h head) string {
+	b := &writer{published: true}
+	summary := m.name + ". Replace the data with your own."
 	if d.Samples > 0 {
-		summary = fmt.Sprintf("%s, with %d training samples.", how.name, d.Samples)
+		summary = fmt.Sprintf("%s, with %d training samples.", m.name, d.Samples)
 	}
-	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+how.use+"\n# To export:   dlnode export %[1]s tuned/", "runs/"+d.Name))
-	b.line("pretrained: %s", Quote(from))
+	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+m.use+"\n# To export:   dlnode export %[1]s tuned/", "runs/"+d.Name))
+	if m.pretrained == "" {
+		b.line("pretrained: %s", Quote(from))
+	} else {
+		b.line("pretrained:\n  from: %s%s", Quote(from), m.pretrained)
+	}
 	b.data(d)
-	b.line("%s", how.fields)
-	h := publishedHead(d)
+	b.line("%s", m.fields)
 	rest := h.rareClasses(d)
 	b.line("loss: %s\nmetrics: [%s]", h.loss, h.metrics)
 	for _, line := range rest {
 		b.line("%s", line)
 	}
-	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", how.rate)
-	split := validationFor(d.Samples)
-	if d.Samples > 0 {
-		how.shrink(float64(d.Samples) * (1 - split))
+	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", m.rate)
+	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", m.batch, m.micro, (m.batch+m.micro-1)/m.micro)
+	b.line("epochs: %d", m.epochs)
+	if m.perEpoch > 0 {
+		b.line("steps_per_epoch: %d # more than one pass over the few samples", m.perEpoch)
 	}
-	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", how.batch, how.micro, how.batch/how.micro)
-	b.line("epochs: %d", how.epochs)
-	if d.Samples == 0 || d.Samples >= fewWindows || d.Held {
-		b.line("validation: {split: %v}", split)
-		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(2, how.epochs/4))
+	if m.validation == 0 {
+		b.line("# validation: {split: 0.2} # measures the model, which then learns from fewer samples")
+		return b.String()
+	}
+	if d.Held {
+		b.line("validation: {split: %v} # the dataset has its own validation set, which is used instead", m.validation)
+	} else {
+		b.line("validation: {split: %v}", m.validation)
+	}
+	if m.stopsEarly {
+		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(2, m.epochs/4))
 	}
 	return b.String()
 }
 
-// publishedHead is like headFor, but two classes have an output each, as in Transformers and timm.
-func publishedHead(d Data) head {
+// publishedHead is like headFor, but two classes have an output each, as in Transformers and timm, unless the model has one output.
+func publishedHead(d Data, m *family.Model) head {
 	table, _ := d.Spec.(*dataset.TextCSV)
 	classes, labels := d.Info.Classes, d.Info.Preprocess.MultiLabel() || table != nil && table.MultiLabel != ""
-	if classes == 2 {
+	if classes == 2 && m.Outputs != 1 {
 		classes++
 	}
 	return headFor(classes, d.Info.Target, labels, false)

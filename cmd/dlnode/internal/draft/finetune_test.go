@@ -1,0 +1,56 @@
+package draft
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/job"
+)
+
+func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {
+	t.Parallel()
+	model := func(head family.Head, length int, labels ...string) *family.Model {
+		return &family.Model{Origin: family.Origin{Head: head, Outputs: len(labels), Labels: labels}, Length: length}
+	}
+	sentences, encoder := model(family.Embedding, 512), model(family.Classifier, 512)
+	for _, c := range []struct {
+		model            *family.Model
+		samples, classes int
+		want, not        string
+	}{
+		{sentences, 16, 2, "head_l2: 0.062 |trainable_from: classifier|{global: 16,|steps_per_epoch: 50", "\nvalidation|\nlora:"},
+		{sentences, 33, 2, "{global: 17, microbatch: 5}", "\nvalidation"},
+		{sentences, 2000, 77, "head_l2: 0.0005 |trainable_from", "\nvalidation|steps_per_epoch"},
+		{sentences, 50_000, 1000, "head_l2: 2.2e-05 |\nvalidation: {split: 0.1}", "early_stopping"},
+		{sentences, 2000, 6, "head: embedding|\nlora:|\nvalidation: {split: 0.1}", "head_l2|early_stopping"},
+		{encoder, 2000, 6, "initial: 0.00005|early_stopping", "head: embedding|\nlora:"},
+		{encoder, 40, 2, "initial: 0.00005", "early_stopping"},
+		{model(family.Classifier, 0, "x", "y"), 2000, 2, "head_l2|trainable_from", "head: embedding"},
+		{model(family.Classifier, 0, "B", "A", "C"), 2000, 2, "initial: 0.001,|trainable_from", "head_l2"}, // the penalty would erase the trained head
+	} {
+		spec := &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}}
+		spec.MaxLen = 64
+		d := Data{Name: "a", Spec: spec, Samples: c.samples, Info: dataset.Info{Target: 1, Classes: c.classes, ClassNames: []string{"a", "b"}}}
+		written := FineTuning(d, "a/b", c.model)
+		if _, err := job.Parse("job.yaml", []byte(written)); err != nil {
+			t.Errorf("%v\n%s", err, written)
+		}
+		for parts, want := range map[string]bool{c.want: true, c.not: false} {
+			for part := range strings.SplitSeq(parts, "|") {
+				if strings.Contains(written, part) != want {
+					t.Errorf("has %q: %v, want %v\n%s", part, !want, want, written)
+				}
+			}
+		}
+	}
+}
+
+func TestTheSplitsOfASmallDatasetAreReported(t *testing.T) {
+	t.Parallel()
+	table := &dataset.CSV{Table: dataset.Table{TestSplit: 0.2}}
+	if notes := SplitNotes(Data{Spec: table, Samples: 120}); len(notes) != 1 || !strings.HasPrefix(notes[0], "36% of the samples") {
+		t.Errorf("got the notes %q", notes)
+	}
+}
