@@ -80,6 +80,7 @@ func (m *Maths) lora() *nn.Lora {
 	var origin struct{ Lora nn.Lora }
 	_ = json.Unmarshal([]byte(m.Pretrained.Origin), &origin) // then it has no defaults
 	lora := *m.Lora
+	lora.Layers, lora.Trainable = peftLayers(lora.Layers, m.Pretrained.Origin, false), peftLayers(lora.Trainable, m.Pretrained.Origin, true)
 	if len(lora.Layers) == 0 {
 		lora.Layers = origin.Lora.Layers
 	}

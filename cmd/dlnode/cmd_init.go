@@ -179,6 +179,7 @@ func (cmd *initCommand) draftJob(ctx context.Context, data string) (string, erro
 	if err != nil {
 		return "", err
 	}
+	cmd.addNotes(&d, draft.SplitNotes(d))
 	text, err := draftFor(ctx, d, cmd.machines)
 	return text, dataError(ctx, err)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -10,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/hub"
-	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 )
 
@@ -30,7 +29,7 @@ type baseModel struct {
 // openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
 // first token, which a classifier would read, is a much worse summary of a text.
 func openBase(ctx context.Context, name string, env dataset.Env) (b baseModel, err error) {
-	if b.files, err = hub.Open(ctx, name, env); err == nil {
+	if b.files, err = locate.Model(ctx, name, env); err == nil {
 		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier})
 	}
 	if b.classifier = b.Model; err == nil && b.Pooling && b.Outputs == 0 {
@@ -43,7 +42,10 @@ func openBase(ctx context.Context, name string, env dataset.Env) (b baseModel, e
 
 // job downloads the weights, and returns the text of a job that fine-tunes the model.
 func (b baseModel) job(ctx context.Context, d draft.Data) (string, error) {
-	_, err := b.files.Weights(ctx)
+	weights, err := b.files.Weights(ctx)
+	if err == nil && b.Head == family.Language {
+		return b.languageJob(d, weights)
+	}
 	return draft.FineTuning(d, filepath.ToSlash(b.files.Name), b.Model), exit(codeData, err)
 }
 
@@ -110,14 +112,6 @@ func (b baseModel) guess(ctx context.Context, data string, cmd *initCommand, env
 	mismatch := func(kind string) error {
 		return fmt.Errorf("%s contains %s, but %s is %s", data, dataContents[kind], cmd.from, modelNeeds[b.input()])
 	}
-	if b.input() == languageInput {
-		switch file := cmp.Or(source.TableIn(data), data); {
-		case source.KindOf(file) == source.JSON:
-			return &dataset.Guess{Spec: b.chats(data)}, nil
-		case source.IsTable(file):
-			return nil, mismatch("csv")
-		}
-	}
 	hints := cmd.hints(b.input())
 	if b.scoresTexts() {
 		hints.Input = "pair"
@@ -143,6 +137,9 @@ func (b baseModel) textOptions() text.Options {
 func (b baseModel) adapt(spec dataset.Spec) bool {
 	image := b.Preprocessing.Preprocess.Image
 	switch s := spec.(type) {
+	case *dataset.Chats:
+		s.SequenceLength = min(b.Length, chatLength)
+		return b.input() == languageInput
 	case *dataset.Corpus:
 		s.SequenceLength = min(b.Length, textLength)
 		return b.input() == languageInput
@@ -189,7 +186,7 @@ func (b baseModel) input() string {
 var modelNeeds = map[string]string{
 	imageInput:    "an image model, which needs images in one folder per class, or a table with image paths and one target column",
 	textInput:     "a text encoder, which needs texts in one folder per class, or a table with one or two text columns and one target column",
-	languageInput: "a language model, which needs chats in JSON Lines, or unlabeled text",
+	languageInput: "a language model, which needs chats or unlabeled text",
 }
 
 // dataContents describes the kinds of data that dataset.GuessSpec detects.

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -31,7 +32,11 @@ func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dat
 // openPretrained is OpenData for a job that starts from a published model. It expands the job, and reads the data with the model's
 // preprocessing. If the model's classifier has all classes of the data, they get its class IDs, so the data may be opened twice.
 func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
-	m, err := family.Expand(ctx, j, env)
+	files, err := locate.Model(ctx, j.Pretrained.From, env)
+	if err != nil {
+		return nil, nil, j.Blame("pretrained", err)
+	}
+	m, err := family.ExpandFrom(ctx, j, files)
 	if err != nil {
 		return nil, nil, j.Blame("pretrained", err)
 	}

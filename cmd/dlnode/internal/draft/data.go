@@ -57,11 +57,21 @@ func (b *writer) data(d Data) {
 		}
 	case *dataset.Chats:
 		b.line("    path: %s", Quote(s.Path))
+		b.encoding(s.Encoding)
+		b.key("messages", s.Messages, "the list of messages")
+		if len(s.Prompt) > 0 {
+			b.line("    prompt: %s # the user's message", list(s.Prompt))
+		}
+		b.key("completion", s.Completion, "the answer to learn")
+		b.key("system", s.System, "the system prompt")
+		b.key("history", s.History, "earlier turns")
+		b.key("tools", s.Tools, "the definitions of tools")
 		b.line("    sequence_length: %d # longer chats are truncated", s.SequenceLength)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.Corpus:
 		b.line("    path: %s", Quote(s.Path))
 		b.encoding(s.Encoding)
+		b.key("text", s.Text, "the document")
 		b.line("    sequence_length: %d # context length in tokens", s.SequenceLength)
 	case *dataset.TextCSV:
 		b.rows(&s.Table)
@@ -70,6 +80,13 @@ func (b *writer) data(d Data) {
 		b.words("    ", &s.Options)
 		b.roles(s.RowRoles)
 		b.parts(s.TestSplit, s.OnBroken)
+	}
+}
+
+// key writes a field that names a key of each record, if it is set.
+func (b *writer) key(field, key, content string) {
+	if key != "" {
+		b.line("    %s: %s # %s", field, Quote(key), content)
 	}
 }
 

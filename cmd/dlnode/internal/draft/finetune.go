@@ -111,12 +111,9 @@ func (m *method) shrink(d Data) {
 	m.epochs = min(max(m.epochs, int(math.Ceil(float64(m.steps)/steps()))), 5*m.epochs)
 }
 
-// FineTuning returns the text of a job that fine-tunes a published model. from is its name or directory. If d.Samples is 0, the data
-// is a placeholder.
+// FineTuning returns the text of a job that fine-tunes an encoder or an image model. from is its name or directory. If d.Samples is 0,
+// the data is a placeholder.
 func FineTuning(d Data, from string, m *family.Model) string {
-	if m.Head == family.Language {
-		return languageFineTuning(d, from, m)
-	}
 	return methodFor(d, m).job(d, from, publishedHead(d, m))
 }
 

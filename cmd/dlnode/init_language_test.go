@@ -1,0 +1,95 @@
+package main
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// tinyChatModel copies the tiny Llama to a directory, with a chat template.
+func tinyChatModel(t *testing.T, dir string) string {
+	model := filepath.Join(dir, "llama")
+	check(t, os.CopyFS(model, os.DirFS("../../internal/family/testdata/llama")))
+	writeFile(t, model, "chat_template.jinja", "{% for m in messages %}{{ m.content + eos_token }}{% endfor %}")
+	return model
+}
+
+// untrainEndToken makes the embedding of token 0 of the tiny Llama equal to that of five tokens that the chats lack.
+func untrainEndToken(t *testing.T, path string) {
+	const rowBytes = 8 * 4
+	file, err := os.ReadFile(path)
+	check(t, err)
+	data := 8 + int(binary.LittleEndian.Uint64(file))
+	var header map[string]struct {
+		Offsets []int `json:"data_offsets"`
+	}
+	check(t, json.Unmarshal(file[8:data], &header))
+	table := file[data+header["model.embed_tokens.weight"].Offsets[0]:]
+	for _, id := range []int{2, 3, 6, 22, 23} {
+		copy(table[id*rowBytes:], table[:rowBytes])
+	}
+	check(t, os.WriteFile(path, file, 0o644))
+}
+
+func TestABaseModelLearnsToStop(t *testing.T) {
+	t.Parallel()
+	s, dir := newSession(t), t.TempDir()
+	model := tinyChatModel(t, dir)
+	chats := writeFile(t, dir, "chats.jsonl", strings.Repeat(`{"prompt": "good", "completion": "the"}`+"\n", 4))
+	if text := s.run("init", chats, "--from", model, "-o", "-"); strings.Contains(text, "trainable_token_indices") {
+		t.Errorf("the job trains a token that the model knows:\n%s", text)
+	}
+	untrainEndToken(t, filepath.Join(model, "model.safetensors"))
+	text := strings.NewReplacer("initial: 0.001", "initial: 0.1", "epochs: 10", "epochs: 30").Replace(s.run("init", chats, "--from", model, "-o", "-"))
+	for name, job := range map[string]string{"tokens": text, "frozen": strings.Replace(text, "trainable_token_indices: [0]", "", 1)} {
+		run := filepath.Join(dir, name)
+		s.run("train", writeFile(t, dir, name+".yaml", job), "--dir", run, "--threads", "1", "--http", "off")
+		var result evalResult
+		check(t, json.Unmarshal([]byte(s.run("eval", run, "--json")), &result))
+		a, frozen := result.Assessment, name == "frozen" // among six equal rows, the end token can't have more than a sixth
+		warned := strings.Contains(strings.Join(a.Warnings, ""), "may not stop")
+		if p := a.Comparisons[0].Model; warned != frozen || frozen && p > 0.167 || !frozen && p < 0.5 {
+			t.Errorf("%s: %v", name, a)
+		}
+	}
+	if got := s.run("generate", filepath.Join(dir, "tokens"), "--chat", "good", "--temperature", "0", "--format", "json"); !strings.Contains(got, `"finish_reason":"stop"`) {
+		t.Errorf("generate prints %s", got)
+	}
+}
+
+func TestFewChatsGetMoreEpochsAndSmallSplits(t *testing.T) {
+	t.Parallel()
+	const stops = "early_stopping: {monitor: val_loss, patience: 2, restore_best: true}\n"
+	for samples, want := range map[int]string{
+		10:    "2 nodes\nepochs: 10\n",
+		60:    "2 nodes\nepochs: 8\nvalidation: {split: 0.1}\n",
+		1000:  "4 nodes\nepochs: 2\nvalidation: {split: 0.1}\n" + stops,
+		50000: "4 nodes\nepochs: 2\nvalidation: {split: 0.01}\n" + stops,
+	} {
+		if text := draft.LanguageTuning(draft.Data{Spec: &dataset.Chats{Path: "a"}, Samples: samples}, "m", nil); !strings.HasSuffix(text, want) {
+			t.Errorf("got\n%s\nwant it to end with\n%s", text, want)
+		}
+	}
+}
+
+func TestGenerateUsesTheSystemPromptOfTraining(t *testing.T) {
+	t.Parallel()
+	s, dir := newSession(t), t.TempDir()
+	chats := writeFile(t, dir, "chats.jsonl", `{"prompt": [{"role": "system", "content": "the soup"}, {"role": "user", "content": "good"}], "completion": "the"}`)
+	s.run("train", chats, "--from", tinyChatModel(t, dir), "-o", filepath.Join(dir, "job.yaml"), "--dir", filepath.Join(dir, "run"), "--threads", "1", "--http", "off")
+	ask := func(flags ...string) (all string) {
+		for _, seed := range []string{"1", "2", "3"} {
+			all += s.run(append([]string{"generate", filepath.Join(dir, "run"), "--chat", "good", "--temperature", "1", "--max-tokens", "40", "--seed", seed}, flags...)...)
+		}
+		return all
+	}
+	if got, same, other := ask(), ask("--system", "the soup"), ask("--system", "bad"); got != same || got == other {
+		t.Errorf("without --system %q, with that of training %q, with another %q", got, same, other)
+	}
+}
