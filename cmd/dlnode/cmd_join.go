@@ -274,7 +274,7 @@ func reasonOf(err error) string {
 		return call.Kind.String()
 	case call.Kind == wire.Unreachable: // as in "dial tcp 10.0.0.1:7947: connect: connection refused"
 		parts := strings.Split(call.Message, ": ")
-		return parts[len(parts)-1]
+		return strings.TrimSuffix(parts[len(parts)-1], `"`) // gRPC quotes some causes
 	}
 	return call.Message
 }
