@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/job"
 )
@@ -61,16 +62,21 @@ func (s *source) keepsTargets(own *dataset.Preprocessing) bool {
 	return !slices.ContainsFunc(own.Preprocess.TargetColumns(), scaled) // numerics version 2 did not scale targets
 }
 
-// knowsTargets reports whether the source was trained on every target and every class of own.
-func (s *source) knowsTargets(own *dataset.Preprocessing) bool {
+// knowsTargets reports whether the source was trained on every target and every class of own. From numerics version 5 on, a class may
+// be spelled differently, as it may be for the head of a published model.
+func (s *source) knowsTargets(own *dataset.Preprocessing, version int) bool {
 	known, targets := targetsOf(s.pre), targetsOf(own)
 	for _, t := range targets {
 		i := slices.IndexFunc(known, func(k dataset.Column) bool { return k.Name == t.Name })
 		if i < 0 || (t.Names == nil) != (known[i].Names == nil) {
 			return false
 		}
-		classes := match.Index(known[i].Names)
-		if slices.ContainsFunc(t.Names, func(class string) bool { _, ok := classes[class]; return !ok }) {
+		classes := match.NewClasses(known[i].Names, 0)
+		unknown := func(class string) bool {
+			id := classes.Find(class)
+			return id < 0 || classes.Names[id] != class && numerics.Of(version) <= numerics.V4
+		}
+		if slices.ContainsFunc(t.Names, unknown) {
 			return false
 		}
 	}

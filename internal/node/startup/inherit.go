@@ -25,7 +25,7 @@ func (l Loader) inherit(ctx context.Context, j *job.Job, from *checkpoint.Snapsh
 	l.Env.Fitted = s.pre.WithoutLabels()
 	t, own, err := l.build(ctx, j, from)
 	keepHead := own == nil && targetsOf(s.pre) != nil || // the data alone may have too few classes
-		own != nil && !s.keepsTargets(own) && s.knowsTargets(own) && (t == nil || s.loadedLayers(t).outputs != nil)
+		own != nil && !s.keepsTargets(own) && s.knowsTargets(own, j.Numerics) && (t == nil || s.loadedLayers(t).outputs != nil)
 	if keepHead {
 		closeData(t)
 		l.Env.Fitted = s.pre

@@ -91,6 +91,16 @@ func TestAPublishedHeadIsKeptIfItHasTheClassesOfTheData(t *testing.T) {
 	w.wantNote(w.task(nil, labeled("other"), "pretrained: {from: $/model, head: embedding}", classLoss), "does not use them: classifier.bias, classifier.weight")
 }
 
+func TestAPublishedHeadIsKeptForIDsAndForLabelsInAnotherCase(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	_, published := w.published("model")
+	w.write("t.csv", []byte("text,ids,upper\ngood film,0,POS\nbad soup,2,NEG\nthe cafe,1,NEG\n"))
+	for _, column := range []string{"ids", "upper"} {
+		w.wantClose(w.outputs(w.task(nil, labeled(column), pretrained, classLoss).ForkStart(), false), w.outputs(published, false))
+		w.wantNote(w.task(nil, labeled(column), pretrained, classLoss, "numerics: 4"), "is dropped")
+	}
+}
+
 func TestAPublishedScoreKeepsItsUnits(t *testing.T) {
 	w := newFineTuning(t, "bert-score")
 	_, published := w.published("model")
