@@ -183,10 +183,10 @@ def check_ollama(want: dict[str, Any]) -> None:
             run("ollama", "create", name, "-f", file, OLLAMA_HOST=address, HOME=home)
             options = {"num_predict": MAX_TOKENS, "num_thread": 1}
             replies = [post(address, "/api/generate", {"model": name, "prompt": q, "stream": False, "options": options}) for q in QUESTIONS]
-            # Ollama's own converter doesn't know the pre-tokenizer of this model, so only llama.cpp's guarantees the ids.
+            # Ollama's own converter doesn't know the pre-tokenizer of this model, so the results from the directory are only reported.
             ids = [r["context"][: r["prompt_eval_count"]] for r in replies]
             report(f"Ollama, from the {name}", "token ids", ids, want["ids"], allowed=0 if name == "gguf" else len(ids))
-            report(f"Ollama, from the {name}", "answers", [r["response"].strip() for r in replies], want["answers"], allowed=1)
+            report(f"Ollama, from the {name}", "answers", [r["response"].strip() for r in replies], want["answers"], allowed=1 if name == "gguf" else len(ids))
 
 
 def main() -> None:
