@@ -79,6 +79,12 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 		return nil, err
 	}
 	all[weightsFile], all[ConfigFile] = tensors, indented(config)
+	if r.Head == Embedding {
+		if err := r.addEmbeddingHead(all); err != nil {
+			return nil, err
+		}
+		notes = append(notes, "the exported model computes embeddings; the trained head is in the folder "+OutputLayer+", as a Dense module of sentence-transformers")
+	}
 	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
 		text, warnings := modelfile(w)
 		all["Modelfile"], notes = strings.NewReader(text), append(notes, warnings...)
@@ -125,7 +131,7 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if zeros != nil {
 		notes = append(notes, "these tensors are not used by the model, and are written as zeros: "+abbreviate(zeros))
 	}
-	if r.Head == Embedding {
+	if r.Head == Embedding && originalNames { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
 	file.DType, err = r.dtype()
