@@ -193,7 +193,17 @@ func (j *joiner) idleAddr() string {
 
 // ask checks that the node at the address accepts the secret, and returns its invitation.
 func (j *joiner) ask(ctx context.Context) (*agent.Invitation, error) {
-	if _, err := j.strict.Ping(ctx, j.addr, 0); err != nil && wire.KindOf(err) != wire.Rejected { // only an authenticated call is rejected
+	_, err := j.strict.Ping(ctx, j.addr, 0)
+	if call, ok := errors.AsType[*wire.Error](err); ok && call.Kind == wire.Unreachable && !strings.HasPrefix(call.Message, "dial ") { // as at a gossip port
+		host, ok := strings.CutSuffix(j.addr, ":"+gossipPort)
+		if !ok {
+			return nil, errors.New("the connection was closed: join needs the port of --grpc, not that of --bind")
+		}
+		j.addr = host + ":" + grpcPort
+		j.log.Info("port " + gossipPort + " is for run --join; trying the usual port of --grpc, " + j.addr)
+		return j.ask(ctx)
+	}
+	if err != nil && wire.KindOf(err) != wire.Rejected { // only an authenticated call is rejected
 		return nil, err
 	}
 	return agent.AskToJoin(ctx, j.client, j.addr)

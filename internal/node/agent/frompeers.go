@@ -96,12 +96,15 @@ const searchInterval = 250 * time.Millisecond
 // findData waits for a node that trains the same job. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
 	started, reportAfter := time.Now(), 3*time.Second
+	var reach reachCheck
 	for {
 		changed := a.peers.changed.Next()
 		same, data, different := a.compareJobs(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case (same != nil || different == nil) && reach.delays(ctx, a, same):
+			continue
 		case same != nil:
 			a.peers.restrict(same.Trajectory)
 			a.runData = data

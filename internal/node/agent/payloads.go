@@ -27,6 +27,8 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	switch a := s.agent; p {
 	case pull.Invitation:
 		return s.encodedInvitation()
+	case pull.Callback:
+		return s.callBack(ctx, name)
 	case pull.Copied:
 		if !s.copied.Load() {
 			return nil, fs.ErrNotExist
