@@ -71,7 +71,11 @@ func (l Loader) checkFits(ctx context.Context, j job.Job) error {
 		return nil
 	}
 	if j.NeedsExpansion() {
-		if _, err := family.Expand(ctx, &j, l.Env); err != nil {
+		files, err := locate.Model(ctx, j.Pretrained.From, l.Env)
+		if err == nil {
+			_, err = family.ExpandFrom(ctx, &j, files)
+		}
+		if err != nil {
 			return j.Blame("pretrained", err)
 		}
 	}
