@@ -75,8 +75,8 @@ var mutants = []mutant{
 		`return n / world * c, n / world * (c + 1)`,
 	}}},
 	{"held-frame-not-copied", "allreduce/receive.go", []edit{{
-		`f.Payload, f.More = f.appendPayload(own[:0]), nil`,
-		`_ = own`,
+		`f.Payload, f.More = f.appendPayload(wire64(room)[:0]), nil`,
+		`_ = room`,
 	}}},
 	{"max-exponent-not-reset", "allreduce/exact/sum.go", []edit{{
 		`b.added, b.ints, b.seen = 0, 0, None`,

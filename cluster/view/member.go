@@ -345,4 +345,5 @@ func (m *member) install(s Start) {
 		m.announceProgress()
 	}
 	m.emit(Install{v, rank, s})
+	m.haltIfMoved(m.me, m.self.Addr)
 }

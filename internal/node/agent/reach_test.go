@@ -1,0 +1,23 @@
+package agent
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
+	for _, c := range []struct{ seen, system, want string }{
+		{"192.0.2.3", "linux", "sudo ufw allow 7000 && sudo ufw allow 7001/tcp"},
+		{"192.0.2.3", "darwin", "System Settings > Network > Firewall"},
+		{"192.0.2.3", "windows", "netsh advfirewall"},
+		{"192.0.2.3", "freebsd", "Allow the ports 7000 (TCP and UDP) and 7001 (TCP)"},
+		{"198.51.100.9", "linux", "behind NAT: its calls arrive from 198.51.100.9"},
+		{"127.0.0.1", "linux", "another network: add --advertise 127.0.0.1"},
+	} {
+		failed := callback{Seen: netip.MustParseAddr(c.seen), Failed: "192.0.2.3:7001"}
+		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", c.system); !strings.Contains(got, c.want) {
+			t.Errorf("seen at %s on %s: %q, want %q", c.seen, c.system, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// The members neither pause nor serve the node, probe it less and less often, and admit it when the firewall is gone.
+func TestAnUnreachableNodeDoesNotDisturbTheRun(t *testing.T) {
+	for name, w := range map[string]firewall{"drop": {}, "reject": {reject: true}, "some members": {spared: []string{"node-1", "node-2"}}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := quietOptions(1, mediumWorkload(t), 3)
+			o.Compute = time.Second
+			mustRun(t, o, func(c *Cluster) {
+				c.begin(2)
+				before, s, probes := c.generation(), c.countServed(), 0
+				c.observe(func(_ *process, e any) {
+					if m, ok := e.(sentMessage); ok && m.Probe != nil {
+						probes++
+					}
+				})
+				c.firewalls["late"] = &w
+				c.startLate("late")
+				c.run(30 * time.Second)
+				if c.generation() != before || s.pieces > 0 || probes > 25 || count(c.trace.lines, "late is not admitted") != 1 {
+					c.failf("generation %d after %d, %d pieces served, %d probes", c.generation(), before, s.pieces, probes)
+				}
+				clear(c.firewalls)
+				c.awaitView(4)
+			})
+		})
+	}
+}
