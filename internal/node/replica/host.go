@@ -353,6 +353,7 @@ const (
 // compareRuns finds out how the run of another node differs. The junior of the two nodes can't join: this node exits, or reports the other
 // one. If a fork meets a run that has not started and could be the same fork, the latter is the junior.
 func (h *Host) compareRuns(s unanswered) {
+	ofThirdRun := func(f *view.Fact) bool { return f.Trajectory != h.task.Trajectory && f.Trajectory != s.Fact.Trajectory }
 	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
 		e, adopted := h.incompatibility(s.Fact, answer, err)
 		h.event(func(now time.Time) {
@@ -362,6 +363,9 @@ func (h *Host) compareRuns(s unanswered) {
 				h.unanswered = append(h.unanswered, s)
 			case len(e.Differences) == 0: // a process of this run has that address now
 			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
+			case !e.Fork && s.Fact.Entry == 0 && h.node.State().Transition == 0 && now.Sub(s.since) < askTimeout && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
+				s.next = now.Add(askAgain)
+				h.unanswered = append(h.unanswered, s)
 			case s.Senior || e.Fork:
 				h.node.Abort(e)
 			default:

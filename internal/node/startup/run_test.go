@@ -1,7 +1,6 @@
 package startup
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -71,15 +70,7 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 					t.Errorf("a node that can't build the model ends with %v", err)
 				}
 			}
-			// The nodes join one after the other: two that both still have their own initial state would reject each other.
-			ownData, adopted := w.node("own-data", join, texts("more"), textModel(3), weights[1]), make(chan struct{}, 1)
-			ownData.Built = func(own *step.Task) {
-				if bytes.Equal(preprocessingOf(own.Train).Encode(), preprocessingOf(task.Train).Encode()) {
-					adopted <- struct{}{}
-				}
-			}
-			start(ownData)
-			<-adopted
+			start(w.node("own-data", join, texts("more"), textModel(3), weights[1]))
 			noData := w.node("no-data", join, texts("absent"), textModel(3), weights[1])
 			noData.DataFromPeers = true
 			start(noData)
