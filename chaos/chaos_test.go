@@ -26,6 +26,7 @@ var (
 	connect = flag.String("network", "", "netns or loopback (default the first that works here)")
 	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
 	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
+	standby = flag.Bool("standby", false, "let nodes go on standby")
 	program = flag.String("program", "../bin/dlnode", "path of the dlnode binary to test")
 	dir     = flag.String("dir", "", "directory for the files of the run (default a temporary one, deleted if the run was correct)")
 )
@@ -38,7 +39,7 @@ func TestChaos(t *testing.T) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cfg := config(t)
-	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s NETWORK=%s LOCAL_STEPS=%d\n", *seed, *faults, *every, *nodes, *only, *connect, *local)
+	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s NETWORK=%s LOCAL_STEPS=%d STANDBY=%t\n", *seed, *faults, *every, *nodes, *only, *connect, *local, *standby)
 	report, err := Run(ctx, cfg)
 	if err == nil {
 		err = publish(cfg.Dir, report)
@@ -56,7 +57,7 @@ func TestChaos(t *testing.T) {
 
 func config(t *testing.T) Config {
 	t.Helper()
-	cfg := Config{Options: Options{Seed: *seed, Faults: *faults, Every: *every, Nodes: *nodes}, Network: *connect, Dir: *dir, Job: Synthetic()}
+	cfg := Config{Options: Options{Seed: *seed, Faults: *faults, Every: *every, Nodes: *nodes}, Network: *connect, Dir: *dir, Job: Synthetic(), Standby: *standby}
 	for _, k := range strings.FieldsFunc(*only, func(r rune) bool { return r == ',' }) {
 		cfg.Kinds = append(cfg.Kinds, Kind(k))
 	}

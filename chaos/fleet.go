@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 	"github.com/dlnode/dlnode/train"
@@ -61,7 +62,7 @@ func (f *fleet) checkpoints(n *node) string {
 // start starts a node. With expect > 0 it waits for that many nodes before the first step.
 func (f *fleet) start(n *node, expect int) error {
 	run := rig.Node{
-		Name: n.id, Dir: f.dir, Program: f.cfg.Program, Job: f.jobFile(), Place: n.place, Expect: expect, Env: f.cfg.Env,
+		Name: n.id, Dir: f.dir, Program: f.cfg.Program, Job: f.jobFile(), Place: n.place, Expect: expect, Env: f.cfg.Env, Standby: f.cfg.Standby,
 		Flags: []string{"--label", filepath.Base(f.cfg.Dir) + "-" + filepath.Base(f.dir), "--checkpoints", f.checkpoints(n)},
 	}
 	if n.group != nil {
@@ -111,14 +112,18 @@ func (f *fleet) coordinator() *node {
 	return best
 }
 
-// together reports whether all nodes train in one view.
+// together reports whether all nodes that are not on standby train in one view.
 func (f *fleet) together() bool {
+	var worlds []int
 	for _, n := range f.nodes {
-		if !n.runs() || n.now.Output().Progress.World != len(f.nodes) {
+		if !n.runs() {
 			return false
 		}
+		if p := n.now.Output().Progress; !strings.HasSuffix(p.Waiting, "on standby") {
+			worlds = append(worlds, p.World)
+		}
 	}
-	return true
+	return worlds != nil && slices.Min(worlds) == len(worlds) && slices.Max(worlds) == len(worlds)
 }
 
 // step returns the last step that any node reported.

@@ -21,6 +21,7 @@ type Config struct {
 	Dir     string   // an empty directory for all that the run writes
 	Network string   // "netns", "loopback", or "" for the first of them that works here
 	Job     Job      // Epochs 0: as many as last longer than the script
+	Standby bool     // nodes may go on standby
 	Log     func(format string, args ...any)
 }
 
