@@ -107,7 +107,14 @@ func trimmed(text string, prompt bool) string {
 func (e Encoder) common(text string, ids []int32) (same int, rest string) {
 	part := e.tokens(text)
 	same = commonPrefix(part, ids)
-	return same, e.Tokenizer.Decode(part[same:])
+	rest = e.Tokenizer.Decode(part[same:])
+	// Whitespace at the end of a text may be split in another way once a word follows.
+	for from := same; e.Template != nil && !e.Template.Released && strings.TrimSpace(rest) == "" && same < len(ids); same++ {
+		if more := e.Tokenizer.DecodeAll(ids[from : same+1]); more == "" || !strings.HasPrefix(rest, more) {
+			break
+		}
+	}
+	return same, rest
 }
 
 func commonPrefix[T comparable](a, b []T) (n int) {
