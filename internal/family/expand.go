@@ -17,15 +17,6 @@ import (
 // MergedFile is present in a model directory that dlnode has made from an adapter or a run. It holds their path.
 const MergedFile = "merged-from"
 
-// Expand is ExpandFrom for the model that hub.Open finds.
-func Expand(ctx context.Context, j *job.Job, env dataset.Env) (*Model, error) {
-	published, err := hub.Open(ctx, j.Pretrained.From, env)
-	if err != nil {
-		return nil, err
-	}
-	return ExpandFrom(ctx, j, published)
-}
-
 // ExpandFrom downloads the weights of the published model that a job names, and gives the job its layers, its weights file and its origin.
 // It returns the model, whose preprocessing the job's data must have. [FitHead] completes the job.
 func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, error) {
