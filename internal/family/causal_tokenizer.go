@@ -1,11 +1,6 @@
 package family
 
-import (
-	"slices"
-	"strings"
-
-	"github.com/dlnode/dlnode/dataset/tokenizer"
-)
+import "github.com/dlnode/dlnode/dataset/tokenizer"
 
 // checkCausalTokenizer rejects the settings of a language model's tokenizer that contradict its tokenizer.json, which dlnode applies as
 // it is. An export does not keep these files, but writes its own.
@@ -24,11 +19,8 @@ func checkCausalTokenizer(d *directory, t *tokenizer.Tokenizer) {
 		c.reject("chat_template", "a single template")
 	}
 
-	plain, whole := t.Encode(nil, "a", false), t.Encode(nil, "a", true)
-	c.only("add_bos_token", !slices.Equal(whole[:len(plain)], plain))
-	c.only("add_eos_token", !slices.Equal(whole[len(whole)-len(plain):], plain))
-	c.only("add_prefix_space", slices.ContainsFunc(plain, func(id int32) bool {
-		token, _ := t.Token(id)
-		return strings.ContainsAny(token, "Ġ▁") // a space in byte-level BPE and in SentencePiece
-	}))
+	bos, eos, space := affixes(t)
+	c.only("add_bos_token", bos)
+	c.only("add_eos_token", eos)
+	c.only("add_prefix_space", space)
 }
