@@ -14,7 +14,7 @@ RUN mkdir -p /image/data /image/tmp /image/etc/ssl/certs && chmod 1777 /image/da
 
 FROM scratch
 COPY --from=build /image/ /
-ENV DLNODE_DATA=/data/sets
+ENV DLNODE_DATA=/data/sets HF_HOME=/data/huggingface
 WORKDIR /data
 USER 65532:65532
 ENTRYPOINT ["/dlnode"]

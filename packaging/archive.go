@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"time"
@@ -59,18 +60,27 @@ func gzipped(data []byte, level int) []byte {
 	return b.Bytes()
 }
 
-// zipOf returns a zip archive in which all files have the same time.
+// zipOf returns a zip archive in which all files have the same time. PyPI rejects the data descriptors of a streamed archive, so each file
+// is compressed before its header is written.
 func zipOf(files []file, at time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
 	for _, f := range files {
-		h := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: at}
+		const gzipHeader, gzipTrailer, version20 = 10, 8, 20
+		packed := gzipped(f.data, gzip.DefaultCompression)
+		packed = packed[gzipHeader : len(packed)-gzipTrailer]
+		h := &zip.FileHeader{
+			Name: f.name, Method: zip.Deflate, CreatorVersion: version20, ReaderVersion: version20,
+			CRC32: crc32.ChecksumIEEE(f.data), CompressedSize64: uint64(len(packed)), UncompressedSize64: uint64(len(f.data)),
+		}
 		h.SetMode(f.mode)
-		entry, err := z.CreateHeader(h)
+		//lint:ignore SA1019 CreateRaw writes only the fields that this method sets
+		h.SetModTime(at)
+		entry, err := z.CreateRaw(h)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := entry.Write(f.data); err != nil {
+		if _, err := entry.Write(packed); err != nil {
 			return nil, err
 		}
 	}

@@ -81,7 +81,7 @@ func image(s *source, p program, base v1.Layer) (v1.Image, error) {
 		User:       "65532:65532", // a number, since Kubernetes can't check a name for being root
 		Entrypoint: []string{"/dlnode"},
 		WorkingDir: "/data",
-		Env:        []string{"DLNODE_DATA=/data/sets"},
+		Env:        []string{"DLNODE_DATA=/data/sets", "HF_HOME=/data/huggingface"},
 		Labels:     map[string]string{"org.opencontainers.image.version": s.version, "org.opencontainers.image.licenses": "Apache-2.0"},
 	}
 	return mutate.ConfigFile(img, config)

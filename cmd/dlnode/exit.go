@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
@@ -47,6 +48,8 @@ func codeOf(err error) int {
 	}
 	switch {
 	case is[*memlimit.Error](err): // the job is valid, and may fit on the machine of the next start
+		return codeFailed
+	case is[hub.TransientError](err):
 		return codeFailed
 	case is[*agent.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err), is[predict.UnknownDataError](err):
 		return codeUsage

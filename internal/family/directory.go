@@ -27,6 +27,7 @@ type directory struct {
 	opened []*settings
 	kept   map[string][]byte // the files that an export writes again, by their relative paths with slashes
 	errs   []error
+	absent func(name string) error // see Options
 }
 
 func openDirectory(path string) *directory {
@@ -75,6 +76,8 @@ func (d *directory) read(name string) []byte {
 	content, err := os.ReadFile(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		d.fail(err)
+	} else if d.absent != nil {
+		d.fail(d.absent(name))
 	}
 	return content
 }

@@ -21,7 +21,7 @@ const MergedFile = "merged-from"
 // It returns the model, whose preprocessing the job's data must have. [FitHead] completes the job.
 func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, error) {
 	p := *j.Pretrained
-	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), Classifier), Dropout: p.Dropout})
+	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), Classifier), Dropout: p.Dropout, Absent: published.Absent})
 	if err != nil {
 		return nil, err
 	}

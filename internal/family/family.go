@@ -41,6 +41,9 @@ const OutputLayer = "classifier"
 type Options struct {
 	Head    Head    // a language model has its own head, whatever is set here
 	Dropout float64 // the rate of all dropout layers; the rates in config.json are not used
+
+	// Absent, if set, is asked about each file that the directory lacks. It returns an error if the model may have that file.
+	Absent func(name string) error
 }
 
 // Model is a published model in terms of dlnode's layers, without its weights.
@@ -95,6 +98,7 @@ func describe(d *directory, o Options) (*Model, error) {
 	if err := d.failed(); err != nil {
 		return nil, err
 	}
+	d.absent = o.Absent
 	c, n := d.config, &network{dropout: o.Dropout, edits: map[string]any{}}
 	if n.Type = get(c, "model_type", ""); n.Type == "" && c.has("architecture") {
 		n.Type = timmType

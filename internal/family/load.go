@@ -61,6 +61,9 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 	if random != nil {
 		p.note(false, "randomly initialized: %s", abbreviate(random))
 	}
+	if o.Unread != nil {
+		p.note(true, "%s", o.Warning())
+	}
 	if o.Dropped != nil {
 		p.note(false, "dropped, since the model does not use them: %s", abbreviate(o.Dropped))
 	}

@@ -72,10 +72,7 @@ func (d *directory) unread() (keys []string) {
 	return keys
 }
 
-// Warning returns a message about the settings that are ignored, or "".
+// Warning returns a message about the settings that are ignored.
 func (o *Origin) Warning() string {
-	if o.Unread == nil {
-		return ""
-	}
 	return "ignored, since transformers 4.57 and 5 do not apply them to this model: " + abbreviate(o.Unread)
 }

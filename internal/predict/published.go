@@ -30,7 +30,7 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	model, err := family.Open(files.Dir, family.Options{})
+	model, err := family.Open(files.Dir, family.Options{Absent: files.Absent})
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +43,9 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 		return nil, err
 	}
 	snap, err := model.Snapshot(weights)
+	if err == nil && model.Unread != nil {
+		o.Notify(dataset.Note{Warning: true, Text: name + ": " + model.Warning()}, nil)
+	}
 	if err == nil && len(model.Dropped) > 0 {
 		o.Notify(dataset.Note{Warning: true, Text: fmt.Sprintf("%s: unused tensors in the file: %s", name, diag.List(model.Dropped))}, nil)
 	}

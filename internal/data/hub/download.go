@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -71,8 +72,7 @@ func (r *repository) download(ctx context.Context, name string, f file, blob str
 
 // receive requests a file from offset have, writes it to part, and returns the offset that it has reached.
 func (r *repository) receive(ctx context.Context, name string, size int64, part io.WriterAt, have int64) (int64, error) {
-	address := r.endpoint.JoinPath(r.id, "resolve", r.commit, (&url.URL{Path: name}).EscapedPath())
-	resp, err := r.get(ctx, address.String(), have)
+	resp, err := r.getFile(ctx, name, have)
 	if err != nil {
 		return have, err
 	}
@@ -88,9 +88,17 @@ func (r *repository) receive(ctx context.Context, name string, size int64, part 
 		}
 	}
 	if err != nil {
-		return have, fmt.Errorf("interrupted after %d of %d bytes; the same command resumes the download: %w", have, size, err)
+		err = fmt.Errorf("interrupted after %d of %d bytes; the same command resumes the download: %w", have, size, err)
+		if !errors.As(err, new(*fs.PathError)) && ctx.Err() == nil {
+			err = TransientError{error: err}
+		}
 	}
-	return have, nil
+	return have, err
+}
+
+// getFile requests a file of the commit from an offset.
+func (r *repository) getFile(ctx context.Context, name string, from int64) (*http.Response, error) {
+	return r.get(ctx, r.endpoint.JoinPath(r.id, "resolve", r.commit, (&url.URL{Path: name}).EscapedPath()).String(), from, r.timeout)
 }
 
 // verify compares content with the file's checksum.

@@ -54,10 +54,26 @@ var weightsFiles = []string{
 
 var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
 
-// IsName reports whether s names a model on the Hub: OWNER/NAME, optionally followed by @ and a branch, tag or commit. If dir
+// pageAddress matches the address of a model's page, or of a page of its files.
+var pageAddress = regexp.MustCompile(`^(?:https?://)?(?:www\.)?(?:huggingface\.co|hf\.co)/([\w.-]+/[\w.-]+)(?:/(?:tree|blob|resolve|commit)/([\w.-]+)(?:/.*)?|/)?(?:[?#].*)?$`)
+
+// nameOf returns the name of the model whose address is s, or else s.
+func nameOf(s string) string {
+	if parts := pageAddress.FindStringSubmatch(s); parts != nil {
+		return strings.TrimSuffix(parts[1]+"@"+parts[2], "@")
+	}
+	return s
+}
+
+var errGGUF = errors.New("GGUF, the format of llama.cpp and Ollama, is not supported: use the model that it was converted from, " +
+	"whose name usually lacks the suffix -GGUF, for example Qwen/Qwen3-0.6B")
+
+func isGGUF(name string) bool { return strings.EqualFold(path.Ext(name), ".gguf") }
+
+// IsName reports whether s names a model on the Hub: its address, or OWNER/NAME with an optional @ and a branch, tag or commit. If dir
 // contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path. A mistyped path is thus not sent to the Hub.
 func IsName(s, dir string) bool {
-	parts := modelName.FindStringSubmatch(s)
+	parts := modelName.FindStringSubmatch(nameOf(s))
 	return parts != nil && parts[1] != "runs" && !exists(filepath.Join(dir, parts[1]))
 }
 
@@ -75,7 +91,7 @@ func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, revision, _ := strings.Cut(name, "@")
+	id, revision, _ := strings.Cut(nameOf(name), "@")
 	r := newRepository(id, s, env)
 	if err := r.open(ctx, revision); err != nil {
 		return nil, fmt.Errorf("model %s: %w", name, err)
@@ -89,6 +105,9 @@ func openLocal(name, base string) (*Model, error) {
 		dir = filepath.Join(base, dir)
 	}
 	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil && !exists(filepath.Join(dir, adapterFile)) {
+		if converted, _ := fs.Glob(os.DirFS(dir), "*.gguf"); isGGUF(name) || converted != nil { // the pattern is valid
+			return nil, fmt.Errorf("model %s: %w", name, errGGUF)
+		}
 		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)
 	}
 	return &Model{Dir: dir, Name: name}, nil
@@ -98,6 +117,9 @@ func openLocal(name, base string) (*Model, error) {
 func (m *Model) Weights(ctx context.Context) (string, error) {
 	at := slices.IndexFunc(weightsFiles, m.has)
 	if at < 0 {
+		if err := m.Absent(weightsFiles[0]); err != nil {
+			return "", err
+		}
 		return "", fmt.Errorf("model %s: no weights found in %s (expected one of %s)", m.Name, m.Dir, strings.Join(weightsFiles, ", "))
 	}
 	if m.repo != nil {
@@ -124,6 +146,15 @@ func (m *Model) Files(ctx context.Context, patterns ...string) (names []string, 
 	return names, err
 }
 
+// Absent returns nil if the model is known to lack a file that is not in Dir. Python caches only the files that one program has read, so
+// without the Hub's file list, a missing file may be one that changes the model.
+func (m *Model) Absent(name string) error {
+	if r := m.repo; r != nil && r.unlisted != nil && !exists(filepath.Join(r.dir, ".no_exist", r.commit, name)) {
+		return fmt.Errorf("the cache does not tell whether the model has the file %s (run the command once with access to the Hub): %w", name, r.unlisted)
+	}
+	return nil
+}
+
 // has reports whether a file is in the directory, or can be downloaded to it.
 func (m *Model) has(name string) bool {
 	return exists(filepath.Join(m.Dir, name)) || m.repo != nil && m.repo.lists(name)
@@ -134,11 +165,16 @@ func (r *repository) open(ctx context.Context, revision string) error {
 	if err := r.resolve(ctx, revision); err != nil {
 		return err
 	}
-	if err := r.list(ctx); errors.As(err, new(unreachableError)) && (exists(r.snapshot(configFile)) || exists(r.snapshot(adapterFile))) {
-		r.env.Log.Warn("cannot check that the cached model is complete", "model", r.id, "error", err)
-		return nil
-	} else if err != nil {
-		return err
+	if r.unlisted = r.list(ctx); r.unlisted != nil {
+		if ctx.Err() == nil && (exists(r.snapshot(configFile)) || exists(r.snapshot(adapterFile))) {
+			return nil // see Model.Absent
+		}
+		return r.unlisted
+	}
+	if !r.lists(configFile) || !slices.ContainsFunc(weightsFiles, r.lists) {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(r.files)), isGGUF) {
+			return errGGUF
+		}
 	}
 	if !r.lists(configFile) && !r.lists(adapterFile) {
 		return fmt.Errorf("the repository has no %s; expected a model for Transformers, Sentence Transformers or timm", configFile)

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,7 +57,8 @@ func newMock(t *testing.T) *mock {
 	m.hub, m.cdn = httptest.NewServer(m.handler("hub")), httptest.NewServer(m.handler("cdn"))
 	t.Cleanup(m.hub.Close)
 	t.Cleanup(m.cdn.Close)
-	for _, v := range []string{"HF_HUB_CACHE", "HUGGINGFACE_HUB_CACHE", "HF_TOKEN", "HF_TOKEN_PATH", "HF_HUB_OFFLINE", "HF_HUB_DOWNLOAD_TIMEOUT"} {
+	for _, v := range []string{"HF_HUB_CACHE", "HUGGINGFACE_HUB_CACHE", "HF_TOKEN", "HF_TOKEN_PATH", "HF_HUB_OFFLINE", "HF_HUB_DOWNLOAD_TIMEOUT",
+		"TRANSFORMERS_OFFLINE", "HUGGING_FACE_HUB_TOKEN", "HF_HUB_DISABLE_IMPLICIT_TOKEN"} {
 		t.Setenv(v, "")
 	}
 	home := t.TempDir()
@@ -217,13 +219,21 @@ func TestTheCacheServesWhenTheHubCannot(t *testing.T) {
 	// What from_pretrained leaves: no file list.
 	write(t, filepath.Join(m.cache, "refs", "main"), commit)
 	write(t, filepath.Join(m.cache, "snapshots", commit, "config.json"), "{}")
-	wantError(t, name, "no weights found")
+	wantError(t, name, "does not tell whether the model has the file model.safetensors")
 	write(t, filepath.Join(m.cache, "snapshots", commit, "model.safetensors"), "weights")
 	if model := mustLoad(t, name); model.Name != name+"@"+commit || len(m.take("")) > 0 {
 		t.Errorf("got %s, or requests in offline mode", model.Name)
 	}
+	write(t, filepath.Join(m.cache, ".no_exist", commit, "added_tokens.json"), "")
+	if model := mustLoad(t, name); model.Absent("added_tokens.json") != nil || model.Absent("modules.json") == nil {
+		t.Error("only the files that Python has looked for are known to be absent")
+	}
 	t.Setenv("HF_HUB_OFFLINE", "0")
-	m.intercept = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusBadGateway); return true }
+	m.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+		w.Header().Set("Retry-After", "0")
+		w.WriteHeader(http.StatusBadGateway)
+		return true
+	}
 	mustLoad(t, name)
 	wantError(t, "acme/other", "502 Bad Gateway")
 	m.hub.Close()
@@ -247,6 +257,70 @@ func TestTheTokenGoesOnlyToTheEndpoint(t *testing.T) {
 			t.Errorf("no redirect in %q", all)
 		}
 	}
+}
+
+func TestVariablesWithholdRequestsAndTokens(t *testing.T) {
+	for variable, want := range map[string]string{"HUGGING_FACE_HUB_TOKEN": " Bearer 1", "HF_HUB_DISABLE_IMPLICIT_TOKEN": "", "TRANSFORMERS_OFFLINE": "none"} {
+		m := newMock(t)
+		write(t, filepath.Join(os.Getenv("HF_HOME"), "token"), "stored")
+		t.Setenv(variable, "1")
+		_, err := Open(t.Context(), name, dataset.Env{})
+		if got := strings.TrimPrefix(append(m.take(""), "none")[0], "hub /api/models/"+name+"/revision/main"); got != want || (err != nil) != (want == "none") {
+			t.Errorf("%s: the first request has %q, want %q (%v)", variable, got, want, err)
+		}
+	}
+}
+
+func TestTransientAnswersAreRetried(t *testing.T) {
+	for failures, transient := range map[int32]bool{5: false, 6: true} {
+		var requests atomic.Int32
+		newMock(t).intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+			busy := requests.Add(1) <= failures
+			if busy {
+				w.Header().Set("RateLimit", `"api";r=0;t=0`)
+				w.WriteHeader(http.StatusTooManyRequests)
+			}
+			return busy
+		}
+		if _, err := load(t.Context(), name, dataset.Env{}); errors.As(err, new(TransientError)) != transient || (err != nil) != transient {
+			t.Errorf("after %d failures: %v", failures, err)
+		}
+	}
+}
+
+func TestAGatedModelLoadsAfterALogin(t *testing.T) {
+	m := newMock(t)
+	m.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.Header.Get("Authorization") != "" || "http://"+r.Host == m.cdn.URL || strings.Contains(r.URL.Path, "/revision/"):
+			return false
+		case strings.Contains(r.URL.Path, "/tree/"):
+			fmt.Fprint(w, `[{"type": "file", "path": "config.json", "size": 2, "lfs": {"oid": "****"}}]`)
+		default:
+			w.Header().Set("X-Error-Code", "GatedRepo")
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		return true
+	}
+	wantError(t, name, "the model is gated")
+	t.Setenv("HF_TOKEN", "good")
+	mustLoad(t, name)
+}
+
+func TestNamesAsPeopleGiveThem(t *testing.T) {
+	m := newMock(t)
+	for _, address := range []string{"https://huggingface.co/" + name, "hf.co/" + name + "/tree/main", "https://huggingface.co/" + name + "/blob/" + commit + "/config.json?x=1"} {
+		if model := mustLoad(t, address); model.Name != name+"@"+commit {
+			t.Errorf("%s: got %s", address, model.Name)
+		}
+	}
+	wantError(t, "./tiny-q4.gguf", "GGUF")
+	t.Setenv("HF_HOME", t.TempDir())
+	m.files = map[string]string{"a.gguf": "a", "b.gguf": "b", "README.md": ""}
+	wantError(t, name, "GGUF")
+	t.Setenv("HF_HUB_CACHE", filepath.Join(m.cache, "refs", "main")) // a file
+	m.files["config.json"], m.files["model.safetensors"] = "{}", "weights"
+	wantError(t, name, "set HF_HOME")
 }
 
 func TestDownloadsResumeAndAreVerified(t *testing.T) {
@@ -300,7 +374,7 @@ func TestAStalledRequestFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.timeout = time.Millisecond
+	s.apiWait, s.retries = time.Millisecond, 0
 	if err := newRepository(name, s, dataset.Env{}).open(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "no data received for 1ms") {
 		t.Error(err)
 	}

@@ -22,6 +22,7 @@ import (
 //	models--OWNER--NAME/
 //	    refs/BRANCH            the commit that the branch pointed to when it was last resolved
 //	    trees/COMMIT.json      the file list
+//	    .no_exist/COMMIT/PATH  a file that Python has looked for, and that the commit lacks
 //	    blobs/CHECKSUM         the content of a file
 //	    snapshots/COMMIT/PATH  a link to the blob
 //	.locks/models--OWNER--NAME/CHECKSUM.lock
@@ -32,12 +33,25 @@ type repository struct {
 	dir    string
 	commit string
 	files  map[string]file // by path; nil if the list is neither cached nor available
+
+	unlisted     error // why it is not
+	canDoWithout bool  // the cache can stand in for the answer to the current request
 }
 
 // tree is the file list of a commit, in the format of the cache.
 type tree struct {
 	Version int             `json:"format_version"`
 	Files   map[string]file `json:"files"`
+}
+
+// valid reports whether all files have checksums. The Hub hides those of a gated model from users without access.
+func (t tree) valid() bool {
+	for _, f := range t.Files {
+		if !checksumPattern.MatchString(f.checksum()) {
+			return false
+		}
+	}
+	return true
 }
 
 // file describes a file of a commit. A large file is verified by its SHA-256 hash, and a small file by its Git object ID.
@@ -70,7 +84,7 @@ func (r *repository) lists(name string) bool {
 	return ok
 }
 
-// resolve sets the commit. If the Hub is unreachable, a branch keeps the commit that is recorded in the cache.
+// resolve sets the commit. If the Hub is unreachable or refuses, a branch keeps the commit that is recorded in the cache.
 func (r *repository) resolve(ctx context.Context, revision string) error {
 	if r.commit = revision; commitPattern.MatchString(revision) {
 		return nil
@@ -80,8 +94,10 @@ func (r *repository) resolve(ctx context.Context, revision string) error {
 	text, missing := os.ReadFile(ref)
 	cached := strings.TrimSpace(string(text))
 	var info struct{ SHA string }
+	r.canDoWithout = missing == nil
+	defer func() { r.canDoWithout = false }()
 	_, err := r.getJSON(ctx, r.endpoint.JoinPath("api/models", r.id, "revision", url.PathEscape(revision)).String(), &info)
-	if errors.As(err, new(unreachableError)) && missing == nil {
+	if err != nil && ctx.Err() == nil && missing == nil {
 		r.env.Log.Info("using the cached model", "model", r.id, "reason", err)
 		info.SHA, err = cached, nil
 	}
@@ -100,7 +116,7 @@ func (r *repository) resolve(ctx context.Context, revision string) error {
 func (r *repository) list(ctx context.Context) error {
 	path := filepath.Join(r.dir, "trees", r.commit+".json")
 	var t tree
-	if readJSON(path, &t) == nil && t.Version == 1 {
+	if readJSON(path, &t) == nil && t.Version == 1 && t.valid() {
 		r.files = t.Files
 		return nil
 	}
@@ -130,7 +146,7 @@ func (r *repository) list(ctx context.Context) error {
 	}
 	r.files = t.Files
 	text, err := json.Marshal(t)
-	if err == nil {
+	if err == nil && t.valid() {
 		r.record(path, text)
 	}
 	return err
@@ -156,15 +172,19 @@ func (r *repository) fetch(ctx context.Context, name string) error {
 	case err == nil && (!listed || info.Size() == f.Size):
 		return nil
 	case !listed:
-		return fmt.Errorf("%s is missing", name)
+		return errors.Join(fmt.Errorf("%s is missing", name), r.unlisted)
 	case !checksumPattern.MatchString(f.checksum()):
-		return fmt.Errorf("%s has the invalid checksum %q", name, f.checksum())
+		resp, err := r.getFile(ctx, name, 0) // a refusal tells why the checksum is hidden
+		if err != nil {
+			return err
+		}
+		return errors.Join(fmt.Errorf("%s has the invalid checksum %q", name, f.checksum()), resp.Body.Close())
 	}
 	blob := filepath.Join(r.dir, "blobs", f.checksum())
 	lockFile := filepath.Join(r.cache, ".locks", filepath.Base(r.dir), f.checksum()+".lock")
 	for _, path := range []string{link, blob, lockFile} {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return err
+			return fmt.Errorf("cannot write to the Hugging Face cache (set HF_HOME to a writable directory): %w", err)
 		}
 	}
 	lock, err := r.lock(ctx, lockFile, name)

@@ -20,7 +20,9 @@ type settings struct {
 	endpoint *url.URL
 	token    string // empty for anonymous requests
 	offline  bool
-	timeout  time.Duration // a request fails after this long without data
+	timeout  time.Duration // a download fails after this long without data
+	apiWait  time.Duration // likewise, any other request
+	retries  int           // of a request with a transient failure
 }
 
 // readSettings reads the environment and the token file. See
@@ -31,19 +33,31 @@ func readSettings() (settings, error) {
 	if err != nil {
 		return settings{}, fmt.Errorf("cannot locate the Hugging Face cache; set HF_HOME: %w", err)
 	}
-	s := settings{cache: cache, timeout: 30 * time.Second}
-	s.offline = slices.Contains([]string{"1", "ON", "YES", "TRUE"}, strings.ToUpper(os.Getenv("HF_HUB_OFFLINE")))
-	if seconds, err := strconv.ParseInt(os.Getenv("HF_HUB_DOWNLOAD_TIMEOUT"), 10, 32); err == nil && seconds > 0 {
-		s.timeout = time.Duration(seconds) * time.Second
-	}
+	s := settings{cache: cache, timeout: timeout("HF_HUB_DOWNLOAD_TIMEOUT"), apiWait: timeout("HF_HUB_ETAG_TIMEOUT"), retries: 5}
+	s.offline = isTrue(cmp.Or(os.Getenv("HF_HUB_OFFLINE"), os.Getenv("TRANSFORMERS_OFFLINE")))
 	endpoint := cmp.Or(os.Getenv("HF_ENDPOINT"), "https://huggingface.co")
 	if s.endpoint, err = url.Parse(endpoint); err != nil || s.endpoint.Host == "" {
 		return settings{}, fmt.Errorf("HF_ENDPOINT: got %q, want a URL such as https://huggingface.co", endpoint)
 	}
-	if s.token = strings.TrimSpace(os.Getenv("HF_TOKEN")); s.token == "" {
+	if isTrue(os.Getenv("HF_HUB_DISABLE_IMPLICIT_TOKEN")) {
+		return s, nil
+	}
+	if s.token = strings.TrimSpace(cmp.Or(os.Getenv("HF_TOKEN"), os.Getenv("HUGGING_FACE_HUB_TOKEN"))); s.token == "" {
 		s.token, err = readToken(cmp.Or(os.Getenv("HF_TOKEN_PATH"), filepath.Join(home, "token")))
 	}
 	return s, err
+}
+
+func isTrue(value string) bool {
+	return slices.Contains([]string{"1", "ON", "YES", "TRUE"}, strings.ToUpper(value))
+}
+
+// timeout reads a variable that holds seconds.
+func timeout(variable string) time.Duration {
+	if seconds, err := strconv.ParseInt(os.Getenv(variable), 10, 32); err == nil && seconds > 0 {
+		return time.Duration(seconds) * time.Second
+	}
+	return 30 * time.Second
 }
 
 // readToken returns the token that `hf auth login` has stored, or "" if there is none.
