@@ -66,7 +66,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		spec.Path, spec.OnBroken = path, "skip"
 		o.Spec = &spec
 	case steps.Windows != nil && (chats || records && steps.Windows.Model != nil): // the job may have read packed chats; a published model has none
-		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.Length, OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
+		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.evaluated(), OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
 	case steps.Windows != nil && steps.Windows.Model != nil && job == nil: // no end token is appended, as in Transformers
 		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Windows != nil:
@@ -146,10 +146,20 @@ func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windo
 	return train, test, err
 }
 
+// evaluated returns the number of tokens in a sample for evaluation. The whole context of a published model may need more memory than
+// a machine has, so it is shortened for a large vocabulary.
+func (w *Windows) evaluated() int {
+	const maxLogits = 1 << 30
+	if w.Model != nil {
+		return min(w.Length, maxLogits/w.Tokenizer.Size())
+	}
+	return w.Length
+}
+
 // openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
 // text is one shorter window.
 func (o *Other) openCorpus(ctx context.Context, env Env, c Corpus, model *Windows) (train, test Dataset, err error) {
-	if c.SequenceLength = model.Length; model.Model == nil {
+	if c.SequenceLength = model.evaluated(); model.Model == nil {
 		c.EndToken = model.EndToken
 	}
 	train, test, err = c.decode(ctx, env, o, model)

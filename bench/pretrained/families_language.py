@@ -78,8 +78,8 @@ def training(bench, name):
     bench.compare("change of the weights", *changes)
 
 
-def random_qwen(config):
-    """Returns the check of a Qwen model with random weights and the tokenizer of SmolLM2."""
+def randomized(config):
+    """Returns the check of a model with random weights and the tokenizer of SmolLM2."""
 
     def check(bench, _):
         torch.manual_seed(1)
@@ -87,10 +87,10 @@ def random_qwen(config):
         for tensor in model.parameters():
             if tensor.dim() == 1:  # biases and normalizations
                 tensor += 0.3 * torch.randn_like(tensor)
-        model.to(torch.bfloat16).save_pretrained("qwen", max_shard_size="10MB")
-        transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("qwen")
-        language(bench, "qwen")
-        training(bench, "qwen")
+        model.to(torch.bfloat16).save_pretrained("random", max_shard_size="10MB")
+        transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("random")
+        language(bench, "random")
+        training(bench, "random")
 
     return check
 
@@ -100,6 +100,7 @@ SIZES = dict(hidden_size=128, intermediate_size=256, num_hidden_layers=3, num_at
 CHECKS = {
     SMOLLM2: language,
     "distilbert/distilgpt2": language,
-    "random Qwen 2": random_qwen(transformers.Qwen2Config(**SIZES)),
-    "random Qwen3": random_qwen(transformers.Qwen3Config(**SIZES, head_dim=64, tie_word_embeddings=True, rope_theta=1e6)),
+    "random Qwen 2": randomized(transformers.Qwen2Config(**SIZES)),
+    "random Qwen3": randomized(transformers.Qwen3Config(**SIZES, head_dim=64, tie_word_embeddings=True, rope_theta=1e6)),
+    "random Gemma 3": randomized(transformers.Gemma3TextConfig(**SIZES, head_dim=256, sliding_window=16, sliding_window_pattern=2)),
 }

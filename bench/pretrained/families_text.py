@@ -86,6 +86,8 @@ def reranker(bench, name):
 
 
 CHECKS = {
+    "sentence-transformers/all-mpnet-base-v2": embeddings,
+    "answerdotai/ModernBERT-base": backbone,
     "sentence-transformers/all-MiniLM-L6-v2": embeddings,
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2": embeddings,
     "cross-encoder/ms-marco-MiniLM-L6-v2": reranker,

@@ -30,10 +30,10 @@ type baseModel struct {
 // first token, which a classifier would read, is a much worse summary of a text.
 func openBase(ctx context.Context, name string, env dataset.Env) (b baseModel, err error) {
 	if b.files, err = locate.Model(ctx, name, env); err == nil {
-		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier})
+		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Classifier, Absent: b.files.Absent})
 	}
 	if b.classifier = b.Model; err == nil && b.Pooling && b.Outputs == 0 {
-		if m, unsupported := family.Open(b.files.Dir, family.Options{Head: family.Embedding}); unsupported == nil { // else the run says that the pooling is dropped
+		if m, unsupported := family.Open(b.files.Dir, family.Options{Head: family.Embedding, Absent: b.files.Absent}); unsupported == nil { // else the run says that the pooling is dropped
 			b.Model = m
 		}
 	}

@@ -65,12 +65,8 @@ func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err
 	if err != nil {
 		return "", err
 	}
-	config, err := os.ReadFile(filepath.Join(files.Dir, family.ConfigFile))
-	if err != nil {
+	if _, err := family.Open(files.Dir, family.Options{Head: family.Embedding, Absent: files.Absent}); err != nil {
 		return "", err
-	}
-	if _, err := family.FromConfig(config, family.Options{Head: family.Embedding}); err != nil {
-		return "", fmt.Errorf("%s: %s: %w", name, family.ConfigFile, err)
 	}
 	_, err = files.Weights(ctx)
 	return files.Dir, err
