@@ -335,3 +335,14 @@ func TestNodesHaveTheSpeedOfTheirShareOfTheWork(t *testing.T) {
 		t.Errorf("without the journals of the others: %+v", n)
 	}
 }
+
+func TestARunIsAliveWithinAStepOfMinutes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeJournal(t, dir, "a", start(0, "01"), `{"t":"progress",@170000,"activity":{"doing":"training","part":0.9,"seconds_left":259200,"samples_per_second":0.04}}`)
+	h := open(t, dir)
+	h.now = func() time.Time { return begin.Add(175 * time.Second) }
+	if r, want := h.Run(), (Progress{Epoch: 1, At: 170, Left: 259200, Rate: 0.04, Doing: "training", Part: 0.9}); r.State != training || *r.Progress != want {
+		t.Errorf("%s, %+v", r.State, r.Progress)
+	}
+}

@@ -37,6 +37,7 @@ type Run struct {
 	Given    []string       `json:"given,omitempty"`    // paths of the fields that the job file sets, as job.Job.Given returns them
 
 	PositiveClass string `json:"positive_class,omitempty"` // as in train.Status
+	Tokens        bool   `json:"tokens,omitempty"`         // loss and metrics are means over the tokens of a language model
 }
 
 // Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.
@@ -127,7 +128,7 @@ const (
 
 // Predictions holds the predictions of one epoch's model for a fixed set of samples.
 type Predictions struct {
-	Epoch   int          `json:"epoch"`
+	Epoch   int          `json:"epoch"`          // 0 is before training, which only chats have
 	Part    string       `json:"part,omitempty"` // as in Confusion
 	Samples []Prediction `json:"samples"`
 
@@ -146,6 +147,7 @@ type Prediction struct {
 	Output  []Choice `json:"output"`            // the most likely classes, or the predicted values
 	Right   *bool    `json:"right,omitempty"`   // whether the predicted class is correct; absent for regression
 	Others  []Answer `json:"others,omitempty"`  // predictions of the other outputs
+	Reply   *string  `json:"reply,omitempty"`   // for chats, the generated answer to the prompt in Text; Label is the answer in the data
 }
 
 // Answer is the prediction of one of several outputs. The fields are as in Prediction.

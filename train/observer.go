@@ -27,7 +27,7 @@ type Observer struct {
 	// asynchronously, so canceling the context from it does not stop training at that epoch.
 	//
 	// After a resume or a late join, it is first called for the earlier epochs. For those, and for some epochs that end while an earlier
-	// call is still running, only the loss and metrics are available: [EpochState.Predictor] and [EpochState.Tensors] return nil.
+	// call is still running (never the last), only the loss and metrics are available: [EpochState.Predictor] and [EpochState.Tensors] return nil.
 	// After a rollback, an epoch can be reported again.
 	//
 	// Training waits only for a copy of the parameters, and Run returns after the last call. The copies use 4 bytes per parameter, and
@@ -96,6 +96,9 @@ func publicEpoch(e step.EpochState, t *Task) EpochState {
 	return state
 }
 
+// InitialState returns the state before training, as epoch 0 without loss and metrics.
+func (t *Task) InitialState() EpochState { return publicEpoch(step.InitialEpoch(t.built), t) }
+
 // Tensors returns all parameters, in the order of the layers. It is nil if only the results of the epoch are known.
 func (e EpochState) Tensors() []EpochTensor { return bridge.Of(&e).Tensors() }
 
@@ -113,8 +116,9 @@ func (e EpochState) Restored() (m *Predictor, epoch int) {
 
 // public returns p with the task's architecture, which lists the frozen tensors too.
 func (e EpochState) public(p *inference.Predictor) *Predictor {
-	if p == nil {
-		return nil
+	m := publicPredictor(p)
+	if m != nil {
+		m.Model = bridge.Of(&e).Task.Model
 	}
-	return &Predictor{bridge.Of(&e).Task.Model, p}
+	return m
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -17,8 +18,11 @@ import (
 type Predictor struct {
 	Model *nn.Model // the architecture
 
-	built *inference.Predictor
+	//lint:ignore U1000 package bridge calls the promoted methods
+	hidden[*inference.Predictor]
 }
+
+func (p *Predictor) built() *inference.Predictor { return *bridge.Of(p) }
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape, which excludes the batch dimension.
 func NewPredictor(from *checkpoint.Snapshot, input []int) (*Predictor, error) {
@@ -30,32 +34,34 @@ func publicPredictor(p *inference.Predictor) *Predictor {
 	if p == nil {
 		return nil
 	}
-	return &Predictor{p.Model, p}
+	public := &Predictor{Model: p.Model}
+	*bridge.Of(public) = p
+	return public
 }
 
 // Predict returns the network's outputs [n, Model.OutputLen] for the preprocessed samples x [n, Model.InputLen], both row-major. It
 // uses all cores, and each output depends only on its own sample. It fails if a sample is invalid for the model, or if the length of x
 // is not a multiple of the input length.
 func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error) {
-	return p.built.Predict(ctx, x)
+	return p.built().Predict(ctx, x)
 }
 
 // Choices returns the k most probable classes, the most probable first. out is the model's output for one sample. The result is nil if
 // the model isn't a classifier, has several outputs (see [Predictor.Outputs]), or labels sequences (see [Predictor.Steps]).
 func (p *Predictor) Choices(out []float32, k int) []Choice {
-	return publicChoices(p.built.Choices(out, k))
+	return publicChoices(p.built().Choices(out, k))
 }
 
 // Steps returns the most probable class of each time step, or nil unless the model labels sequences. out is the model's output for
 // one sample.
-func (p *Predictor) Steps(out []float32) []Choice { return publicChoices(p.built.Steps(out)) }
+func (p *Predictor) Steps(out []float32) []Choice { return publicChoices(p.built().Steps(out)) }
 
 // Target describes the labels that the model was trained with.
-func (p *Predictor) Target() nn.Target { return p.built.Target() }
+func (p *Predictor) Target() nn.Target { return p.built().Target() }
 
 // Outputs lists the outputs of a multi-output model, in the order of the job. It is nil for a model with a single output.
 func (p *Predictor) Outputs() []PredictedOutput {
-	return convert(p.built.Outputs(), func(o inference.PredictedOutput) PredictedOutput { return PredictedOutput{o.Name, o.Label, o} })
+	return convert(p.built().Outputs(), func(o inference.PredictedOutput) PredictedOutput { return PredictedOutput{o.Name, o.Label, o} })
 }
 
 // Generate continues a prompt with a language model. It yields the text piece by piece until it reaches MaxTokens or the end-of-text
@@ -63,7 +69,7 @@ func (p *Predictor) Outputs() []PredictedOutput {
 //
 // The context window is the sequence length of the training samples. When it is full, its oldest quarter is dropped.
 func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampling) iter.Seq2[string, error] {
-	return p.built.Generate(ctx, prompt, inference.Sampling(sampling))
+	return p.built().Generate(ctx, prompt, inference.Sampling(sampling))
 }
 
 // Sampling configures [Predictor.Generate]. The fields have the same meaning as in Hugging Face's generate. The zero value is greedy

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/sys/panics"
@@ -25,23 +26,29 @@ import (
 
 // livePage is the live page of a node.
 type livePage struct {
-	node     *web.Node
-	server   *web.Server
-	peers    nodeClient
 	examples *samples.Recorder // example predictions after each epoch
-	log      *slog.Logger
-	stop     context.CancelFunc
-	running  sync.WaitGroup // node.Run
+
+	// The others are not set if only the examples are wanted, for the terminal.
+	node    *web.Node
+	server  *web.Server
+	peers   nodeClient
+	log     *slog.Logger
+	stop    context.CancelFunc
+	running sync.WaitGroup // node.Run
 }
 
 // openPage serves the live page of a node, if --http is set. It adds the page to the node's observers; its predictions stop
 // when ctx ends. The caller closes n.page, which may be nil. Only an invalid flag is an error: a node trains without its page if
 // the port is taken.
 func (n *node) openPage(ctx context.Context, past *agent.Past) error {
+	cfg := &n.cfg
 	if n.http.addr == "" {
+		if _, chats := n.job.Data.(*dataset.Chats); chats && (n.out.live || n.supervised) {
+			n.page = &livePage{examples: samples.New(cfg.Dir, cfg.Log)}
+			cfg.Observers = append(cfg.Observers, train.Observer{Task: n.page.examples.Begin(ctx), Epoch: n.page.examples.Watch(ctx)})
+		}
 		return nil
 	}
-	cfg := &n.cfg
 	access := accessFlags{n.secretFile, n.certs}
 	peers, err := n.nodeClient(access)
 	if err != nil {
@@ -73,7 +80,7 @@ func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 	p.stop = stop
 	p.running.Go(func() { p.node.Run(running) })
 	cfg.HTTP = p.server.URL(n.http.advertise)
-	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Epoch: p.examples.Watch(ctx)})
+	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
 	past.Tell(web.PastName, p.node.Past)
 	n.page = p
 	return nil
@@ -81,7 +88,7 @@ func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 
 // describe shows what is the same for the whole run.
 func (p *livePage) describe(about observe.Run) {
-	if p != nil {
+	if p != nil && p.node != nil {
 		p.node.Describe(about)
 	}
 }
@@ -91,8 +98,10 @@ func (p *livePage) close() {
 	if p == nil {
 		return
 	}
+	if p.examples.Close(); p.node == nil {
+		return
+	}
 	defer panics.Log(p.log, "the live page")
-	p.examples.Close()
 	if err := p.server.Close(); err != nil {
 		p.log.Debug("the live page was not shut down cleanly", "error", err)
 	}

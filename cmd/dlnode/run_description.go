@@ -29,6 +29,7 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 				log.Warn("the live page will not show the settings", "error", err)
 			}
 			about := observe.Run{Job: j.Name, Layers: web.Layers(t.Model), Settings: settings, Given: j.Given()}
+			about.Tokens = t.Train.Info().Preprocess != nil && t.Train.Info().Preprocess.Windows != nil
 			known.Store(&about)
 			show(about)
 		},

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -20,12 +21,17 @@ type panel struct {
 	shown    []int                // their indices
 	counted  []int                // those in the confusion matrix
 	batch    int                  // samples that are predicted together
+	prompts  [][]int32            // for chats, the tokens before the answer of each preview
 }
 
+// newPanel chooses the samples. first is the model's first output, or nil for chats.
 func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error) {
 	p := &panel{task: t, data: t.Validation, part: observe.Validation, batch: batchOf(t)}
 	if p.data == nil {
 		p.data, p.part = t.Train, observe.Training
+	}
+	if first == nil {
+		return p, p.choosePrompts(ctx)
 	}
 	all, err := candidates(ctx, p.data, first)
 	if err != nil {
@@ -70,7 +76,11 @@ func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use 
 }
 
 // predictions returns a model's predictions for the shown samples.
-func (p *panel) predictions(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Predictions, error) {
+func (p *panel) predictions(ctx context.Context, m *train.Predictor) (*observe.Predictions, error) {
+	if isChats(p.data.Info()) {
+		return p.answers(ctx, *bridge.Of(m))
+	}
+	outputs := outputsOf(p.task, m)
 	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.previews)}
 	err := p.ask(ctx, m, p.shown, func(i int, out, y []float32) {
 		s := &all.Samples[i]

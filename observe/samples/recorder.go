@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
@@ -18,9 +21,12 @@ type Recorder struct {
 	path string
 	log  *slog.Logger
 
-	panel   *panel    // of the last task; nil before the first epoch
-	written time.Time // when the file was written last
-	failed  bool      // an error was logged
+	turn    sync.Mutex     // held by Begin and Watch, which also wait for the next field, and then own the following ones
+	before  sync.WaitGroup // generates the answers before training
+	stop    func()         // cancels that
+	panel   *panel         // of the last task; nil before it is needed
+	written time.Time      // when the file was written last
+	failed  bool           // an error was logged
 
 	// Epochs can be short, so both are throttled to 1 % of a processor in total. The last epoch always has both.
 	predictions, matrices throttle
@@ -37,7 +43,7 @@ const (
 
 // New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
 func New(dir string, log *slog.Logger) *Recorder {
-	r := &Recorder{path: filepath.Join(dir, FileName), log: log, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
+	r := &Recorder{path: filepath.Join(dir, FileName), log: log, stop: func() {}, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
 	var err error
 	if r.results, err = jsonfile.ReadOptional[Results](r.path); err != nil {
 		r.warn(err)
@@ -45,9 +51,42 @@ func New(dir string, log *slog.Logger) *Recorder {
 	return r
 }
 
+// Begin returns a function for train.Observer.Task. For chats, it records the answers before training in the background, unless an
+// earlier process has. It stops early when ctx is canceled.
+func (r *Recorder) Begin(ctx context.Context) func(*train.Task) {
+	return func(t *train.Task) {
+		if !isChats(t.Train.Info()) {
+			return
+		}
+		r.turn.Lock()
+		defer r.turn.Unlock()
+		r.before.Wait()
+		ctx, cancel := context.WithTimeout(ctx, epochTimeout)
+		r.stop = cancel
+		if err := r.choose(ctx, t, nil); err != nil { // now, since the datasets may be closed before the answers are complete
+			r.warnUnless(ctx, err)
+			return
+		}
+		if known := r.Results().Of(0); known != nil && slices.EqualFunc(known.Samples, r.panel.previews, sameSample) {
+			return
+		}
+		panel := r.panel
+		r.before.Go(func() {
+			defer panics.Log(r.log, "the example answers")
+			answers, err := panel.answers(ctx, *bridge.Of(t.InitialState().Predictor()))
+			r.warnUnless(ctx, err)
+			r.add(0, Results{Samples: answers})
+			r.save()
+		})
+	}
+}
+
 // Watch returns a function for train.Observer.Epoch. The function stops early when ctx is canceled.
 func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
+		r.turn.Lock()
+		defer r.turn.Unlock()
+		r.before.Wait()
 		ctx, cancel := context.WithTimeout(ctx, epochTimeout)
 		defer cancel()
 		now, err := r.ask(ctx, e)
@@ -55,10 +94,8 @@ func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 		if err == nil {
 			err = r.addRestored(ctx, e)
 		}
-		if err != nil && ctx.Err() == nil {
-			r.warn(err)
-		}
-		if time.Since(r.written) >= pause {
+		r.warnUnless(ctx, err)
+		if e.Last() || time.Since(r.written) >= pause {
 			r.save()
 		}
 	}
@@ -83,7 +120,11 @@ func (r *Recorder) Inherit(run observe.Run) {
 }
 
 // Close writes any unsaved results. Call it after the last epoch.
-func (r *Recorder) Close() { r.save() }
+func (r *Recorder) Close() {
+	r.stop()
+	r.before.Wait()
+	r.save()
+}
 
 // ask returns the results of an epoch. Without the epoch's model, that is at most the confusion matrix of its validation.
 func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, err error) {
@@ -91,33 +132,47 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 		o := output{classes: len(e.Confusion), names: e.Task.ClassNames()}
 		now.Classes, now.Confusion = o.classNames(), &observe.Confusion{Counts: e.Confusion}
 	}
-	info := e.Task.Train.Info()
-	if chats := info.Padded && info.Sequence; chats || !e.Last() && !r.predictions.due() { // a chat has no next token to show
+	if !e.Last() && !r.predictions.due() {
 		return now, nil
 	}
 	m := e.Predictor() // may copy the model
 	if m == nil {
 		return now, nil
 	}
-	outputs := outputsOf(e.Task, m)
-	if r.panel == nil || r.panel.task != e.Task {
-		p, err := newPanel(ctx, e.Task, outputs[0])
-		if err != nil {
-			return now, err
-		}
-		r.panel = p
+	if err := r.choose(ctx, e.Task, m); err != nil {
+		return now, err
+	}
+	chats := isChats(e.Task.Train.Info())
+	if chats && e.Last() {
+		r.log.Info("generating example answers")
 	}
 	err = r.predictions.take(func() (err error) {
-		now.Samples, err = r.panel.predictions(ctx, m, outputs)
+		now.Samples, err = r.panel.predictions(ctx, m)
 		return err
 	})
-	if err == nil && now.Confusion == nil && (e.Last() || r.matrices.due()) {
+	if err == nil && !chats && now.Confusion == nil && (e.Last() || r.matrices.due()) {
 		err = r.matrices.take(func() (err error) {
-			now.Confusion, now.Classes, err = r.panel.confusion(ctx, m, outputs)
+			now.Confusion, now.Classes, err = r.panel.confusion(ctx, m, outputsOf(e.Task, m))
 			return err
 		})
 	}
 	return now, err
+}
+
+// choose sets the panel, unless it is that of the task.
+func (r *Recorder) choose(ctx context.Context, t *train.Task, m *train.Predictor) error {
+	if r.panel != nil && r.panel.task == t {
+		return nil
+	}
+	var first *output
+	if !isChats(t.Train.Info()) {
+		first = outputsOf(t, m)[0]
+	}
+	p, err := newPanel(ctx, t, first)
+	if err == nil {
+		r.panel = p
+	}
+	return err
 }
 
 // addRestored adds the predictions of the best epoch's model, if the run restores it.
@@ -126,7 +181,7 @@ func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	if m == nil || r.panel == nil {
 		return nil
 	}
-	predicted, err := r.panel.predictions(ctx, m, outputsOf(e.Task, m))
+	predicted, err := r.panel.predictions(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -168,6 +223,13 @@ func (r *Recorder) save() {
 	}
 	r.written = time.Now()
 	if err := jsonfile.Write(r.path, results); err != nil {
+		r.warn(err)
+	}
+}
+
+// warnUnless reports an error, if there is one and ctx has not ended.
+func (r *Recorder) warnUnless(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
 		r.warn(err)
 	}
 }

@@ -18,10 +18,10 @@ type Results struct {
 // AddTo adds the results to a run, unless they belong to an epoch that the run doesn't have: one of an earlier run in the same directory,
 // or one that was rolled back. It keeps the run's confusion matrix if that is at least as recent.
 func (r Results) AddTo(run *observe.Run) {
-	if len(run.Epochs) == 0 {
-		return
+	newest := 0
+	if len(run.Epochs) > 0 {
+		newest = run.Epochs[len(run.Epochs)-1].Number
 	}
-	newest := run.Epochs[len(run.Epochs)-1].Number
 	if r.Samples != nil && r.Samples.Epoch <= newest {
 		run.Samples = r.Samples
 	}
@@ -31,6 +31,16 @@ func (r Results) AddTo(run *observe.Run) {
 	if run.Confused != nil && len(r.Classes) == len(run.Confused.Counts) {
 		run.Classes = r.Classes
 	}
+}
+
+// Of returns the predictions of an epoch, or nil if there are none.
+func (r Results) Of(epoch int) *observe.Predictions {
+	for _, p := range epochsOf(r.Samples) {
+		if p.Epoch == epoch {
+			return &p
+		}
+	}
+	return nil
 }
 
 // before returns the results without those of an epoch and of later ones.

@@ -22,7 +22,7 @@ type Files struct {
 // File is a run that is read from its directory.
 type File struct {
 	ID      string      // unique among the runs of the page, even if a job was trained twice
-	About   observe.Run // what the journals don't record: Layers, Settings, Given, and a Name if the directory's is not unique
+	About   observe.Run // what the journals don't record: Layers, Settings, Given, Tokens, and a Name if the directory's is not unique
 	History History
 	Add     func(*observe.Run) error // adds data from other files; optional
 
@@ -66,7 +66,7 @@ func (r *File) read() error {
 	if r.run.ID == "" || isNews(news) {
 		r.run = r.History.Run()
 		r.run.ID, r.run.Layers, r.run.Settings, r.run.Given = r.ID, r.About.Layers, r.About.Settings, r.About.Given
-		r.run.Name = cmp.Or(r.About.Name, r.run.Name)
+		r.run.Name, r.run.Tokens = cmp.Or(r.About.Name, r.run.Name), r.About.Tokens
 	}
 	if r.Add != nil {
 		return r.Add(&r.run)

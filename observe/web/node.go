@@ -28,7 +28,7 @@ type Node struct {
 	joined  notify.Signal // there may be a node to backfill from
 	read    notify.Signal // the page was read while the node is on standby
 
-	about atomic.Pointer[observe.Run] // what doesn't change: Job, Layers, Settings, Given
+	about atomic.Pointer[observe.Run] // what doesn't change: see Describe
 }
 
 // NodeConfig configures the data sources of a Node.
@@ -58,7 +58,7 @@ func NewNode(cfg NodeConfig) *Node {
 	return n
 }
 
-// Describe sets the constant fields of the run: Job, Layers, Settings and Given.
+// Describe sets the constant fields of the run: Job, Layers, Settings, Given and Tokens.
 func (n *Node) Describe(about observe.Run) { n.about.Store(&about) }
 
 // Report receives the latest Status of this node, and never blocks. Use it as train.Observer.Status.
@@ -99,7 +99,7 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	}
 	r := n.past.Load().with(n.journal.now(ctx))
 	about := cmp.Or(n.about.Load(), &observe.Run{})
-	r.Job, r.Layers, r.Settings, r.Given = about.Job, about.Layers, about.Settings, about.Given
+	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
 	describe(&r, s)
 	n.addSamples(&r)
 	r.Nodes = n.peers.nodes(s)

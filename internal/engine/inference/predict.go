@@ -97,12 +97,17 @@ func sharedParams(m *nn.Model, all []checkpoint.Tensor) []float32 {
 	return params
 }
 
-// OfTask returns the model of a task with the given parameters of all layers, which it shares. It can't generate text.
+// OfTask returns the model of a task with the given parameters of all layers, which it shares.
 func OfTask(t *task.Task, params []float32) *Predictor {
 	info := t.Train.Info()
 	p := &Predictor{Model: t.Model, params: params, micro: t.Plan.Micro, target: nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}}
 	for i, o := range t.Objectives() {
 		p.addOutput(o.Output, o.Label, t.Decision(i))
+	}
+	if pre := info.Preprocess; pre != nil && pre.Windows != nil {
+		p.spec, _ = t.Job.NetworkFor(info) // the task was built from it
+		held, _ := t.Model.Held()
+		p.text, p.spec.HoldFrozen, p.spec.HeldBy = pre.Windows, len(held) > 0, t.Model
 	}
 	return p
 }

@@ -34,6 +34,9 @@ func NewEpochState(t *Task, e report.Epoch, s *State, gradient []float32) EpochS
 	return state
 }
 
+// InitialEpoch returns the state before training, as epoch 0.
+func InitialEpoch(t *Task) EpochState { return EpochState{Task: t, params: t.initial().params} }
+
 // Last reports whether the run ends with this epoch, as far as this process knows.
 func (e EpochState) Last() bool { return e.last }
 

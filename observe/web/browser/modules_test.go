@@ -85,6 +85,13 @@ func TestSettingsOfTheJobFileComeFirst(t *testing.T) {
 	}
 }
 
+func TestRepeatedBlocksAreFolded(t *testing.T) {
+	got := evaluate(t, "data.js", `({ folded }) => folded([...'eababababcddn'].map((kind) => ({ kind }))).map((g) => g.times + g.block.map((l) => l.kind).join(''))`)
+	if want := `["1e","4ab","1c","1d","1d","1n"]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // However many points a curve has, its extremes are drawn, and no more points than the screen has pixels.
 func TestACurveKeepsItsExtremes(t *testing.T) {
 	got := evaluate(t, "reduce.js", `({ byPixel }) => {

@@ -69,7 +69,7 @@ export function figureOf(runs, options, look, chosen) {
   const ordered = many ? [...runs.filter((r) => r !== chosen), ...runs.filter((r) => r === chosen)] : runs;
   const panels = scalars.map((s, i) => ({
     id: s,
-    title: title(s),
+    title: title(s, chosen),
     height: tall[i ? 1 : 0],
     log: options.log && isLossLike(s), // a log scale would only distort scores between 0 and 1
     empty: 'after the first epoch',
@@ -101,6 +101,7 @@ export function figureOf(runs, options, look, chosen) {
         lines: measured.map((r) => column(r, options, 'world', { ...style(r), smoothing: 0, stairs: true })),
       },
     );
+    if (runs.every((r) => r.isAlone())) panels.pop();
   }
   const marks = marksOf(chosen, options);
   const stops = [...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)].sort((a, b) => a - b);

@@ -35,6 +35,7 @@ class Run {
 
   take(change) {
     const { id, epochs, steps, events, predictions, ...rest } = change;
+    if (rest.progress && rest.progress.at !== this.progress?.at) this.heardAt = performance.now(); // of the elapsed time
     Object.assign(this, rest);
     if (epochs) this.takeEpochs(epochs);
     if (steps) this.takeSteps(steps);
@@ -99,6 +100,17 @@ class Run {
     return Object.entries({ 'From the job file': first, Defaults: rest }).filter(([, group]) => group.length);
   }
 
+  // isAlone reports whether the run has never had a second node.
+  isAlone() {
+    return this.nodes.length <= 1 && !(this.progress?.world > 1) && this.steps.world.every((n) => n <= 1);
+  }
+
+  // done returns the number of steps, with the computed part of the current one.
+  done() {
+    const p = this.progress;
+    return p ? p.step + (p.doing === 'training' ? (p.part ?? 0) : 0) : 0;
+  }
+
   // stepsPerEpoch returns the number of steps in an epoch, or 0 if it is not known yet.
   stepsPerEpoch() {
     const last = this.epochs[this.epochs.length - 1];
@@ -106,6 +118,25 @@ class Run {
     const p = this.progress;
     return p && p.epochs ? p.steps / p.epochs : 0;
   }
+}
+
+const alike = (a, b) => a.kind === b.kind && a.parameters === b.parameters && a.frozen === b.frozen && `${a.shape}` === `${b.shape}`;
+
+// folded divides layers into blocks that occur some times in a row. It folds a block if that hides at least three layers.
+export function folded(layers) {
+  const groups = [];
+  for (let at = 0; at < layers.length; ) {
+    let best = { length: 1, times: 1, hidden: 2 };
+    for (let length = 1; at + 2 * length <= layers.length; length++) {
+      let end = at + length;
+      while (end < layers.length && alike(layers[end], layers[end - length])) end++;
+      const times = Math.floor((end - at) / length);
+      if (length * (times - 1) > best.hidden) best = { length, times, hidden: length * (times - 1) };
+    }
+    groups.push({ block: layers.slice(at, at + best.length), times: best.times });
+    at += best.length * best.times;
+  }
+  return groups;
 }
 
 // mergeSteps merges two sorted lists of steps. If both contain a step, the new one wins.

@@ -25,7 +25,7 @@ function fill() {
   const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n) => metric(n, e.values[n])), value(e.learning_rate)];
   list(
     box.querySelector('thead tr'),
-    ['epoch', 'step', 'time', ...names.map(title), 'learning rate'],
+    ['epoch', 'step', 'time', ...names.map((n) => title(n, run)), 'learning rate'],
     (t) => t,
     (t) => h('th', { scope: 'col' }, t),
   );

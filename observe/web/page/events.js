@@ -16,6 +16,7 @@ const minor = new Set([
   'waiting',
   'finished',
   'resume',
+  'checkpoint pause',
 ]);
 const signs = {
   lost: '×',
@@ -42,7 +43,7 @@ let all = false;
 export function showEvents(shown) {
   run = shown;
   const place = byId('events');
-  show(place, run.events.length > 0);
+  show(place, run.events.some((e) => !run.isAlone() || !isMinor(e)));
   if (!place.firstChild) build(place);
   const rows = run.events
     .filter((e) => all || !isMinor(e))

@@ -1,6 +1,7 @@
 // The static parts of a run: the model's layers and the settings.
 import { byId, h, show } from './dom.js';
 import { integer, si, setting, plural } from './format.js';
+import { folded } from './data.js';
 
 const drawn = {};
 
@@ -37,19 +38,22 @@ export function showLayers(run) {
         h(
           'tbody',
           {},
-          layers.map((l) => layerRow(l, most)),
+          folded(layers).flatMap(({ block, times }) => [
+            times > 1 && h('tr', { class: 'times' }, h('td', { colspan: 3 }, `${times} × ${block.length > 1 ? `these ${block.length} layers` : 'this layer'}:`)),
+            ...block.map((l) => layerRow(l, most, times > 1)),
+          ]),
         ),
       ),
     ),
   );
 }
 
-function layerRow(l, most) {
+function layerRow(l, most, isRepeated) {
   const name = l.name.startsWith(l.kind) ? '' : l.name;
   const notes = [name, l.frozen && 'frozen', l.inputs?.length && `inputs: ${l.inputs.join(', ')}`].filter(Boolean).join(' · ');
   return h(
     'tr',
-    {},
+    { class: isRepeated && 'repeated' },
     h('th', { scope: 'row' }, l.kind, notes && h('small', {}, notes)),
     h('td', {}, l.shape.join(' × ')),
     h(
@@ -68,9 +72,13 @@ export function showSettings(run) {
   if (drawn.settings === run.settings && drawn.given === run.given && drawn.hash === hash) return;
   Object.assign(drawn, { settings: run.settings, given: run.given, hash });
   const row = (name) => h('div', {}, h('dt', {}, name), h('dd', {}, setting(run.settings[name])));
+  const group = ([heading, names]) => {
+    const rows = h('dl', { class: 'settings' }, names.map(row));
+    return heading === 'Defaults' ? h('details', {}, h('summary', {}, plural(names.length, 'default')), rows) : [heading && h('h3', {}, heading), rows];
+  };
   place.replaceChildren(
     h('h2', { id: 'settings-title' }, 'Settings'),
-    ...run.settingGroups().flatMap(([heading, names]) => [heading && h('h3', {}, heading), h('dl', { class: 'settings' }, names.map(row))]),
+    ...run.settingGroups().flatMap(group),
     hash ? h('p', { class: 'note hash' }, 'Model SHA-256 ', h('code', {}, hash)) : '',
   );
 }

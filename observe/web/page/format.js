@@ -20,6 +20,7 @@ export const metric = (name, x) => (Number.isNaN(x) && !name.endsWith('loss') ? 
 // si writes a positive number with three digits: 15.8k.
 export function si(x) {
   if (!(x > 0)) return '0';
+  if (x < 0.1) return x.toFixed(4);
   const unit = ['', 'k', 'M', 'G', 'T'][Math.min(4, Math.max(0, Math.floor(Math.log10(x * 1.0005) / 3)))];
   const scaled = x / { '': 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12 }[unit];
   return scaled.toFixed(scaled >= 99.95 || Number.isInteger(scaled) ? 0 : scaled >= 9.995 ? 1 : 2) + unit;
@@ -55,8 +56,9 @@ export const percent = (x, digits = x > 0 && x < 0.0995 ? 1 : 0) => `${(100 * x)
 export const plural = (n, thing) => `${integer(n)} ${thing}${n === 1 ? '' : 's'}`;
 export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-// title turns the name of a scalar into words: val_top_k_accuracy.
-export const title = (scalar) => scalar.replace(/^val_/, 'validation ').replaceAll('_', ' ');
+// title turns the name of a scalar into words: val_top_k_accuracy. The accuracy of a language model is that of its tokens.
+export const title = (scalar, run) =>
+  (run?.tokens ? scalar.replace(/accuracy$/, 'token_accuracy') : scalar).replace(/^val_/, 'validation ').replaceAll('_', ' ');
 
 // setting formats a hyperparameter.
 export function setting(x) {

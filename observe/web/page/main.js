@@ -43,7 +43,7 @@ function showRun(runs, run) {
 
 function titleOf(run) {
   const p = run.progress;
-  return `${p?.steps && run.state === 'training' ? Math.floor((100 * p.step) / p.steps) + ' % ' : ''}${run.name || 'dlnode'} – dlnode`;
+  return `${p?.steps && run.state === 'training' ? Math.floor((100 * run.done()) / p.steps) + ' % ' : ''}${run.name || 'dlnode'} – dlnode`;
 }
 
 // readout updates all values that depend on the cursor.

@@ -12,7 +12,7 @@ const parts = [
 export function showNodes(run) {
   const place = byId('nodes');
   const { summary = '', advice = '' } = run.speedup ?? {};
-  show(place, !!summary || run.nodes.some((n) => n.role !== 'finished'));
+  show(place, !run.isAlone() && (!!summary || run.nodes.some((n) => n.role !== 'finished')));
   if (!place.firstChild) build(place);
   const [, rows, key, speedup, hint] = place.children;
   write(speedup, summary && `Speedup: ${summary}.`);

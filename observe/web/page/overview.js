@@ -1,7 +1,9 @@
 // The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
-import { value, metric, si, duration, integer, title, capital, plural } from './format.js';
+import { value, metric, si, duration, integer, percent, title, capital, plural } from './format.js';
 import { isFinished, isLossLike, number } from './data.js';
+
+const heartbeat = 5; // seconds between two updates of the elapsed time within a slow step
 
 // headline returns the name of a run's main metric: the first one, on the validation set if there is one.
 export function headline(run) {
@@ -59,9 +61,10 @@ export function showFigures(place, figures) {
 }
 
 function showBar(bar, runs) {
-  const sum = (what) => runs.reduce((n, r) => n + (r.progress?.[what] ?? 0), 0);
+  const sum = (of) => runs.reduce((n, r) => n + of(r), 0);
+  const steps = sum((r) => r.progress?.steps ?? 0);
   const isOver = runs.every(isFinished);
-  const done = isOver && runs.length > 1 ? 1 : sum('steps') ? sum('step') / sum('steps') : 0;
+  const done = isOver && runs.length > 1 ? 1 : steps ? sum((r) => r.done()) / steps : 0;
   bar.firstChild.style.transform = `scaleX(${done})`;
   bar.setAttribute('aria-valuenow', Math.round(100 * done));
   bar.classList.toggle('ended', isOver);
@@ -73,7 +76,7 @@ function summary(runs) {
   const facts = leading(runs[0]).map((scalar) => {
     const of = (run) => run.modelEpoch()?.values[scalar];
     const top = best(runs, scalar, of);
-    return top && { name: title(scalar), value: value(of(top)), note: `best run: ${top.name}` };
+    return top && { name: title(scalar, runs[0]), value: value(of(top)), note: `best run: ${top.name}` };
   });
   return [plural(runs.length, 'run'), training ? `${training} training` : 'All ended', facts.filter(Boolean)];
 }
@@ -87,7 +90,9 @@ export function stateText(run) {
     p && !isFinished(run)
       ? `epoch ${p.epoch} of ${p.epochs}, step ${integer(p.step)} of ${integer(p.steps)}`
       : p && `${plural(run.epochs.length || p.epoch, 'epoch')}, ${plural(p.step, 'step')}`;
-  return [capital(state || 'starting'), place].filter(Boolean).join('  ·  ');
+  const doing = !isFinished(run) && p?.doing;
+  const part = doing && p.part && `${doing === 'training' ? 'next step ' : ''}${percent(p.part, 0)} done`;
+  return [capital(doing || state || 'starting'), place, part].filter(Boolean).join('  ·  ');
 }
 
 // figuresOf returns the metrics of the run's model, followed by the best value of the main metric if another epoch had it.
@@ -98,30 +103,31 @@ function figuresOf(run) {
     const scalars = leading(run);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
     const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best so far, ';
-    for (const s of scalars) figures.push({ name: title(s), value: metric(s, model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
+    for (const s of scalars) figures.push({ name: title(s, run), value: metric(s, model.values[s]), note: `${which}epoch\u00a0${model.epoch}` });
     const [main] = scalars;
     const top = best(run.epochs, main, (e) => (e.within_round ? NaN : e.values[main]));
     if (top && top.values[main] !== model.values[main])
-      figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
-  } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'first epoch' });
-  figures.push(...(run.result?.assessment?.comparisons ?? []).flatMap((c) => comparisonFigures(c, figures)));
+      figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main, run)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
+  } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
+  figures.push(...(run.result?.assessment?.comparisons ?? []).flatMap((c) => comparisonFigures(run, c, figures)));
   if (run.progress) figures.push(...progressFigures(run, run.progress));
   return figures;
 }
 
 // comparisonFigures returns the baseline of a metric, after the metric of the saved model unless that is among the shown figures.
-function comparisonFigures(c, shown) {
-  const name = title((c.split === 'validation' ? 'val_' : 'train_') + c.metric);
+function comparisonFigures(run, c, shown) {
+  const name = title((c.split === 'validation' ? 'val_' : 'train_') + c.metric, run);
   const model = { name, value: value(number(c.model)), note: 'saved model' };
-  const baseline = { name: `baseline ${title(c.metric)}`, value: value(number(c.baseline)), note: c.rule };
+  const baseline = { name: `baseline ${title(c.metric, run)}`, value: value(number(c.baseline)), note: c.rule };
   return shown.some((f) => f.name === name) ? [baseline] : [model, baseline];
 }
 
 function progressFigures(run, p) {
   if (isFinished(run)) return [{ name: 'training time', value: duration(p.at) }];
+  const since = run.state === 'waiting' ? 0 : Math.min(heartbeat, (performance.now() - run.heardAt) / 1000);
   return [
-    { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${duration(p.at)} elapsed` },
-    { name: 'samples per second', value: si(p.samples_per_second) },
-    { name: p.world === 1 ? 'node' : 'nodes', value: p.world },
+    { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${duration(Math.floor(p.at + since))} elapsed` },
+    { name: 'samples per second', value: p.samples_per_second ? si(p.samples_per_second) : '–' },
+    ...(run.isAlone() ? [] : [{ name: p.world === 1 ? 'node' : 'nodes', value: p.world }]),
   ];
 }

@@ -2,8 +2,9 @@
 import { byId, h, write, show } from './dom.js';
 import { percent, value } from './format.js';
 import { number } from './data.js';
+import { hasAnswers, answerRows } from './answers.js';
 
-let drawn;
+let drawn = [];
 let run;
 let chosen = null; // an epoch, or null for that of the saved model or else the latest
 
@@ -11,12 +12,13 @@ export function showPredictions(shown) {
   if (run !== shown) chosen = null;
   run = shown;
   const place = byId('predictions');
-  const epochs = [...run.predictions.keys()].sort((a, b) => a - b);
-  show(place, epochs.length > 0);
-  if (!epochs.length) return;
+  show(place, run.predictions.size > 0);
+  if (!run.predictions.size) return;
   if (!place.firstChild) build(place);
   const [head, grid] = place.children;
-  const epoch = [chosen, run.result?.best_epoch].find((e) => epochs.includes(e)) ?? epochs[epochs.length - 1];
+  const epochs = [...run.predictions.keys()].filter((e) => e > 0).sort((a, b) => a - b);
+  const saved = run.state === 'finished' ? run.modelEpoch()?.epoch : undefined;
+  const epoch = [chosen, saved].find((e) => epochs.includes(e)) ?? epochs.at(-1);
   const slider = head.querySelector('input');
   Object.assign(slider, { max: epochs.length - 1, value: epochs.indexOf(epoch) });
   slider.setAttribute('aria-valuetext', `epoch ${epoch}`);
@@ -24,11 +26,17 @@ export function showPredictions(shown) {
     chosen = +slider.value === epochs.length - 1 && !run.result ? null : epochs[slider.value];
     showPredictions(run);
   };
-  show(slider.parentElement, epochs.length > 1);
-  const now = run.predictions.get(epoch);
-  write(head.querySelector('output'), `${now.part === 'training' ? 'training samples, ' : ''}epoch ${epoch}`);
-  if (now !== drawn) grid.replaceChildren(...now.samples.map(card));
-  drawn = now;
+  show(slider, epochs.length > 1);
+  const [before, now] = [run.predictions.get(0), run.predictions.get(epoch)];
+  const which = `epoch ${epoch ?? 1}${!saved ? '' : epoch === saved ? ' (saved model)' : ' (not the saved model)'}`;
+  const isChat = hasAnswers(now ?? before);
+  write(head.firstChild, isChat ? 'Answers' : 'Predictions');
+  write(head.querySelector('output'), `${(now ?? before).part ?? 'validation'} ${isChat ? 'prompts' : `samples, ${which}`}`);
+  const state = [now, before, which];
+  if (state.every((x, i) => x === drawn[i])) return;
+  drawn = state;
+  grid.className = isChat ? 'answers' : 'samples';
+  grid.replaceChildren(...(isChat ? answerRows(before, now, `After ${which}`) : now.samples.map(card)));
 }
 
 function build(place) {

@@ -150,7 +150,7 @@ export function showComparison(runs) {
     [
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(r.state) },
-      { name: title(scalar), of: (r) => r.modelEpoch()?.values[scalar], text: value },
+      { name: title(scalar, runs[0]), of: (r) => r.modelEpoch()?.values[scalar], text: value },
       { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),

@@ -1,0 +1,90 @@
+package samples
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/observe"
+)
+
+// Generating a token reads all weights, so there are few prompts, and answers are cut short.
+const (
+	prompts       = 3
+	drawnChats    = 12 // of which the shortest prompts are chosen
+	answerTokens  = 48
+	answerTimeout = 15 * time.Second
+)
+
+// isChats reports whether the samples of a dataset are chats.
+func isChats(info dataset.Info) bool {
+	return info.Padded && info.Sequence && info.Preprocess != nil && info.Preprocess.Windows != nil
+}
+
+// choosePrompts sets the previews and the prompts of a panel of chats. A prompt is a chat up to its first answer.
+func (p *panel) choosePrompts(ctx context.Context) error {
+	info := p.data.Info()
+	text, x, y := info.Preprocess.Windows, make([]float32, info.InputLen()), make([]float32, info.Target)
+	first := map[int]chat.Turn{}
+	for _, i := range scatter(p.data.Len(), drawnChats) {
+		if _, err := dataset.ReadContext(ctx, p.data, i, x, y); err != nil {
+			return err
+		}
+		if turns := chat.Turns(x, y); len(turns) > 0 {
+			first[i], p.shown = turns[0], append(p.shown, i)
+		}
+	}
+	slices.SortStableFunc(p.shown, func(a, b int) int { return len(first[a].Prompt) - len(first[b].Prompt) })
+	for _, i := range p.shown[:min(prompts, len(p.shown))] {
+		p.prompts = append(p.prompts, first[i].Prompt)
+		p.previews = append(p.previews, observe.Prediction{
+			Sample: strconv.Itoa(i), Text: short(question(text, first[i].Prompt), maxLetters), Label: short(text.Tokenizer.Decode(first[i].Answer), maxLetters),
+		})
+	}
+	return nil
+}
+
+// question returns the user's message in a prompt. It finds what the template puts around a message by rendering a marker. If that is
+// not in the prompt, it returns all of its text.
+func question(w *dataset.Windows, prompt []int32) string {
+	const marker = "9f3b1c"
+	const user, assistant = `{"role":"user","content":"` + marker + `"}`, `{"role":"assistant","content":"` + marker + `"}`
+	text := w.Tokenizer.Subwords.DecodeAll(prompt)
+	for _, messages := range []string{user, user + "," + assistant + "," + user} { // after the template's system prompt, or after a turn
+		rendered, err := w.Render([]byte("["+messages+"]"), true)
+		if parts := strings.Split(rendered, marker); err == nil && len(parts) > 1 {
+			before, after := parts[len(parts)-2], parts[len(parts)-1]
+			if i := strings.LastIndex(text, before); i >= 0 && before != "" {
+				return strings.TrimSuffix(text[i+len(before):], after)
+			}
+		}
+	}
+	return w.Tokenizer.Decode(prompt)
+}
+
+// answers returns a model's answers to the prompts, by greedy decoding. One that was cut short ends with an ellipsis.
+func (p *panel) answers(ctx context.Context, m *inference.Predictor) (*observe.Predictions, error) {
+	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.previews)}
+	for i, prompt := range p.prompts {
+		limited, cancel := context.WithTimeout(ctx, answerTimeout)
+		var text strings.Builder
+		ended, err := inference.Complete(limited, m, prompt, inference.Sampling{MaxTokens: answerTokens}, func(piece string) bool {
+			text.WriteString(piece)
+			return true
+		})
+		if cancel(); err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
+			return nil, err
+		}
+		if !ended {
+			text.WriteString(" …")
+		}
+		all.Samples[i].Reply = new(short(text.String(), 2*maxLetters))
+	}
+	return all, nil
+}
