@@ -28,8 +28,8 @@ type Config struct {
 type Screen struct {
 	cfg      Config
 	progress Progress
-	steps    Meter            // of a progress with a Title
-	began    time.Time        // the first progress
+	began    time.Time        // when the first progress came
+	from     uint64           // its step
 	ended    *report.EpochEnd // the last epoch, if it has no plain line yet
 	complete bool             // the last epoch has ended
 	started  bool             // Progress was called
@@ -57,12 +57,11 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 		return nil
 	}
 	if !s.started {
-		s.began = now
+		s.began, s.from = now, p.Step
 	}
-	if p.Title != "" {
-		s.steps.Add(now, p.Step)
-		if rate := s.steps.Rate(now); rate > 0 && p.Steps > p.Step {
-			p.Left = time.Duration(float64(p.Steps-p.Step) / rate * float64(time.Second))
+	if p.Title != "" && p.Step > s.from && p.Step < p.Steps { // the pace so far, as of the last step
+		if p.Left = s.progress.Left; p.Step != s.progress.Step {
+			p.Left = now.Sub(s.began) / time.Duration(p.Step-s.from) * time.Duration(p.Steps-p.Step)
 		}
 	}
 	s.progress, s.started, s.stale = p, true, true

@@ -124,52 +124,11 @@ func TestNumbers(t *testing.T) {
 	check(Span(50*time.Hour), "2d02h")
 }
 
-func TestTheRateIsThatOfTheLastSeconds(t *testing.T) {
-	var m Meter
-	start := time.Unix(1000, 0)
-	at := func(s int) time.Time { return start.Add(time.Duration(s) * time.Second) }
-	if r := m.Rate(start); r != 0 {
-		t.Errorf("%v of nothing", r)
-	}
-	m.Add(start, 0)
-	m.Add(start.Add(50*time.Microsecond), 5000) // both had waited in a pipe
-	if r := m.Rate(start.Add(time.Millisecond)); r != 0 {
-		t.Errorf("two reports at once: %v, want 0", r)
-	}
-	for s := range 20 {
-		m.Add(at(s), uint64(100*s))
-	}
-	if r := m.Rate(at(19)); r != 100 {
-		t.Errorf("steady: %v, want 100", r)
-	}
-	m.Add(at(30), 1900)
-	if r := m.Rate(at(30)); r != 0 {
-		t.Errorf("stalled: %v, want 0", r)
-	}
-	m.Add(at(31), 2100)
-	m.Add(at(32), 2300)
-	if r := m.Rate(at(32)); r < 30 || r > 201 {
-		t.Errorf("going on: %v", r)
-	}
-	m.Add(at(33), 5)
-	if r := m.Rate(at(33)); r != 0 {
-		t.Errorf("started afresh: %v, want 0", r)
-	}
-}
-
-// The count is reported five times per second, and training starts after a minute of waiting.
-func TestSlowStepsHaveASteadyRate(t *testing.T) {
-	const wait = time.Minute
-	for _, step := range []time.Duration{3400 * time.Millisecond, 40 * time.Second} {
-		var m Meter
-		start := time.Unix(1000, 0)
-		for d := time.Duration(0); d < wait+20*step; d += 200 * time.Millisecond {
-			n := uint64(max(d-wait, 0) / step)
-			m.Add(start.Add(d), n)
-			if got := m.Rate(start.Add(d)) * step.Seconds(); n >= 2 && (got < 0.999 || got > 1.001) {
-				t.Fatalf("steps of %v, after %v: the rate is %v times the true rate", step, d, got)
-			}
-		}
+func TestASearchHasTheETAOfItsPaceSoFar(t *testing.T) {
+	s, now := NewScreen(Config{}), time.Unix(1000, 0)
+	s.Progress(now, Progress{Title: "trials", Step: 2, Steps: 10}, 0)
+	if got := s.Progress(now.Add(time.Minute), Progress{Title: "trials", Step: 4, Steps: 10}, 0); string(got) != "trials   4/10  ETA 3m00s\n" {
+		t.Errorf("got %q", got)
 	}
 }
 
