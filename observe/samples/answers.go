@@ -55,7 +55,7 @@ func (p *panel) choosePrompts(ctx context.Context) error {
 func question(w *dataset.Windows, prompt []int32) string {
 	const marker = "9f3b1c"
 	const user, assistant = `{"role":"user","content":"` + marker + `"}`, `{"role":"assistant","content":"` + marker + `"}`
-	text := w.Tokenizer.Subwords.DecodeAll(prompt)
+	text := w.Tokenizer.DecodeAll(prompt)
 	for _, messages := range []string{user, user + "," + assistant + "," + user} { // after the template's system prompt, or after a turn
 		rendered, err := w.Render([]byte("["+messages+"]"), true)
 		if parts := strings.Split(rendered, marker); err == nil && len(parts) > 1 {
