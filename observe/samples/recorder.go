@@ -178,7 +178,7 @@ func (r *Recorder) choose(ctx context.Context, t *train.Task, m *train.Predictor
 // addRestored adds the predictions of the best epoch's model, if the run restores it.
 func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	m, epoch := e.Restored()
-	if m == nil || r.panel == nil {
+	if m == nil || r.panel == nil || epoch == e.Epoch.Epoch {
 		return nil
 	}
 	predicted, err := r.panel.predictions(ctx, m)

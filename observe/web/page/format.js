@@ -62,6 +62,7 @@ export const title = (scalar, run) =>
 
 // setting formats a hyperparameter.
 export function setting(x) {
+  if (Array.isArray(x)) return x.map(setting).join(', ');
   if (typeof x === 'number')
     return Number.isInteger(x)
       ? String(x)

@@ -31,7 +31,7 @@ export function showPredictions(shown) {
   const which = `epoch ${epoch ?? 1}${!saved ? '' : epoch === saved ? ' (saved model)' : ' (not the saved model)'}`;
   const isChat = hasAnswers(now ?? before);
   write(head.firstChild, isChat ? 'Answers' : 'Predictions');
-  write(head.querySelector('output'), `${(now ?? before).part ?? 'validation'} ${isChat ? 'prompts' : `samples, ${which}`}`);
+  write(head.querySelector('output'), `${(now ?? before).part ?? 'validation'} ${isChat ? 'prompts' : 'samples'}${now ? `, ${which}` : ''}`);
   const state = [now, before, which];
   if (state.every((x, i) => x === drawn[i])) return;
   drawn = state;
