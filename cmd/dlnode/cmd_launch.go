@@ -29,6 +29,7 @@ import (
 // launchCommand is dlnode launch. Other commands that train with local processes fill in its fields.
 type launchCommand struct {
 	*Main
+	loaded                                func() // ends the line that shows the time of loading; nil if there is none
 	nodes, maxRestarts, threads, minNodes int
 	dir, fork, logLevel, http             string
 	leaveGrace                            time.Duration
@@ -111,6 +112,8 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	cmd.loaded = cmd.meter.loading()
+	defer cmd.loaded()
 	data, err := cmd.prepareData(ctx, j)
 	if err = errors.Join(err, cmd.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
@@ -133,7 +136,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		cmd.stdout.messagef("warning: %s\n", data.skipped)
 	}
 	bucket, resume := cmd.checkpoints.bucket, cmd.resumeCommand(path)
-	outcome{o, j, data.train, cmd.dir, bucket, resume, o.Result.Assessment, false}.print(cmd.stdout)
+	outcome{o, j, data.train, cmd.dir, cmd.dir, bucket, resume, o.Result.Assessment, false}.print(cmd.stdout)
 	if o.Finished && bucket != "" && o.Unconfirmed != nil {
 		return fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", bucket, o.Unconfirmed, resume)
 	}
@@ -225,6 +228,9 @@ func (cmd *launchCommand) train(ctx context.Context, j *job.Job, path string, d 
 		return fleet.Outcome{}, err
 	}
 	cfg.Watch = watch
+	if ready := cfg.Ready; cmd.loaded != nil {
+		cfg.Ready = func(r train.Ready) { cmd.loaded(); ready(r) }
+	}
 	cmd.printStart(d, j)
 	o, err := fleet.Run(ctx, cfg)
 	if failed, ok := errors.AsType[*fleet.Failure](err); ok {

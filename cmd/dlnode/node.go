@@ -244,7 +244,7 @@ func (n *node) report(result train.Result, took time.Duration) {
 	if result.Finished && !n.supervised { // launch draws the curves of all its nodes
 		n.drawOwnCurves(n.cfg.Dir)
 	}
-	o := outcome{solo: n.solo, job: n.job, model: n.cfg.Dir, resume: shellText(append([]string{"dlnode"}, n.args...))}
+	o := outcome{solo: n.solo, job: n.job, model: n.cfg.Dir, dir: n.cfg.Dir, resume: shellText(append([]string{"dlnode"}, n.args...))}
 	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result, took, map[string]*train.Result{n.cfg.Gossip.Name: &result}
 	if n.cfg.Checkpoints != fleet.Layout(n.cfg.Dir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, n.cfg.Checkpoints)

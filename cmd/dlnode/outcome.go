@@ -22,6 +22,7 @@ type outcome struct {
 	job    *job.Job
 	data   dataset.Dataset // the training set; nil if this process did not open it
 	model  string          // run directory or checkpoint with the final model
+	dir    string          // the run directory
 	bucket string          // URL to which checkpoints are uploaded, if any
 	resume string          // shell command that resumes the run
 
@@ -55,13 +56,13 @@ func (o outcome) print(w *printer) {
 	}
 	row("model SHA-256", r.ModelSHA256)
 	var waited []string
-	var speedup *train.Speedup // the most recent measurement
+	var speedup *train.Speedup // the most recent measurement, and of those the longest
 	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
 		n := o.Nodes[id]
 		if n.Phases.Compute > 0 {
 			waited = append(waited, percent(n.Phases.Waiting())+" on "+id)
 		}
-		if n.Speedup != nil && (speedup == nil || n.Speedup.Step > speedup.Step) {
+		if n.Speedup != nil && (speedup == nil || n.Speedup.Step > speedup.Step || n.Speedup.Step == speedup.Step && n.Speedup.From < speedup.From) {
 			speedup = n.Speedup
 		}
 	}
@@ -81,6 +82,7 @@ func (o outcome) print(w *printer) {
 			w.messagef("warning: %s\n", text)
 		}
 	}
+	printAnswers(w, o.dir, r.SavedEpoch)
 	if w.interactive() || o.solo {
 		o.printUses(w)
 	}
