@@ -19,11 +19,11 @@ func TestProgressMovesWithinAMicrobatch(t *testing.T) {
 		seen = append(seen, done)
 		return 0
 	})
-	for range 2 { // the first one guesses the number of operations
+	for _, least := range []int{3, 5} { // the first pass only guesses its number of operations
 		a := NextAttempt(task, s)
 		seen = nil
 		must(e.Compute(t.Context(), a, shard.Range{Hi: 1}, s.params, nil))(t)
-		if last, done := e.Progress(); last != a || done != 1 || !slices.IsSorted(seen) || seen[0] != 0 || len(slices.Compact(seen)) < 4 {
+		if last, done := e.Progress(); last != a || done != 1 || !slices.IsSorted(seen) || seen[0] != 0 || len(slices.Compact(seen)) < least {
 			t.Errorf("progress %v, then %v", seen, done)
 		}
 	}
