@@ -212,11 +212,12 @@ EPOCHS ?= 0
 LOCAL_STEPS ?= 0
 KINDS ?=
 NETWORK ?=
+STANDBY ?= false
 
 .PHONY: chaos
-chaos: build ## real processes under real faults: SEED=7 FAULTS=500 EVERY=3s NODES=5 KINDS= NETWORK= LOCAL_STEPS=25
+chaos: build ## real processes under real faults: SEED=7 FAULTS=500 EVERY=3s NODES=5 KINDS= NETWORK= LOCAL_STEPS=25 STANDBY=true
 	go test ./chaos -count=1 -v -timeout 0 -run '^TestChaos$$' -program '$(CURDIR)/bin/dlnode' \
-		-seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -local-steps $(LOCAL_STEPS) -kinds '$(KINDS)' -network '$(NETWORK)' $(CHAOSFLAGS)
+		-seed $(SEED) -faults $(FAULTS) -every $(EVERY) -nodes $(NODES) -epochs $(EPOCHS) -local-steps $(LOCAL_STEPS) -kinds '$(KINDS)' -network '$(NETWORK)' -standby=$(STANDBY) $(CHAOSFLAGS)
 
 .PHONY: tensorboard
 tensorboard: build ## event files of nodes that are killed, read by TensorBoard (needs python3 with venv)
