@@ -8,7 +8,7 @@ func init() { register("distilbert", distilBERT) }
 func distilBERT(d *directory, n *network) {
 	c := d.config
 	c.harmless("dropout", "attention_dropout", "qa_dropout", "seq_classif_dropout", "tie_weights_", "tie_word_embeddings")
-	c.only("sinusoidal_pos_embds", false)
+	c.harmless("sinusoidal_pos_embds") // it selects the initial values of a table that the files hold
 	n.encoder(d, encoder{
 		vocabulary: c.size("vocab_size", 0), width: c.size("dim", 768), positions: c.size("max_position_embeddings", 512),
 		blocks: c.count("n_layers", 6), heads: c.size("n_heads", 12), intermediate: c.size("hidden_dim", 3072),

@@ -5,5 +5,5 @@ import "testing"
 func TestDistilBERT(t *testing.T) {
 	t.Parallel()
 	checkFamily(t, "distilbert")
-	checkRejects(t, "distilbert", ConfigFile, `{"sinusoidal_pos_embds": true, "activation": "mish", "n_layers": -1}`)
+	checkRejects(t, "distilbert", ConfigFile, `{"activation": "mish", "n_layers": -1}`)
 }

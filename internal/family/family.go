@@ -1,7 +1,7 @@
 // Package family translates between published models, in the directory format of the Hugging Face Hub, and dlnode's layers.
 //
 //	directory ── Open ──► Model: layers, preprocessing, table of tensors ── Snapshot ──► inference
-//	                        │ Expand
+//	                        │ ExpandFrom
 //	                        ▼
 //	                       job ── Load ──► training ──► checkpoint ── Export ──► directory
 //
