@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Chats reads conversations for fine-tuning a language model. Each record of a [Table] is one sample. It has either messages, each
+// Chats reads conversations for fine-tuning a language model. Each record of a table is one sample. It has either messages, each
 // with a role and a content, or a prompt and a completion. The usual keys of OpenAI's format, of Alpaca and of ShareGPT are
 // recognized, and other keys can be named.
 //

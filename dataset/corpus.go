@@ -22,7 +22,7 @@ import (
 // example, "validation: {split: 0.1}" holds out 10% for validation. Alternatively, these sets can be read from folders or files
 // that are named after the split, such as valid/ or wiki.test.tokens.
 //
-// The documents can also be the records of a [Table], such as JSON Lines with the key "text".
+// The documents can also be the records of a table, such as JSON Lines with the key "text".
 //
 // In each epoch, the training text is divided into windows at different offsets, so that the model is trained on each token in
 // many contexts.
