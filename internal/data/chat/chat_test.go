@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -150,6 +151,27 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 	}
 }
 
+// Like that of Llama 3, the template ends a prompt with two line breaks. They are one token there, and two before a word.
+func TestTheWhitespaceOfAPromptHasNoLabelsUnlessTheRunIsOlder(t *testing.T) {
+	const byteLevel = `{"type": "ByteLevel", "add_prefix_space": false, "use_regex": true}`
+	dir := t.TempDir()
+	err := os.WriteFile(filepath.Join(dir, "tokenizer.json"), []byte(`{"version": "1.0", "pre_tokenizer": `+byteLevel+`, "decoder": `+byteLevel+`,
+		"model": {"type": "BPE", "vocab": {"a": 0, "b": 1, ":": 2, "Ċ": 3, "ĊĊ": 4}, "merges": [["Ċ", "Ċ"]]}}`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := encoder(t, "{% for m in messages %}:\n\n{{ m.content }}{% endfor %}{% if add_generation_prompt %}:\n\n{% endif %}")
+	if e.Tokenizer, err = tokenizer.Open(dir); err != nil {
+		t.Fatal(err)
+	}
+	for released, want := range map[bool]string{false: ":\n\na:\n\n[b]", true: ":\n\na:[\n\nb]"} {
+		e.Template.Released = released
+		if got := marked(e, `{"prompt": "a", "completion": "b"}`); got != want {
+			t.Errorf("released %v: got %q, want %q", released, got, want)
+		}
+	}
+}
+
 func TestAnEmptyLoopStopsAtTheLimits(t *testing.T) {
 	for _, limit := range []func(*Template){
 		func(t *Template) { t.timeout = 0 },
@@ -159,6 +181,42 @@ func TestAnEmptyLoopStopsAtTheLimits(t *testing.T) {
 		limit(e.Template)
 		if got := marked(e, `{"prompt": "a", "completion": "b"}`); !strings.Contains(got, ErrLimit.Error()) {
 			t.Error(got)
+		}
+	}
+}
+
+func TestFiltersRecursiveLoopsAndUnpackingWorkWithinTheBudget(t *testing.T) {
+	const long = "{% set a = 'a' * 999999 %}"
+	limit := "chat template: " + ErrLimit.Error()
+	for _, c := range []struct{ template, want string }{
+		{"{{ '%03d%% %.1f %s'|format(7, 2.5, 'a') }}", "007% 2.5 a"},
+		{"{{ [1, 2, 3]|batch(2, 0) }} {{ [1, 2, 3]|slice(2) }}", "[[1, 2], [3, 0]] [[1, 2], [3]]"},
+		{"{{ [1]|chain([2])|zip('ab')|map('join')|join }} {{ {'a': 1}|pprint }}", "1a2b {\n    \"a\": 1,\n}"},
+		{"{% macro f(a, b, c) %}{{ a ~ b ~ c }}{% endmacro %}{{ f(*[1, 2], **{'c': 3}) }}{{ 'ab'.strip(*['b']) }}", "123a"},
+		{"{% for x in [1, [2, [3]], 0] if x recursive -%} {{ x if x is number else loop(x) }}{% endfor %}", "123"},
+		{"{% set recursive = [1] %}{% for x in recursive if x in recursive %}{{ x }}{% endfor %}", "1"},
+
+		{"{{ [1]|batch(999999999, 0) }}", limit},
+		{"{{ [1]|slice(999999999) }}", limit},
+		{"{{ '%%(%99999999999c)'|format(97) }}", limit},
+		{long + "{{ ('%(a)s' * 999)|format({'a': a}) }}", limit},
+		{long + "{{ [1]|chain(a, a) }}", limit},
+		{long + "{{ [1]|zip(a, a) }}", limit},
+		{long + "{{ range(*a, *a, *a) }}", limit},
+		{"{% set n = namespace(x=1) %}{% for i in range(400) %}{% set n.x = [n.x] %}{% endfor %}{{ n.x|pprint }}", limit},
+		{"{% for x in [1] recursive %}{% set again = loop %}{{ again('a' * 99999) }}{% endfor %}", limit},
+	} {
+		e := encoder(t, c.template)
+		chat, _ := parse(`{"prompt": "a", "completion": "b"}`)
+		for _, released := range []bool{false, true} {
+			e.Template.Released = released
+			got, err := e.Text(chat, false)
+			if err != nil {
+				got = err.Error()
+			}
+			if got != c.want {
+				t.Errorf("%s, released %v: got %.200q, want %q", c.template, released, got, c.want)
+			}
 		}
 	}
 }

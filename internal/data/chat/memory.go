@@ -2,13 +2,15 @@ package chat
 
 import (
 	"math"
+	"regexp"
+	"strconv"
 
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 )
 
 // The memory of a template is bounded without measuring the heap, so that the outcome is the same on every machine. Each value that it
 // builds is limited, and so is the sum of all of them, whether they are still in use or not. An operation allocates at most a small
-// multiple of its operands, except for those that call [budget.checkProduct] first.
+// multiple of its operands, except for those that call [budget.checkProduct] or [budget.prepay] first.
 const (
 	valueBytes  = 1 << 20 // the limit of a value is this plus chatCopies times the size of the chat
 	chatCopies  = 8
@@ -51,6 +53,42 @@ func (b *budget) checkProduct(v value.Value, args []value.Value) {
 		if (v.Kind() != value.KindNumber || arg.Kind() != value.KindNumber) && weight(v)*weight(arg) > float64(b.left) {
 			panic(ErrLimit)
 		}
+	}
+}
+
+// conversion matches a conversion of the filter format, up to its width and precision.
+var conversion = regexp.MustCompile(`%%|%(?:\([^)]*\))?[-+#0 ]*(\d*)\.?(\d*)`)
+
+// prepay accounts for what a filter of MiniJinja allocates beyond a small multiple of v.
+func (b *budget) prepay(filter string, v value.Value, args []value.Value) {
+	all := value.FromSlice(args)
+	b.charge(all)
+	switch filter {
+	case "batch", "slice": // the first argument is the length of a list
+		b.checkProduct(value.None(), []value.Value{argument(args, 0)})
+	case "format":
+		for _, m := range conversion.FindAllStringSubmatch(v.String(), -1) {
+			b.charge(all) // each conversion may print the same key
+			for _, digits := range m[1:] {
+				n, _ := strconv.ParseInt(digits, 10, 32) // 0 without digits, and the maximum for too many
+				b.spend(int(n))
+			}
+		}
+	case "pprint":
+		b.prepayIndentation(v, 0)
+	}
+}
+
+// prepayIndentation accounts for pprint, which indents each item by four spaces per level, and copies it at each level.
+func (b *budget) prepayIndentation(v value.Value, depth int) {
+	b.spend(4 * depth * depth)
+	items, _ := v.AsSlice()
+	for _, item := range items {
+		b.prepayIndentation(item, depth+1)
+	}
+	m, _ := v.AsMap()
+	for _, item := range m {
+		b.prepayIndentation(item, depth+1)
 	}
 }
 

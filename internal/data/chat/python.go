@@ -53,11 +53,19 @@ func addPython(env *minijinja.Environment) {
 			return r.built(v), err
 		})
 	}
-	for _, name := range []string{"batch", "chain", "format", "pprint", "slice", "zip", "debug", "lipsum"} {
-		unsupported := fmt.Errorf("%s is not supported", name)
-		env.AddFilter(name, func(_ filters.State, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
-			return v, unsupported
+	for name, f := range map[string]filters.FilterFunc{
+		"batch": filters.FilterBatch, "chain": filters.FilterChain, "format": filters.FilterFormat,
+		"pprint": filters.FilterPprint, "slice": filters.FilterSlice, "zip": filters.FilterZip,
+	} {
+		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+			r := renderingOf(s)
+			r.prepay(name, v, args)
+			v, err := f(s, v, args, named)
+			return r.built(v), err
 		})
+	}
+	for _, name := range []string{"debug", "lipsum"} {
+		unsupported := fmt.Errorf("%s is not supported", name)
 		env.AddFunction(name, func(*minijinja.State, []value.Value, keywords) (value.Value, error) { return value.None(), unsupported })
 	}
 	env.AddFunction("namespace", func(s *minijinja.State, args []value.Value, named keywords) (value.Value, error) {

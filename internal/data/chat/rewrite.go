@@ -98,11 +98,7 @@ func (r *rewriter) statement() string {
 	case "endgeneration":
 		return "endif"
 	case "for":
-		loop := "for " + names("in") + " " + r.next() + " (" + r.expression(append(slices.Clip(tagEnds), "if")...) + `)|py("each") `
-		if r.token == "if" { // the parentheses rule out recursive loops
-			loop += r.next() + " (" + r.expression(tagEnds...) + ")"
-		}
-		return loop
+		return "for " + names("in") + " " + r.next() + " " + r.iteration()
 	case "macro", "call":
 		return kind + " " + r.expect(atom) + r.arguments() + r.expression(tagEnds...)
 	case "set", "filter":
@@ -115,14 +111,32 @@ func (r *rewriter) statement() string {
 	}
 }
 
+// iteration reads what follows the word in of a loop: the items, a condition if there is one, and perhaps the word recursive.
+func (r *rewriter) iteration() string {
+	terms, recursive := r.until(tagEnds, r.term), ""
+	if n := len(terms) - 1; n > 0 && terms[n] == "recursive" && !slices.Contains(connectors, terms[n-1]) {
+		// The body charges the items of each level, since the template can call loop by another name.
+		terms, recursive = terms[:n], ` recursive %}{% if loop.first and [0]|py("*", loop.length) %}{% endif `
+	}
+	end := slices.Index(append(terms, "if"), "if")
+	return each(strings.Join(terms[:end], " ")) + strings.Join(terms[end:], " ") + recursive
+}
+
+func each(items string) string { return "(" + items + `)|py("each") ` }
+
 func checked(value string) string { return "(" + value + `|py("check"))` }
 
 func (r *rewriter) expression(ends ...string) string { return strings.Join(r.until(ends, r.term), " ") }
 
-// term reads arithmetic, or a token between two such terms, which needs no rewriting.
+// term reads arithmetic, an unpacked argument, or a token between two such terms, which needs no rewriting.
 func (r *rewriter) term() string {
-	if slices.Contains(connectors, r.token) {
+	switch {
+	case slices.Contains(connectors, r.token):
 		return r.next()
+	case r.token == "*":
+		return r.next() + each(r.expression(",", ")"))
+	case r.token == "**":
+		return r.next() + checked("("+r.expression(",", ")")+")")
 	}
 	return r.binary(0)
 }
@@ -161,6 +175,8 @@ func (r *rewriter) binary(level int) string {
 func (r *rewriter) operand() string {
 	for out := r.primary(); ; {
 		switch {
+		case r.token == "(" && out == "loop":
+			out = checked("loop(" + each(r.arguments()) + ")")
 		case r.token == "(":
 			out = checked(out + r.arguments())
 		case r.token == "[":
