@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"hash"
-	"reflect"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -36,21 +35,43 @@ type Chats struct {
 }
 
 // ChatKeys maps the keys or columns of a record to a chat. A field that is not set selects the usual key, if the records have one.
+// The lists are pointers, so that [Chats] and [Windows] remain comparable.
 type ChatKeys struct {
-	Messages       string   `yaml:"messages,later,omitempty" json:"messages,omitempty"`               // key of the list of messages
-	Prompt         []string `yaml:"prompt,later,omitempty" json:"prompt,omitempty"`                   // keys of the user's message, whose texts are joined with an empty line
-	Completion     string   `yaml:"completion,later,omitempty" json:"completion,omitempty"`           // key of the answer
-	System         string   `yaml:"system,later,omitempty" json:"system,omitempty"`                   // key of the system prompt
-	History        string   `yaml:"history,later,omitempty" json:"history,omitempty"`                 // key of earlier turns, as pairs of a question and its answer
-	Tools          string   `yaml:"tools,later,omitempty" json:"tools,omitempty"`                     // key of the definitions of tools
-	Role           string   `yaml:"role,later,omitempty" json:"role,omitempty"`                       // key of the role in each message; "role" or "from" by default
-	Content        string   `yaml:"content,later,omitempty" json:"content,omitempty"`                 // key of the text in each message; "content", "value" or "text" by default
-	UserRoles      []string `yaml:"user_roles,later,omitempty" json:"user_roles,omitempty"`           // other names of the user's role
-	AssistantRoles []string `yaml:"assistant_roles,later,omitempty" json:"assistant_roles,omitempty"` // other names of the assistant's role
-	Ignore         []string `yaml:"ignore,later,omitempty" json:"ignore,omitempty"`                   // keys that are neither used nor reported
+	Messages       string    `yaml:"messages,later,omitempty" json:"messages,omitempty"`               // key of the list of messages
+	Prompt         *[]string `yaml:"prompt,later,omitempty" json:"prompt,omitempty"`                   // keys of the user's message, whose texts are joined with an empty line
+	Completion     string    `yaml:"completion,later,omitempty" json:"completion,omitempty"`           // key of the answer
+	System         string    `yaml:"system,later,omitempty" json:"system,omitempty"`                   // key of the system prompt
+	History        string    `yaml:"history,later,omitempty" json:"history,omitempty"`                 // key of earlier turns, as pairs of a question and its answer
+	Tools          string    `yaml:"tools,later,omitempty" json:"tools,omitempty"`                     // key of the definitions of tools
+	Role           string    `yaml:"role,later,omitempty" json:"role,omitempty"`                       // key of the role in each message; "role" or "from" by default
+	Content        string    `yaml:"content,later,omitempty" json:"content,omitempty"`                 // key of the text in each message; "content", "value" or "text" by default
+	UserRoles      *[]string `yaml:"user_roles,later,omitempty" json:"user_roles,omitempty"`           // other names of the user's role
+	AssistantRoles *[]string `yaml:"assistant_roles,later,omitempty" json:"assistant_roles,omitempty"` // other names of the assistant's role
+	Ignore         *[]string `yaml:"ignore,later,omitempty" json:"ignore,omitempty"`                   // keys that are neither used nor reported
 }
 
-func (k ChatKeys) unset() bool { return reflect.ValueOf(k).IsZero() }
+func (k ChatKeys) unset() bool { return k == ChatKeys{} }
+
+func (k ChatKeys) mapping() chat.Keys {
+	list := func(p *[]string) []string { return *cmp.Or(p, new([]string)) }
+	return chat.Keys{
+		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools,
+		Role: k.Role, Content: k.Content, UserRoles: list(k.UserRoles), AssistantRoles: list(k.AssistantRoles), Ignore: list(k.Ignore),
+	}
+}
+
+func chatKeysOf(k chat.Keys) ChatKeys {
+	list := func(keys []string) *[]string {
+		if len(keys) == 0 {
+			return nil
+		}
+		return &keys
+	}
+	return ChatKeys{
+		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools,
+		Role: k.Role, Content: k.Content, UserRoles: list(k.UserRoles), AssistantRoles: list(k.AssistantRoles), Ignore: list(k.Ignore),
+	}
+}
 
 func newChats() *Chats { return &Chats{SequenceLength: 1024, OnBroken: "fail"} }
 
@@ -108,10 +129,10 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 	key := func(_ *source.Table, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
 	return decodeRecords(ctx, env, spec, key, func(ctx context.Context, w *setWriter, rows *source.Records) error {
 		writer := &chatWriter{w: w, rows: rows, text: text, encoder: encoder}
-		keys := chat.Keys(c.ChatKeys)
+		keys := c.mapping()
 		if part != "" {
 			if rows.Select(part); c.unset() {
-				keys = chat.Keys(text.ChatKeys).Within(rows.Header)
+				keys = text.ChatKeys.mapping().Within(rows.Header)
 			}
 		}
 		if err := writer.prepare(keys, released); err != nil {
@@ -120,7 +141,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		if err := writer.writeAll(ctx); err != nil || part != "" || released {
 			return err
 		}
-		if text.ChatKeys = ChatKeys(writer.keys); text.Model != nil { // the packs record text when they are finished
+		if text.ChatKeys = chatKeysOf(writer.keys); text.Model != nil { // the packs record text when they are finished
 			text.Model.System = writer.sharedSystem()
 		}
 		return nil

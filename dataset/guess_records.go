@@ -45,7 +45,7 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 		return nil, fmt.Errorf("%s: %w", rows.Path, err)
 	}
 	spec := newChats()
-	spec.Path, spec.ChatKeys = rows.Path, ChatKeys(keys)
+	spec.Path, spec.ChatKeys = rows.Path, chatKeysOf(keys)
 	g.Spec = spec
 	return g, nil
 }

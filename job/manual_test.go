@@ -370,6 +370,8 @@ func typeText(t reflect.Type, name string) string {
 		return "list of " + link("layers")
 	case layerType:
 		return "layer"
+	case reflect.TypeFor[*[]string]():
+		return typeText(t.Elem(), name)
 	}
 	switch t.Kind() {
 	case reflect.Bool:

@@ -59,8 +59,8 @@ func (b *writer) data(d Data) {
 		b.line("    path: %s", Quote(s.Path))
 		b.encoding(s.Encoding)
 		b.key("messages", s.Messages, "the list of messages")
-		if len(s.Prompt) > 0 {
-			b.line("    prompt: %s # the user's message", list(s.Prompt))
+		if s.Prompt != nil {
+			b.line("    prompt: %s # the user's message", list(*s.Prompt))
 		}
 		b.key("completion", s.Completion, "the answer to learn")
 		b.key("system", s.System, "the system prompt")
