@@ -32,3 +32,20 @@ func TestAnUnreachableNodeDoesNotDisturbTheRun(t *testing.T) {
 		})
 	}
 }
+
+// A member that was cut off trains alone behind a firewall, and probes the others. That their answers fail must not lengthen its exclusion.
+func TestAFormerMemberReturnsSoonAfterItsFirewallIsGone(t *testing.T) {
+	t.Parallel()
+	o := quietOptions(1, mediumWorkload(t), 3)
+	o.Compute = time.Second
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(2)
+		c.firewalls["node-3"] = &firewall{reject: true}
+		c.isolate("node-3")
+		c.run(10 * time.Second)
+		c.healCuts()
+		c.run(10 * time.Second)
+		clear(c.firewalls)
+		c.await(15*time.Second, "a view of all nodes", c.inOneView)
+	})
+}

@@ -148,12 +148,14 @@ func (ps *peers) lose(n Node, reason string) {
 	if p == nil || p.gone {
 		return
 	}
-	p.losses++
 	if ps.cfg.Await && !ps.hasTrained() && p.fact.Trajectory == ps.self.Trajectory {
 		ps.unreached[n] = p.fact.Addr
 	}
-	p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))
-	ps.expireAt(p, p.excludedUntil)
+	if p.excludedUntil.IsZero() { // else the loss has cost nothing; a node behind a firewall is lost after each of its calls
+		p.losses++
+		p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))
+		ps.expireAt(p, p.excludedUntil)
+	}
 	ps.markDead(p)
 	ps.strain(p)
 	if ps.inGroup(n) {

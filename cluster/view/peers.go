@@ -48,7 +48,7 @@ type peer struct {
 	heard       time.Time // when it last gave a sign of life itself
 	pingTimeout time.Duration
 	lostSilent  bool // it was declared lost for silence, which proves nothing
-	losses      int  // how often it was lost since it last completed a step with this node
+	losses      int  // how often it was excluded since it last completed a step with this node
 	diedAt      time.Time
 
 	excludedUntil time.Time // no member until then, since it was lost and might be lost again at once; zero if it may be
@@ -289,7 +289,7 @@ func (ps *peers) enterView(v *View) {
 			ps.allowMoreTime(p)
 		}
 		p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
-		p.trial = trial{}
+		p.trial, p.excludedUntil = trial{}, time.Time{}
 	}
 	for _, p := range ps.byNode {
 		p.passed, p.due = false, time.Time{} // the nodes that it has to reach have changed

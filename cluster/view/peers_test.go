@@ -45,3 +45,16 @@ func TestDeadNodesAreForgotten(t *testing.T) {
 		t.Errorf("%d peers and %d dead ones are left", len(m.peers.byNode), len(m.peers.dead))
 	}
 }
+
+// Otherwise this node would leave a healthy member out of its next proposal.
+func TestEnteringAViewEndsTheExclusionOfItsMembers(t *testing.T) {
+	m, now := aMachine(1)
+	f := Fact{ID: "other", Incarnation: 1, Trajectory: m.self.Trajectory}
+	m.Up(now, f)
+	m.peers.lose(f.Node(), "no answer")
+	m.peers.enterView((&View{Generation: 1, Members: []Member{m.peers.seniority(m.self), m.peers.seniority(f)}}).sealed())
+	recount(t, m)
+	if m.peers.count(available) != 1 {
+		t.Error("the member is not available")
+	}
+}
