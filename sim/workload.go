@@ -178,6 +178,10 @@ func (o *Options) sometimesSlow() {
 	alone := 3 * o.Compute // a step of a single node
 	o.FormBound += 5 * alone
 	o.EndBound += alone
+	if t := o.Workload.Task; t.Validation != nil { // the pass in progress may be a validation, computed by one node while the others copy the state
+		units := step.UpdateUnits(t, 0)
+		o.EndBound += alone * time.Duration(max(0, t.EvalPlan.Microbatches()-units)) / time.Duration(units)
+	}
 }
 
 // taskFor returns the workload's task with datasets that record what a process reads.
