@@ -45,6 +45,12 @@ func TestAFormerMemberReturnsSoonAfterItsFirewallIsGone(t *testing.T) {
 		c.run(10 * time.Second)
 		c.healCuts()
 		c.run(10 * time.Second)
+		probed := false
+		c.observe(func(p *process, e any) {
+			m, ok := e.(sentMessage)
+			probed = probed || ok && m.Probe != nil && p.id != "node-3"
+		})
+		c.await(10*time.Second, "another probe of node-3", func() bool { return probed })
 		clear(c.firewalls)
 		c.await(15*time.Second, "a view of all nodes", c.inOneView)
 	})
