@@ -59,6 +59,9 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	case r.Merged:
 		return nil, fmt.Errorf("the run started from the merged weights of %s, which PEFT cannot load as a base model (export the whole model instead)", r.Name)
 	}
+	if err := r.base.protect(dir); err != nil {
+		return nil, err
+	}
 	all, err := r.inputFiles()
 	if err != nil {
 		return nil, err
@@ -83,7 +86,10 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 		objects[labelsFile] = labels
 		notes = append(notes, "in Python, pass the values in "+labelsFile+" to from_pretrained, so that the base model gets a head of the right size")
 	case Embedding:
-		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the adapted model computes embeddings")
+		if err := r.addEmbeddingHead(all); err != nil {
+			return nil, err
+		}
+		notes = append(notes, embeddingHeadNote)
 	}
 	for name, object := range objects {
 		text, _ := json.Marshal(object) // can't fail for a validated job

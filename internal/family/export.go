@@ -1,6 +1,7 @@
 package family
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -21,10 +22,15 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
+// embeddingHeadNote says where addEmbeddingHead puts the head.
+const embeddingHeadNote = "the exported model computes embeddings; the trained head is in the folder " + OutputLayer + ", as a Dense module of sentence-transformers"
+
 // The names of the files of an export that a run does not keep as text.
 const (
 	weightsFile   = "model.safetensors"
 	tokenizerFile = "tokenizer.json"
+	modelfileName = "Modelfile"
+	oldModelfile  = modelfileName + ".old" // followed by a number if there are several
 )
 
 // Run is a published model after fine-tuning.
@@ -66,6 +72,9 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 // Export writes a directory that transformers, sentence-transformers or timm loads, with LoRA adapters merged into the weights. The
 // notes say what the directory lacks.
 func (r *Run) Export(dir string) (notes []string, err error) {
+	if err := r.base.protect(dir); err != nil {
+		return nil, err
+	}
 	all, err := r.inputFiles()
 	if err != nil {
 		return nil, err
@@ -83,11 +92,19 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 		if err := r.addEmbeddingHead(all); err != nil {
 			return nil, err
 		}
-		notes = append(notes, "the exported model computes embeddings; the trained head is in the folder "+OutputLayer+", as a Dense module of sentence-transformers")
+		notes = append(notes, embeddingHeadNote)
 	}
 	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
 		text, warnings := modelfile(w)
-		all["Modelfile"], notes = strings.NewReader(text), append(notes, warnings...)
+		all[modelfileName], notes = strings.NewReader(text), append(notes, warnings...)
+		if err := checkDirectory(dir, all); err != nil {
+			return nil, err
+		}
+		if kept, err := keepModelfile(dir, text); err != nil {
+			return nil, err
+		} else if kept != "" {
+			notes = append(notes, "the previous Modelfile differs from the new one, and is kept as "+kept)
+		}
 	}
 	return notes, writeDirectory(dir, all)
 }
@@ -183,9 +200,25 @@ func TokenizerOf(p *dataset.Preprocess) *tokenizer.Tokenizer {
 	return nil
 }
 
-// writeDirectory writes files by their relative paths. It fails if dir has others, since a framework might load them instead. It writes
-// config.json last, so that a new directory is complete if it can be loaded.
-func writeDirectory(dir string, content map[string]io.WriterTo) error {
+// keepModelfile copies the Modelfile in dir, which the user may have edited, if it differs from text. It returns the path of the copy, or "".
+func keepModelfile(dir, text string) (string, error) {
+	old, err := os.ReadFile(filepath.Join(dir, modelfileName))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && string(old) == text {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	for path, n := filepath.Join(dir, oldModelfile), 2; ; path, n = filepath.Join(dir, fmt.Sprint(oldModelfile, n)), n+1 {
+		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+			return path, writeFile(path, bytes.NewReader(old))
+		} else if err != nil {
+			return "", err
+		}
+	}
+}
+
+// checkDirectory fails if dir has other files than those of content, since a framework might load them instead.
+func checkDirectory(dir string, content map[string]io.WriterTo) error {
 	names := slices.Sorted(maps.Keys(content))
 	if i := slices.IndexFunc(names, func(name string) bool { return !filepath.IsLocal(name) }); i >= 0 {
 		return fmt.Errorf("%s: the path leads out of the directory", names[i])
@@ -195,10 +228,21 @@ func writeDirectory(dir string, content map[string]io.WriterTo) error {
 		return err
 	}
 	for _, e := range present {
-		if !strings.HasPrefix(e.Name(), ".") && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name+"/", e.Name()+"/") }) {
+		harmless := strings.HasPrefix(e.Name(), ".") || strings.HasPrefix(e.Name(), oldModelfile)
+		if !harmless && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name+"/", e.Name()+"/") }) {
 			return fmt.Errorf("%s already contains %s, which is no part of this export (specify a new directory)", dir, e.Name())
 		}
 	}
+	return nil
+}
+
+// writeDirectory writes files by their relative paths, after checkDirectory. It writes config.json last, so that a new directory is
+// complete if it can be loaded.
+func writeDirectory(dir string, content map[string]io.WriterTo) error {
+	if err := checkDirectory(dir, content); err != nil {
+		return err
+	}
+	names := slices.Sorted(maps.Keys(content))
 	if i := slices.Index(names, ConfigFile); i >= 0 {
 		names = append(slices.Delete(names, i, i+1), ConfigFile)
 	}

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,7 +24,8 @@ var Companions = strings.Fields(`LICENSE* LICENCE* NOTICE* USE_POLICY* tokenizer
 
 // base is what an export takes from the directory of the published model.
 type base struct {
-	dir   string // absolute; "" for a model on the Hub
+	dir   string      // absolute; "" for a model on the Hub
+	info  fs.FileInfo // of the directory that was read, which may be in a cache
 	dtype string
 	files map[string][]byte
 }
@@ -29,6 +33,7 @@ type base struct {
 // ReadBase reads the [Companions] and the dtype of the published model that the run started from. They are no part of the run, because
 // they change no result, and the caches of its nodes may differ in them. After an error, an export lacks only what could not be read.
 func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
+	r.base.info, _ = os.Stat(published.Dir) // describe reports a directory that cannot be read
 	d := openDirectory(published.Dir)
 	m, err := describe(d, Options{Head: r.Head})
 	if err != nil {
@@ -39,7 +44,7 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		return errors.New(published.Name + " has changed since the run began")
 	}
 	names, err := published.Files(ctx, Companions...)
-	r.base = base{dtype: get(d.config, "dtype", get(d.config, "torch_dtype", "float32")), files: map[string][]byte{}}
+	r.base.dtype, r.base.files = get(d.config, "dtype", get(d.config, "torch_dtype", "float32")), map[string][]byte{}
 	for _, name := range names {
 		if content := d.read(name); content != nil {
 			r.base.files[name] = content
@@ -53,6 +58,14 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		r.base.dir, failed = filepath.Abs(published.Dir)
 	}
 	return cmp.Or(err, failed, d.failed())
+}
+
+// protect fails if dir is the directory of the published model.
+func (b base) protect(dir string) error {
+	if info, err := os.Stat(dir); err == nil && os.SameFile(info, b.info) {
+		return fmt.Errorf("%s holds the model that the run started from, which the export would overwrite (specify a new directory)", dir)
+	}
+	return nil
 }
 
 // sameVocabulary reports whether two preprocessings have the same tokens under the same ids, or both have no tokenizer.
