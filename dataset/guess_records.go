@@ -1,10 +1,12 @@
 package dataset
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -21,7 +23,7 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 		return nil, err
 	}
 	var header []string
-	if err := src.With(ctx, func(r *source.Records) error { header = r.Header; return nil }); err != nil {
+	if err := src.With(ctx, func(r *source.Records) error { header = r.Header; return rejectBarePairs(r, rows.Path) }); err != nil {
 		return nil, err
 	}
 	g = &Guess{}
@@ -29,14 +31,16 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 	if errors.Is(err, chat.ErrNoChats) {
 		others := chat.Others(header, keys.Completion, keys.System, keys.History, keys.Tools)
 		switch text := chat.TextKey(header); {
-		case text != "" && keys.Completion == "":
+		case text != "" && (keys.Completion == "" || strings.EqualFold(keys.Completion, text)):
 			spec := newCorpus()
 			spec.Path, spec.Text, spec.SequenceLength = rows.Path, text, guessedSequence
 			return &Guess{Spec: spec}, nil
 		case keys.Completion == "" && len(others) == 2:
 			keys.Prompt, keys.Completion = others[:1], others[1]
-		case keys.Completion != "" && (text != "" || len(others) == 1):
-			keys.Prompt = []string{cmp.Or(text, others[0])}
+		case keys.Completion != "" && text != "":
+			keys.Prompt = []string{text}
+		case keys.Completion != "" && len(others) == 1:
+			keys.Prompt = others
 		default:
 			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer", rows.Path, err)
 		}
@@ -48,4 +52,18 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 	spec.Path, spec.ChatKeys = rows.Path, chatKeysOf(keys)
 	g.Spec = spec
 	return g, nil
+}
+
+// rejectBarePairs fails for preference pairs that have no prompt: neither in a key, nor in lists of messages.
+func rejectBarePairs(r *source.Records, path string) error {
+	keys := chat.Others(r.Header)
+	if what, _ := chat.Untrainable(keys); what != chat.PreferencePairs || len(keys) != 2 || r.Len() == 0 {
+		return nil
+	}
+	fields, err := r.Fields(0, nil) // a broken record is reported when the data is opened
+	if err == nil && !bytes.HasPrefix(fields[slices.Index(r.Header, keys[0])], []byte("[")) {
+		return fmt.Errorf("%s: the records look like %s, on which dlnode does not train (to fine-tune on the preferred answers alone, "+
+			"give each prompt a key of its own)", path, chat.PreferencePairs)
+	}
+	return nil
 }

@@ -109,12 +109,15 @@ func (k Keys) Resolve(header []string) (Keys, error) {
 	return k, nil
 }
 
+// PreferencePairs is the name that [Untrainable] has for records with a better and a worse answer.
+const PreferencePairs = "preference pairs"
+
 // untrainable lists the records for objectives that dlnode lacks. A header must match each pattern of one of them.
 var untrainable = []struct {
 	what, remedy string
 	keys         []string
 }{
-	{"preference pairs", "to fine-tune a language model on the preferred answers alone, name their key with dlnode init --target, or with completion in the job",
+	{PreferencePairs, "to fine-tune a language model on the preferred answers alone, name their key with dlnode init --target, or with completion in the job",
 		[]string{`chosen(_\w+)?|preferred_output`, `rejected(_\w+)?|non_preferred_output`}},
 	{"triplets for an embedding model", "to train a reranker, write two rows for each, with the query, one text and the label 1 or 0",
 		[]string{`anchor|query`, `pos|positives?(_passages)?`, `neg|negatives?(_passages|_1)?`}},

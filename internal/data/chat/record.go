@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
@@ -26,6 +25,9 @@ var roleNames = map[string]string{
 
 // marks are the keys of a record or a message that say whether it is to be learned, each with the value that says no.
 var marks = map[string]bool{"weight": false, "loss_weight": false, "train": false, "training": false, "label": false, "masked": true}
+
+// markValues are the values of a mark, in lower case.
+var markValues = map[string]bool{"0": false, "0.0": false, "false": false, "1": true, "1.0": true, "true": true}
 
 // mediaKeys are the keys of a record or a message that hold other inputs than text.
 var mediaKeys = []string{"image", "images", "audio", "audios", "video", "videos"}
@@ -52,11 +54,12 @@ func (o object) take(keys ...string) value.Value {
 	return o[key]
 }
 
-// unlearned takes the marks of an object that are 0, 1, true or false, and reports whether one says that it is not to be learned.
-func (o object) unlearned() (no bool) {
+// unlearned takes the marks of an object that are 0, 1, true or false, and reports whether one says that it is not to be learned. It
+// leaves the keys to ignore.
+func (o object) unlearned(ignore []string) (no bool) {
 	for key, means := range marks {
 		key = first(o.keys(), key)
-		if set, err := strconv.ParseBool(strings.TrimSuffix(o[key].String(), ".0")); key != "" && err == nil {
+		if set, ok := markValues[strings.ToLower(o[key].String())]; ok && key != "" && first(ignore, key) == "" {
 			no = no || set == means
 			delete(o, key)
 		}
@@ -85,7 +88,7 @@ func (k Keys) Read(header []string, fields [][]byte) (*Chat, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.unlearned() {
+	if o.unlearned(k.Ignore) {
 		for i := range r.messages {
 			r.muted[i] = true
 		}
@@ -219,7 +222,7 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if calls = slices.Concat(calls, more); err != nil {
 		return fmt.Errorf(".content: %w", err)
 	}
-	if o.unlearned() && role == assistant {
+	if o.unlearned(r.keys.Ignore) && role == assistant {
 		r.muted[len(r.messages)] = true
 	}
 	items := []any{"role", role, "content", text}

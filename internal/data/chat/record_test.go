@@ -73,6 +73,8 @@ func TestRecordsBecomeMessages(t *testing.T) {
 
 		{line: `{"messages": [` + a + `, {"role": "assistant", "content": "c", "weight": 0}, ` + a + `,` + b + `]}`, want: "user a.assistant c.user a.assistant [b.]" + notes},
 		{line: `{"prompt": "a", "completion": "b", "label": false}`, want: "user a.assistant b." + notes},
+		{line: `{"prompt": "a", "completion": "b", "label": "F"}`, want: "user a.assistant [b.] | unused label"},
+		{keys: Keys{Ignore: []string{"label"}}, line: `{"messages": [` + a + `, {"role": "assistant", "content": "b", "label": 0}], "label": 0}`, want: "user a.assistant [b.]"},
 		{line: `{"messages": [` + a + `, {"role": "assistant", "content": "b", "weight": 0.5}]}`, want: "user a.assistant [b.] | unused messages.weight"},
 
 		{template: withTools, line: `{"messages": [` + a + `,` + call + `], ` + tools + `}`, want: "finduser a.assistant [find lamp.]"},
