@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/hubname"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -33,9 +34,10 @@ type Pretrained struct {
 // NeedsExpansion reports whether the job names a published model, and does not have its layers yet. Opening the job's data adds them.
 func (m *Maths) NeedsExpansion() bool { return m.Pretrained != nil && m.Pretrained.Origin == "" }
 
-// Name returns the name under which a run records the model: From, or the last element of an absolute or a longer path.
+// Name returns the name under which a run records the model: From, the name in an address on the Hub, or the last element of an absolute
+// or a longer path.
 func (p *Pretrained) Name() string {
-	if name := filepath.ToSlash(filepath.Clean(p.From)); strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' {
+	if name := filepath.ToSlash(filepath.Clean(hubname.Of(p.From))); strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' {
 		return name
 	}
 	return filepath.Base(p.From)

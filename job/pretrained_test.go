@@ -24,7 +24,10 @@ func TestPretrainedReplacesModelAndWeights(t *testing.T) {
 
 func TestARunRecordsTheNameOfItsModelButNoPath(t *testing.T) {
 	t.Parallel()
-	for from, want := range map[string]string{"owner/name@refs/pr/1": "owner/name@refs/pr/1", "/home/a/bert/": "bert", "../bert": "bert", "/bert": "bert", "bert/": "bert"} {
+	for from, want := range map[string]string{
+		"owner/name@refs/pr/1": "owner/name@refs/pr/1", "/home/a/bert/": "bert", "../bert": "bert", "/bert": "bert", "bert/": "bert",
+		"https://huggingface.co/owner/name": "owner/name", "hf.co/owner/name/tree/v1": "owner/name@v1",
+	} {
 		if got := (&Pretrained{From: from}).Name(); got != want {
 			t.Errorf("%s: got %s, want %s", from, got, want)
 		}

@@ -21,6 +21,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/hubname"
 )
 
 // Model is a directory with the files of a published model.
@@ -54,17 +55,6 @@ var weightsFiles = []string{
 
 var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
 
-// pageAddress matches the address of a model's page, or of a page of its files.
-var pageAddress = regexp.MustCompile(`^(?:https?://)?(?:www\.)?(?:huggingface\.co|hf\.co)/([\w.-]+/[\w.-]+)(?:/(?:tree|blob|resolve|commit)/([\w.-]+)(?:/.*)?|/)?(?:[?#].*)?$`)
-
-// nameOf returns the name of the model whose address is s, or else s.
-func nameOf(s string) string {
-	if parts := pageAddress.FindStringSubmatch(s); parts != nil {
-		return strings.TrimSuffix(parts[1]+"@"+parts[2], "@")
-	}
-	return s
-}
-
 var errGGUF = errors.New("GGUF, the format of llama.cpp and Ollama, is not supported: use the model that it was converted from, " +
 	"whose name usually lacks the suffix -GGUF, for example Qwen/Qwen3-0.6B")
 
@@ -73,7 +63,7 @@ func isGGUF(name string) bool { return strings.EqualFold(path.Ext(name), ".gguf"
 // IsName reports whether s names a model on the Hub: its address, or OWNER/NAME with an optional @ and a branch, tag or commit. If dir
 // contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path. A mistyped path is thus not sent to the Hub.
 func IsName(s, dir string) bool {
-	parts := modelName.FindStringSubmatch(nameOf(s))
+	parts := modelName.FindStringSubmatch(hubname.Of(s))
 	return parts != nil && parts[1] != "runs" && !exists(filepath.Join(dir, parts[1]))
 }
 
@@ -91,7 +81,7 @@ func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, revision, _ := strings.Cut(nameOf(name), "@")
+	id, revision, _ := strings.Cut(hubname.Of(name), "@")
 	r := newRepository(id, s, env)
 	if err := r.open(ctx, revision); err != nil {
 		return nil, fmt.Errorf("model %s: %w", name, err)
