@@ -17,7 +17,10 @@ import (
 func (r *Run) addEmbeddingHead(all map[string]io.WriterTo) error {
 	var layer []checkpoint.Tensor
 	for _, name := range []string{"kernel", "bias"} {
-		t, _ := checkpoint.Find(r.Weights, OutputLayer+"/"+name)
+		t, ok := checkpoint.Find(r.Weights, OutputLayer+"/"+name)
+		if !ok { // the embedding model alone
+			return nil
+		}
 		t.Data = slices.Clone(t.Data)
 		layer = append(layer, t)
 	}
