@@ -43,7 +43,7 @@ type Config struct {
 	Advertise string
 
 	// Reached is called on the first contact with another node if AdvertiseIP could only guess this node's address. It is called
-	// again if the machine loses that address, or if a node makes contact on another network while no live node is on the present one.
+	// again if the machine loses that address, or if a node makes contact on another network while this node knows no live node.
 	// It receives the address, and returns the Addr to use in this node's facts from then on. It is first called before the first
 	// event, from any goroutine. If it is nil, facts are announced unchanged.
 	Reached func(ip netip.Addr) (server string)

@@ -11,7 +11,7 @@ import (
 // A node that listens on all interfaces, and has no Config.Advertise, takes the address that its peers need. Its first contact with
 // another node replaces the guess of Config.AdvertiseIP. Later it moves if
 //
-//   - a node contacts it on another network, and no live node is on the present one, or
+//   - a node contacts it on another network, while it knows no live node, or
 //   - its machine loses the address, as a laptop may while it sleeps.
 //
 // memberlist can't change its address, so a move replaces it by a new instance on the same sockets.
@@ -27,7 +27,7 @@ func (g *Gossip) reachedAt(local net.Addr) error {
 	at, runs := *g.addr.Load(), g.list.Load() != nil
 	ip, ok := reachable(local)
 	switch {
-	case ok && ip != at.Addr() && g.floats() && g.work.Err() == nil && !g.hasPeerOn(at.Addr()):
+	case ok && ip != at.Addr() && g.floats() && g.work.Err() == nil && g.mayLeave(at.Addr()):
 		return g.begin(netip.AddrPortFrom(ip, at.Port()))
 	case !runs:
 		return g.begin(at)
@@ -35,12 +35,10 @@ func (g *Gossip) reachedAt(local net.Addr) error {
 	return nil
 }
 
-// hasPeerOn reports whether packets to a live node are sent from this address.
-func (g *Gossip) hasPeerOn(ip netip.Addr) bool {
-	return slices.ContainsFunc(g.Others(), func(peer string) bool {
-		source, ok := route(peer)
-		return ok && source == ip
-	})
+// mayLeave reports whether the node may give up this address. A contact is not yet authenticated, and a move halts the node's group,
+// so a node with live peers keeps its address for as long as the machine has it.
+func (g *Gossip) mayLeave(ip netip.Addr) bool {
+	return len(g.Others()) == 0 || !slices.Contains(localAddrs(), ip)
 }
 
 // watchAddress checks every second that the machine still has the address. If not, the node moves to the network of a live or lost
