@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -87,11 +86,4 @@ func (n *node) joinedTask(ctx context.Context, others dataset.Source, start *che
 		return nil, errors.Join(err, dataset.ForgetPeers(env.KeepDir))
 	}
 	return t, nil
-}
-
-// removeCopiedData deletes the node's copy of the data of a run that is over. A directory that the caller has chosen is not touched.
-func (n *node) removeCopiedData() {
-	if err := os.RemoveAll(DataEnv(dataset.Env{}, n.Dir, true).KeepDir); err != nil {
-		n.Log.Warn("cannot remove the copy of the data", "error", err)
-	}
 }
