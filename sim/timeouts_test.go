@@ -120,16 +120,17 @@ func TestSlowStepsSurviveAHiccupAndAJoinInOneViewChange(t *testing.T) {
 	})
 }
 
+// The last completed step is not audited yet, so only nodes that leave no other member behind save it.
 func TestLeavingAbandonsASlowStepAndKeepsTheCompletedOnes(t *testing.T) {
 	withSlowSteps(t, func(c *Cluster) {
 		for _, ids := range [][]string{{"node-1"}, {"node-2", "node-3"}} {
-			done := c.maxVersion()
+			done, last := c.maxVersion(), len(ids) == len(c.running())
 			for _, id := range ids {
 				c.process(id).leave()
 			}
 			c.run(4 * time.Second)
 			for _, id := range ids {
-				if c.process(id) != nil || c.diskOf(id).durable < done {
+				if c.process(id) != nil || (c.diskOf(id).durable >= done) != last {
 					c.failf("%s still runs, or has saved version %d of %d", id, c.diskOf(id).durable, done)
 				}
 			}

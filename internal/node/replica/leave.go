@@ -46,20 +46,23 @@ func (n *Node) announceLeave(now time.Time) {
 	n.views.Leave(now)
 }
 
-// tryLeave saves the state of a leaving node, once that is in no view or has waited long enough. If the closing all-reduce has not audited
-// the state, it is saved all the same, unless it is under suspicion: this may be the last node that has it.
+// tryLeave saves the state of a leaving node, once that is in no view or has waited long enough. A checkpoint counts as proved after
+// a restart, and would outlive a rollback of the members that continue. So a state that the closing all-reduce has not audited is saved
+// only if all members leave, and it is not under suspicion.
 func (n *Node) tryLeave(now time.Time) {
-	g := n.gen
+	g, audited := n.gen, n.proof.sound == n.state.Transition
 	switch {
 	case !n.leaving, n.exiting != nil:
 		return
 	case (g != nil || n.views.Bound()) && now.Before(n.leaveBy):
 		return
+	case n.previous != nil && !audited && !n.isLastMember() && now.Before(n.leaveBy): // the others may be about to announce their exit
+		return
 	case g != nil && g.paused != nil && !g.closing: // a completed step waits for the disk
 		return
 	}
 	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
-	if n.state.Transition > 0 && (g == nil || g.faults == nil && !g.rollback) {
+	if n.state.Transition > 0 && (audited || n.isLastMember()) && (g == nil || g.faults == nil && !g.rollback) {
 		n.assumeSound()
 		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
 	}
