@@ -77,7 +77,10 @@ func (d *directory) read(name string) []byte {
 	if !errors.Is(err, fs.ErrNotExist) {
 		d.fail(err)
 	} else if d.absent != nil {
-		d.fail(d.absent(name))
+		if err := d.absent(name); err != nil {
+			d.fail(err)
+			d.absent = nil // the remedy is the same for all files
+		}
 	}
 	return content
 }
