@@ -76,7 +76,7 @@ type scope struct {
 	layerOf map[string]namedLayer // the layers so far, with their full names
 	stageOf map[string]int        // the stage that produces each input, and the output of each layer that is wanted
 	wanted  map[string]int        // how often the inputs of layers have a name
-	padded  bool                  // later layers may take a masked sequence by name
+	padded  int                   // how often later layers take a masked sequence by name
 }
 
 func newScope(layers []namedLayer) scope {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 )
 
 // builder traces the shape of one sample through the layers and appends their operations to a model. The add method of a layer
@@ -163,11 +165,16 @@ func (b *builder) layer(l namedLayer) error {
 	if err := b.takeInputs(l.spec); err != nil {
 		return err
 	}
+	for _, from := range inputs { // up to numerics version 4, a backbone ends before the first masked sequence that is taken by name
+		if i, ok := b.stageOf[from]; ok && b.m.stages[i].mask >= 0 && numerics.Of(b.numerics) > numerics.V4 {
+			b.padded--
+		}
+	}
 	if err := b.add(l.spec); err != nil {
 		return err
 	}
 	b.define(l)
-	if b.depth == 1 && b.deterministic && b.mask < 0 && !b.padded {
+	if b.depth == 1 && b.deterministic && b.mask < 0 && b.padded == 0 {
 		b.front = l.index + 1
 	}
 	if b.block != nil && !b.block.lists(l.spec) {
@@ -196,7 +203,9 @@ func (b *builder) define(l namedLayer) {
 	b.layerOf[local] = l
 	if b.wanted[local] > 0 {
 		b.stageOf[local], b.closed = b.seal(), true
-		b.padded = b.padded || b.mask >= 0
+		if b.mask >= 0 {
+			b.padded += b.wanted[local]
+		}
 	}
 }
 

@@ -71,6 +71,9 @@ func IsName(s, dir string) bool {
 // downloads everything but the weights. A name with a commit needs no network once its files are in the cache. Open also uses
 // env.Offline, env.Progress and env.Log.
 func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
+	if isGGUF(name) {
+		return nil, fmt.Errorf("model %s: %w", name, errGGUF)
+	}
 	if !IsName(name, env.Dir) {
 		return openLocal(name, env.Dir)
 	}
@@ -95,7 +98,7 @@ func openLocal(name, base string) (*Model, error) {
 		dir = filepath.Join(base, dir)
 	}
 	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil && !exists(filepath.Join(dir, adapterFile)) {
-		if converted, _ := fs.Glob(os.DirFS(dir), "*.gguf"); isGGUF(name) || converted != nil { // the pattern is valid
+		if converted, _ := fs.Glob(os.DirFS(dir), "*.gguf"); converted != nil { // the pattern is valid
 			return nil, fmt.Errorf("model %s: %w", name, errGGUF)
 		}
 		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)

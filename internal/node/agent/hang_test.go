@@ -125,7 +125,7 @@ func TestOthersContinueWhenDataOfANodeHang(t *testing.T) {
 	}
 }
 
-// A node whose data hang can still leave; its error says what hangs.
+// A node whose data hang can still leave: it abandons the step.
 func TestNodeCanLeaveWhenItsDataHang(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
@@ -139,9 +139,8 @@ func TestNodeCanLeaveWhenItsDataHang(t *testing.T) {
 	<-f.seed
 	data.wait(t)
 	leave()
-	o := f.ends(t, "a", 3*replica.HangLimit+busy)
-	if o.err == nil || !strings.Contains(o.err.Error(), "it is waiting for samples of "+data.Info().Name) {
-		t.Errorf("%v", o.err)
+	if o := f.ends(t, "a", 3*replica.HangLimit+busy); o.err != nil {
+		t.Error(o.err)
 	}
 }
 
