@@ -166,6 +166,8 @@ func (s *script) parse(args []string) (spec Spec, o settings) {
 			*to = &value
 		case *[]string:
 			*to = strings.Split(value, ",")
+		case **[]string:
+			*to = new(strings.Split(value, ","))
 		default:
 			must(s, json.Unmarshal([]byte(strings.ReplaceAll(cmp.Or(value, "true"), "'", `"`)), to))
 		}
