@@ -303,6 +303,11 @@ func (g *Gossip) announce() {
 		if !sleep(g.work, g.cfg.UpdateEvery) {
 			return
 		}
+		g.fact.Lock()
+		if g.said.Stopped { // an announcement can be lost, and no later fact would make up for this one
+			wake(g.fresh)
+		}
+		g.fact.Unlock()
 	}
 }
 
