@@ -40,7 +40,7 @@ const (
 	maxEndFLOPs = 3e11
 
 	// minEndProbability is the probability of the end token below which a model is unlikely to stop. It need not be near 1, since many
-	// answers could go on.
+	// answers could continue.
 	minEndProbability = 0.2
 )
 
