@@ -130,6 +130,8 @@ def dlnode(kind: Kind, train: pd.DataFrame, test: pd.DataFrame, work: pathlib.Pa
             sys.exit(f"{work}: dlnode {args[0]}: {done.stderr}")
         return done.stdout
 
+    shutil.rmtree(work / "run", ignore_errors=True)  # dlnode train would resume an interrupted call, with its old job
+    (work / "samples.yaml").unlink(missing_ok=True)
     train.to_csv(work / "samples.csv", index=False)
     test.to_csv(work / "unseen.csv", index=False)
     before = os.times()

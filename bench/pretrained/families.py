@@ -1,7 +1,7 @@
 """Compares each model family with its own library: a published model as it is, and again after fine-tuning and export.
 
     pip install torch transformers sentence-transformers timm peft
-    python families.py DLNODE [--only TEXT] [--threads 1]
+    python families.py DLNODE [--only TEXT | --random DIRECTORY] [--threads 1]
 
 Each file families_*.py has a dictionary CHECKS that maps the name of a model to a function of a Bench and that name. A difference is the
 largest absolute difference of any output, divided by the largest output of the library. The exit code is 1 if one is too large.
@@ -82,6 +82,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("dlnode")
     parser.add_argument("--only", nargs="*", default=[""], help="check the models whose names contain one of these texts")
+    parser.add_argument("--random", type=os.path.abspath, help="check only the language model in this directory, which has no weights")
     parser.add_argument("--threads", type=int, default=1)
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
@@ -89,18 +90,22 @@ def main():
     transformers.logging.set_verbosity_error()
     transformers.logging.disable_progress_bar()
     program, failed = os.path.abspath(args.dlnode), False
-    for file in sorted(pathlib.Path(__file__).resolve().parent.glob("families_*.py")):
-        for name, check in importlib.import_module(file.stem).CHECKS.items():
-            if any(text in name for text in args.only):
-                with tempfile.TemporaryDirectory() as work:
-                    os.chdir(work)
-                    bench = Bench(program, args.threads, name)
-                    try:
-                        check(bench, name)
-                    except Exception:  # the other models are still checked
-                        bench.report("error", traceback.format_exc(), False)
-                    failed |= bench.failed
-                    os.chdir(file.parent)
+    here, checks = pathlib.Path(__file__).resolve().parent, {}
+    for file in sorted(here.glob("families_*.py")):
+        checks |= importlib.import_module(file.stem).CHECKS
+    if args.random:
+        checks = {args.random: importlib.import_module("families_language").unweighted}
+    for name, check in checks.items():
+        if any(text in name for text in args.only):
+            with tempfile.TemporaryDirectory() as work:
+                os.chdir(work)
+                bench = Bench(program, args.threads, name)
+                try:
+                    check(bench, name)
+                except Exception:  # the other models are still checked
+                    bench.report("error", traceback.format_exc(), False)
+                failed |= bench.failed
+                os.chdir(here)
     sys.exit(failed)
 
 

@@ -23,22 +23,22 @@ def probabilities(model, ids):
     return np.frombuffer(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout, "<f4")[None]
 
 
-def compare(bench, what, ours, model, tokenizer):
+def compare(bench, what, ours, model, tokenizer, prompt):
     """Compares the probabilities after each token of the prompt, and the text that greedy decoding appends to it."""
-    ids = tokenizer(PROMPT, return_tensors="pt").input_ids
+    ids = tokenizer(prompt, return_tensors="pt").input_ids
     theirs = model(ids).logits.softmax(-1).reshape(1, -1)
     bench.compare(what, probabilities(ours, ids[0].tolist()), theirs)
     want = tokenizer.decode(model.generate(ids, do_sample=False, max_new_tokens=8)[0], skip_special_tokens=True)
-    text = bench.dlnode("generate", ours, "--prompt", PROMPT, "--temperature", 0, "--max-tokens", 8).rstrip("\n")
+    text = bench.dlnode("generate", ours, "--prompt", prompt, "--temperature", 0, "--max-tokens", 8).rstrip("\n")
     same = text == want.rstrip("\n")
     bench.report(what + ", text", "the same" if same else f"{text!r}, want {want!r}", same)
     return theirs
 
 
-def language(bench, name):
+def language(bench, name, prompt=PROMPT):
     """A model as it is, fine-tuned with LoRA and merged, and as an adapter."""
     base, tokenizer = AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32), AutoTokenizer.from_pretrained(name)
-    before = compare(bench, "published", name, base, tokenizer)
+    before = compare(bench, "published", name, base, tokenizer, prompt)
     pathlib.Path("chats.jsonl").write_text("".join(json.dumps(c) + "\n" for c in CHATS))
     run = bench.train({
         "pretrained": name, "data": {"chats": {"path": "chats.jsonl", "sequence_length": 64}}, "loss": "sparse_categorical_crossentropy",
@@ -46,10 +46,10 @@ def language(bench, name):
         "optimizer": {"adam": {"learning_rate": 0.001}}, "batch": 2,
     })
     folder = bench.export(run)
-    after = compare(bench, "fine-tuned", run, bench.load(AutoModelForCausalLM, folder), AutoTokenizer.from_pretrained(folder))
+    after = compare(bench, "fine-tuned", run, bench.load(AutoModelForCausalLM, folder), AutoTokenizer.from_pretrained(folder), prompt)
     change = (after - before).abs().max() / before.max()
     bench.report("change by training", f"{change:.1e}", change > 1e-3)
-    compare(bench, "adapter", run, bench.adapt(base, run), tokenizer)
+    compare(bench, "adapter", run, bench.adapt(base, run), tokenizer, prompt)
 
 
 def training(bench, name):
@@ -78,21 +78,38 @@ def training(bench, name):
     bench.compare("change of the weights", *changes)
 
 
+def save_random(config, shard="10MB"):
+    """Saves a model with random weights in the directory random."""
+    torch.manual_seed(1)
+    model = AutoModelForCausalLM.from_config(config, dtype=torch.float32)
+    for tensor in model.parameters():
+        if tensor.dim() == 1:  # biases and normalizations
+            tensor += 0.3 * torch.randn_like(tensor)
+    model.to(torch.bfloat16).save_pretrained("random", max_shard_size=shard)
+
+
 def randomized(config):
     """Returns the check of a model with random weights and the tokenizer of SmolLM2."""
 
     def check(bench, _):
-        torch.manual_seed(1)
-        model = AutoModelForCausalLM.from_config(config)
-        for tensor in model.parameters():
-            if tensor.dim() == 1:  # biases and normalizations
-                tensor += 0.3 * torch.randn_like(tensor)
-        model.to(torch.bfloat16).save_pretrained("random", max_shard_size="10MB")
+        save_random(config)
         transformers.Qwen2Tokenizer.from_pretrained(SMOLLM2).save_pretrained("random")
         language(bench, "random")
         training(bench, "random")
 
     return check
+
+
+def unweighted(bench, folder):
+    """The published settings and tokenizer in a folder, with random weights, for a prompt that is longer than the sliding window."""
+    config = transformers.AutoConfig.from_pretrained(folder)
+    save_random(config, "5GB")
+    shutil.copytree(folder, "random", dirs_exist_ok=True)
+    prompt, tokenizer = PROMPT, AutoTokenizer.from_pretrained(folder)
+    while (length := len(tokenizer(prompt).input_ids)) < 1.1 * (getattr(config, "sliding_window", 0) or 0):
+        prompt += f" {length}. {PROMPT}"
+    bench.report("prompt", f"{length} tokens")
+    language(bench, "random", prompt)
 
 
 SIZES = dict(hidden_size=128, intermediate_size=256, num_hidden_layers=3, num_attention_heads=4, num_key_value_heads=2, vocab_size=49200,
