@@ -109,14 +109,17 @@ func (b *builder) border(axes int, by Borders, crop bool) error {
 		b.reads(b.mask, o.kept)
 		return b.push(operation{plan: o, name: b.kind, shape: shape, reusable: true, ownGradient: true, packed: true})
 	}
-	return b.push(operation{plan: border{frame: f, crop: crop}, name: b.kind, shape: shape, reusable: true, ownGradient: true})
+	if crop {
+		return b.push(b.mapping(sampleMap{in: f.outer(), out: f.inner(), apply: f.cut, adjoint: f.surround}, shape...))
+	}
+	return b.push(b.mapping(zeroPadding{sampleMap{in: f.inner(), out: f.outer(), apply: f.surround, adjoint: f.cut}, f}, shape...))
 }
 
 // fusePadding fuses a preceding zero padding into a convolution, which reads zeros outside its input anyway. The padded images then
 // need no memory, and their margins no gradient.
 func (b *builder) fusePadding(c *kernel.Conv) {
-	o, ok := b.last().(border)
-	if !ok || o.crop || o.H != c.H || o.W != c.W || o.c != c.C || c.KH*c.KW == 1 {
+	o, ok := b.last().(zeroPadding)
+	if !ok || o.H != c.H || o.W != c.W || o.c != c.C || c.KH*c.KW == 1 {
 		return
 	}
 	g := *c
@@ -142,61 +145,20 @@ func (f *frame) outer() int { return f.H * f.W * f.c }
 func (f *frame) inner() int { return f.h * f.w * f.c }
 
 // surround copies the image into the larger one and zeroes the margins.
-func (f *frame) surround(dst, src []float32) {
+func (f *frame) surround(dst, src, _ []float32) {
 	clear(dst)
 	place(dst[f.top*f.W*f.c:], src, f.left*f.c, f.W*f.c, f.w*f.c)
 }
 
 // cut is the inverse of surround.
-func (f *frame) cut(dst, src []float32) {
+func (f *frame) cut(dst, src, _ []float32) {
 	pick(dst, src[f.top*f.W*f.c:], f.left*f.c, f.W*f.c, f.w*f.c)
 }
 
-// border pads each sample, or crops it if crop is set.
-type border struct {
+// zeroPadding pads each sample. It keeps its frame for fusePadding.
+type zeroPadding struct {
+	sampleMap
 	frame
-	crop bool
-
-	y []float32
-}
-
-func (o border) bind(mem *arena, maxBatch int) op {
-	n := o.outer()
-	if o.crop {
-		n = o.inner()
-	}
-	o.y = mem.take(maxBatch * n)
-	return &o
-}
-
-func (o *border) forward(w *Workspace, x []float32) []float32 { return o.move(w, o.y, x, o.crop) }
-
-func (o *border) backward(w *Workspace, dy []float32) []float32 {
-	n := o.inner()
-	if o.crop {
-		n = o.outer()
-	}
-	return o.move(w, w.otherGrad(w.n*n), dy, !o.crop)
-}
-
-// move crops or pads samples.
-func (o *border) move(w *Workspace, dst, src []float32, cut bool) []float32 {
-	if cut {
-		dst = dst[:w.n*o.inner()]
-		pass(w, w.n, &o.frame, dst, src, func(f *frame, p part) {
-			for i := p.lo; i < p.hi; i++ {
-				f.cut(row(p.dst, i, f.inner()), row(p.src, i, f.outer()))
-			}
-		})
-		return dst
-	}
-	dst = dst[:w.n*o.outer()]
-	pass(w, w.n, &o.frame, dst, src, func(f *frame, p part) {
-		for i := p.lo; i < p.hi; i++ {
-			f.surround(row(p.dst, i, f.outer()), row(p.src, i, f.inner()))
-		}
-	})
-	return dst
 }
 
 // timeCrop keeps some timesteps of packed sequences, such as the first token for a classifier.

@@ -46,8 +46,8 @@ func (p *Permute) add(b *builder) error {
 	for i, d := range p.Dims {
 		shape[i], there[i], back[d-1] = b.shape[d-1], d-1, i
 	}
-	o := permute{width: b.width, there: orderOf(b.shape, there), back: orderOf(shape, back)}
-	return b.push(operation{plan: o, name: b.kind, shape: shape, reusable: true, ownGradient: true})
+	m := sampleMap{in: b.width, out: b.width, scratch: b.width, apply: orderOf(b.shape, there).apply, adjoint: orderOf(shape, back).apply}
+	return b.push(b.mapping(m, shape...))
 }
 
 // order describes a permutation of axes: a transposition that moves the new last axis to the end, then a reordering of the rows.
@@ -96,7 +96,7 @@ func volumeOf(shape []int) int {
 }
 
 // apply writes the permuted sample to dst. buf is scratch memory for one sample.
-func (o *order) apply(dst, src, buf []float32) {
+func (o order) apply(dst, src, buf []float32) {
 	switch {
 	case o.rows == nil && o.turn == 0:
 		copy(dst, src)
@@ -111,42 +111,10 @@ func (o *order) apply(dst, src, buf []float32) {
 	}
 }
 
-// permute exchanges the axes of each sample.
-type permute struct {
-	width       int
-	there, back order
-
-	y []float32
-}
-
-func (p permute) bind(mem *arena, maxBatch int) op {
-	p.y = mem.take(maxBatch * p.width)
-	mem.share(p.width)
-	return &p
-}
-
-func (p *permute) forward(w *Workspace, x []float32) []float32 {
-	return p.apply(w, &p.there, p.y[:len(x)], x)
-}
-
-func (p *permute) backward(w *Workspace, dy []float32) []float32 {
-	return p.apply(w, &p.back, w.otherGrad(len(dy)), dy)
-}
-
-func (p *permute) apply(w *Workspace, o *order, dst, src []float32) []float32 {
-	pass(w, w.n, o, dst, src, func(o *order, p part) {
-		width := len(p.dst) / p.w.n
-		for i := p.lo; i < p.hi; i++ {
-			o.apply(row(p.dst, i, width), row(p.src, i, width), p.work(width))
-		}
-	})
-	return dst
-}
-
 func (r *RepeatVector) add(b *builder) error {
 	if len(b.shape) != 1 {
 		return b.wantVector()
 	}
-	o := repeat{upsampleShape: upsampleShape{h: 1, w: 1, c: b.width, size: Pair{r.N, 1}}}
-	return b.push(operation{plan: o, name: b.kind, shape: []int{r.N, b.width}, reusable: true, ownGradient: true})
+	g := upsampleShape{h: 1, w: 1, c: b.width, size: Pair{r.N, 1}}
+	return b.push(b.mapping(g.nearest(), r.N, b.width))
 }

@@ -87,7 +87,7 @@ func (p *Pooling) average(b *builder, axes int) error {
 	if err != nil {
 		return err
 	}
-	return b.push(b.pooling(g, averagePool{shape: g}, axesOf(axes, g.OH, g.OW, g.C)...))
+	return b.push(b.pooling(g, averagePool(g), axesOf(axes, g.OH, g.OW, g.C)...))
 }
 
 func (b *builder) globalMax(axes int) error {
@@ -103,7 +103,7 @@ func (b *builder) globalAverage(axes int) error {
 	if err != nil {
 		return err
 	}
-	return b.push(b.pooling(g, averagePool{shape: g}, g.C))
+	return b.push(b.pooling(g, averagePool(g), g.C))
 }
 
 // windows returns the layer's window geometry for the current sample.
@@ -126,7 +126,9 @@ func (b *builder) oneWindow(axes int) (g kernel.Pool, err error) {
 
 // pooling is the operation of a pooling layer.
 func (b *builder) pooling(g kernel.Pool, p plan, shape ...int) operation {
-	return operation{plan: p, name: b.kind, shape: shape, reusable: true, ownGradient: true, flops: int64(poolOut(g) * g.KH * g.KW)}
+	o := b.mapping(p, shape...)
+	o.flops = int64(poolOut(g) * g.KH * g.KW)
+	return o
 }
 
 // maxPool appends a max pooling, or fuses it into the preceding convolution.
@@ -184,37 +186,10 @@ func (m *maxPool) backward(w *Workspace, dy []float32) []float32 {
 }
 
 // averagePool is the mean of each window and channel over the values inside the image.
-//
-//	x [n, H·W·C]   y [n, OH·OW·C]
-type averagePool struct {
-	shape kernel.Pool
-
-	y []float32
-}
-
-func (a averagePool) bind(mem *arena, maxBatch int) op {
-	a.y = mem.take(maxBatch * poolOut(a.shape))
-	return &a
-}
-
-func (a *averagePool) forward(w *Workspace, x []float32) []float32 {
-	y := a.y[:w.n*poolOut(a.shape)]
-	pass(w, w.n, a, y, x, func(a *averagePool, p part) {
-		in, out := poolIn(a.shape), poolOut(a.shape)
-		for i := p.lo; i < p.hi; i++ {
-			a.shape.Average(row(p.src, i, in), row(p.dst, i, out))
-		}
-	})
-	return y
-}
-
-func (a *averagePool) backward(w *Workspace, dy []float32) []float32 {
-	dx := w.otherGrad(w.n * poolIn(a.shape))
-	pass(w, w.n, a, dx, dy, func(a *averagePool, p part) {
-		in, out := poolIn(a.shape), poolOut(a.shape)
-		for i := p.lo; i < p.hi; i++ {
-			a.shape.AverageGrad(row(p.src, i, out), row(p.dst, i, in))
-		}
-	})
-	return dx
+func averagePool(g kernel.Pool) sampleMap {
+	return sampleMap{
+		in: poolIn(g), out: poolOut(g),
+		apply:   func(y, x, _ []float32) { g.Average(x, y) },
+		adjoint: func(dx, dy, _ []float32) { g.AverageGrad(dy, dx) },
+	}
 }

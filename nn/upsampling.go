@@ -49,9 +49,9 @@ func (u *UpSampling2D) over(b *builder, axes int) error {
 		return err
 	}
 	g := upsampleShape{h: h, w: w, c: c, size: u.Size}
-	o := operation{plan: repeat{upsampleShape: g}, name: b.kind, shape: axesOf(axes, h*u.Size[0], w*u.Size[1], c), reusable: true, ownGradient: true}
+	o := b.mapping(g.nearest(), axesOf(axes, h*u.Size[0], w*u.Size[1], c)...)
 	if u.Interpolation == "bilinear" {
-		o.plan = bilinear{upsampleShape: g, rows: blends(h, u.Size[0]), columns: blends(w, u.Size[1])}
+		o.plan = g.bilinear()
 		o.flops = 3 * int64(g.out()+h*w*u.Size[1]*c)
 	}
 	return b.push(o)
@@ -66,53 +66,37 @@ type upsampleShape struct {
 func (e *upsampleShape) in() int  { return e.h * e.w * e.c }
 func (e *upsampleShape) out() int { return e.in() * e.size[0] * e.size[1] }
 
-// repeat repeats each pixel.
-type repeat struct {
-	upsampleShape
-	y []float32
+// nearest repeats each pixel.
+func (e *upsampleShape) nearest() sampleMap {
+	return sampleMap{in: e.in(), out: e.out(), apply: e.repeat, adjoint: e.repeatGrad}
 }
 
-func (r repeat) bind(mem *arena, maxBatch int) op {
-	r.y = mem.take(maxBatch * r.out())
-	return &r
-}
-
-func (r *repeat) forward(w *Workspace, x []float32) []float32 {
-	y := r.y[:w.n*r.out()]
-	pass(w, w.n, r, y, x, func(r *repeat, p part) {
-		x, long, c := p.rows(p.src, r.in()), r.w*r.size[1]*r.c, r.c
-		for to := p.rows(p.dst, r.out()); len(to) > 0; to = to[r.size[0]*long:] {
-			for i := 0; i < long; i += r.size[1] * c {
-				for k := range r.size[1] {
-					copy(to[i+k*c:][:c], x)
-				}
-				x = x[c:]
+func (e *upsampleShape) repeat(y, x, _ []float32) {
+	for long, c := e.w*e.size[1]*e.c, e.c; len(y) > 0; y = y[e.size[0]*long:] {
+		for i := 0; i < long; i += e.size[1] * c {
+			for k := range e.size[1] {
+				copy(y[i+k*c:][:c], x)
 			}
-			for k := 1; k < r.size[0]; k++ {
-				copy(to[k*long:][:long], to)
-			}
+			x = x[c:]
 		}
-	})
-	return y
+		for k := 1; k < e.size[0]; k++ {
+			copy(y[k*long:][:long], y)
+		}
+	}
 }
 
-// backward adds up the gradients of equal pixels: rows first, over the first of them.
-func (r *repeat) backward(w *Workspace, dy []float32) []float32 {
-	dx := w.otherGrad(w.n * r.in())
-	pass(w, w.n, r, dx, dy, func(r *repeat, p part) {
-		dy, long, c := p.rows(p.src, r.out()), r.w*r.size[1]*r.c, r.c
-		for to := p.rows(p.dst, r.in()); len(to) > 0; dy = dy[r.size[0]*long:] {
-			sum := dy[:long]
-			for k := 1; k < r.size[0]; k++ {
-				addTo(sum, dy[k*long:])
-			}
-			for i := 0; i < long; i += r.size[1] * c {
-				kernel.SumRows(to[:c], sum[i:][:r.size[1]*c], false)
-				to = to[c:]
-			}
+// repeatGrad adds up the gradients of equal pixels: rows first, over the first of them.
+func (e *upsampleShape) repeatGrad(dx, dy, _ []float32) {
+	for long, c := e.w*e.size[1]*e.c, e.c; len(dx) > 0; dy = dy[e.size[0]*long:] {
+		sum := dy[:long]
+		for k := 1; k < e.size[0]; k++ {
+			addTo(sum, dy[k*long:])
 		}
-	})
-	return dx
+		for i := 0; i < long; i += e.size[1] * c {
+			kernel.SumRows(dx[:c], sum[i:][:e.size[1]*c], false)
+			dx = dx[c:]
+		}
+	}
 }
 
 // blend is an interpolation between two values of an axis: weight p for value at, and q for the next one.
@@ -133,51 +117,26 @@ func blends(n, size int) []blend {
 	return all
 }
 
-// bilinear interpolates along the width, and then along the height.
-type bilinear struct {
-	upsampleShape
-	rows, columns []blend
-
-	y []float32
-}
-
-func (l bilinear) bind(mem *arena, maxBatch int) op {
-	l.y = mem.take(maxBatch * l.out())
-	mem.share(l.wide())
-	return &l
-}
-
-// wide is the size of an image with all new columns, but without new rows.
-func (l *bilinear) wide() int { return l.in() * l.size[1] }
-
-func (l *bilinear) forward(w *Workspace, x []float32) []float32 {
-	y := l.y[:w.n*l.out()]
-	pass(w, w.n, l, y, x, func(l *bilinear, p part) {
-		m, long := p.work(l.wide()), len(l.columns)*l.c
-		for i := p.lo; i < p.hi; i++ {
-			x := row(p.src, i, l.in())
-			for k := range l.h {
-				stretch(row(m, k, long), row(x, k, l.w*l.c), l.columns, l.c)
+// bilinear interpolates along the width, and then along the height. Its scratch memory holds an image with all new columns, but
+// without new rows.
+func (e *upsampleShape) bilinear() sampleMap {
+	down, across := blends(e.h, e.size[0]), blends(e.w, e.size[1])
+	short, long := e.w*e.c, len(across)*e.c // a row before and after
+	return sampleMap{
+		in: e.in(), out: e.out(), scratch: e.h * long,
+		apply: func(y, x, wide []float32) {
+			for k := range e.h {
+				stretch(row(wide, k, long), row(x, k, short), across, e.c)
 			}
-			stretch(row(p.dst, i, l.out()), m, l.rows, long)
-		}
-	})
-	return y
-}
-
-func (l *bilinear) backward(w *Workspace, dy []float32) []float32 {
-	dx := w.otherGrad(w.n * l.in())
-	pass(w, w.n, l, dx, dy, func(l *bilinear, p part) {
-		m, long := p.work(l.wide()), len(l.columns)*l.c
-		for i := p.lo; i < p.hi; i++ {
-			d := row(p.dst, i, l.in())
-			stretchGrad(m, row(p.src, i, l.out()), l.rows, long)
-			for k := range l.h {
-				stretchGrad(row(d, k, l.w*l.c), row(m, k, long), l.columns, l.c)
+			stretch(y, wide, down, long)
+		},
+		adjoint: func(dx, dy, wide []float32) {
+			stretchGrad(wide, dy, down, long)
+			for k := range e.h {
+				stretchGrad(row(dx, k, short), row(wide, k, long), across, e.c)
 			}
-		}
-	})
-	return dx
+		},
+	}
 }
 
 // stretch interpolates new rows of the given width between the existing ones.
