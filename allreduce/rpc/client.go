@@ -102,36 +102,32 @@ func (c *Client) Close() {
 // Deliver sends e to the node at addr and returns its receipt. It does not retry.
 func (c *Client) Deliver(ctx context.Context, addr string, e Envelope) ([]byte, error) {
 	request := &nodepb.Envelope{Trajectory: e.Trajectory[:], View: e.View[:], From: e.From, Payload: e.Payload}
-	reply, err := call(ctx, c, "deliver", addr, nodepb.NodeClient.Deliver, request)
-	return reply.GetPayload(), err
+	return call(ctx, c, "deliver", addr, nodepb.NodeClient.Deliver, request)
 }
 
 // Ping checks that the node at addr is alive. The response does not wait for training. The node rejects the call if it is
 // not the given incarnation; 0 means any. A deadline of ctx replaces CallTimeout, even if it is later, since the caller knows
 // how long the node may take.
 func (c *Client) Ping(ctx context.Context, addr string, incarnation uint64) ([]byte, error) {
-	reply, err := call(ctx, c, "ping", addr, nodepb.NodeClient.Ping, &nodepb.PingRequest{Incarnation: incarnation})
-	return reply.GetPayload(), err
+	return call(ctx, c, "ping", addr, nodepb.NodeClient.Ping, &nodepb.PingRequest{Incarnation: incarnation})
 }
 
 // Describe returns the description of the job that the node at addr is training.
 func (c *Client) Describe(ctx context.Context, addr string) ([]byte, error) {
-	reply, err := call(ctx, c, "describe", addr, nodepb.NodeClient.Describe, &nodepb.DescribeRequest{})
-	return reply.GetPayload(), err
+	return call(ctx, c, "describe", addr, nodepb.NodeClient.Describe, &nodepb.Empty{})
 }
 
 // Status returns the status page of the node at addr, in JSON.
 func (c *Client) Status(ctx context.Context, addr string) ([]byte, error) {
-	reply, err := call(ctx, c, "status", addr, nodepb.NodeClient.Status, &nodepb.StatusRequest{})
-	return reply.GetJson(), err
+	return call(ctx, c, "status", addr, nodepb.NodeClient.Status, &nodepb.Empty{})
 }
 
 // call makes a control call. If it fails on a connection that has worked before, it is retried once on a new connection, since
 // the peer may have restarted. Deliver is not idempotent and is never retried.
-func call[Request, Reply any](
+func call[Request any](
 	ctx context.Context, c *Client, op, addr string,
-	method func(nodepb.NodeClient, context.Context, Request, ...grpc.CallOption) (*Reply, error), request Request,
-) (*Reply, error) {
+	method func(nodepb.NodeClient, context.Context, Request, ...grpc.CallOption) (*nodepb.Answer, error), request Request,
+) ([]byte, error) {
 	if _, bounded := ctx.Deadline(); !bounded || op != "ping" && op != "deliver" {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.cfg.CallTimeout)
@@ -149,7 +145,7 @@ func call[Request, Reply any](
 		}
 		worked := c.release(connKey{addr, false}, p, err)
 		if KindOf(err) != Unreachable || !worked || op == "deliver" {
-			return reply, err
+			return reply.GetPayload(), err
 		}
 	}
 }

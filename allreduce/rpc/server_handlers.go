@@ -23,7 +23,7 @@ type service struct {
 
 var errNoHandler = errors.New("this node has no handler for this call")
 
-func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Receipt, error) {
+func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Answer, error) {
 	e := Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
 	if len(m.GetTrajectory()) != len(e.Trajectory) || len(m.GetView()) != len(e.View) {
 		return nil, s.rejectCall(ctx, errors.New("malformed envelope"))
@@ -34,31 +34,31 @@ func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Rece
 		return nil, s.rejectCall(ctx, errNoHandler)
 	}
 	receipt, err := s.server.cfg.Handlers.Deliver(ctx, e)
-	return &nodepb.Receipt{Payload: receipt}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: receipt}, s.rejectCall(ctx, err)
 }
 
-func (s *service) Ping(ctx context.Context, m *nodepb.PingRequest) (*nodepb.PingReply, error) {
+func (s *service) Ping(ctx context.Context, m *nodepb.PingRequest) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Ping == nil {
 		return nil, s.rejectCall(ctx, errNoHandler)
 	}
 	payload, err := s.server.cfg.Handlers.Ping(ctx, m.GetIncarnation())
-	return &nodepb.PingReply{Payload: payload}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: payload}, s.rejectCall(ctx, err)
 }
 
-func (s *service) Describe(ctx context.Context, _ *nodepb.DescribeRequest) (*nodepb.Description, error) {
+func (s *service) Describe(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Describe == nil {
 		return nil, s.rejectCall(ctx, errNoHandler)
 	}
 	payload, err := s.server.cfg.Handlers.Describe(ctx)
-	return &nodepb.Description{Payload: payload}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: payload}, s.rejectCall(ctx, err)
 }
 
-func (s *service) Status(ctx context.Context, _ *nodepb.StatusRequest) (*nodepb.StatusReply, error) {
+func (s *service) Status(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Status == nil {
 		return nil, s.rejectCall(ctx, errNoHandler)
 	}
 	page, err := s.server.cfg.Handlers.Status(ctx)
-	return &nodepb.StatusReply{Json: page}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: page}, s.rejectCall(ctx, err)
 }
 
 func (s *service) Fetch(m *nodepb.FetchRequest, stream grpc.ServerStreamingServer[nodepb.Raw]) error {

@@ -99,22 +99,22 @@ type dribbler struct {
 	nodepb.UnimplementedNodeServer
 }
 
-func (dribbler) Deliver(ctx context.Context, _ *nodepb.Envelope) (*nodepb.Receipt, error) {
+func (dribbler) Deliver(ctx context.Context, _ *nodepb.Envelope) (*nodepb.Answer, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func (dribbler) Ping(ctx context.Context, _ *nodepb.PingRequest) (*nodepb.PingReply, error) {
+func (dribbler) Ping(ctx context.Context, _ *nodepb.PingRequest) (*nodepb.Answer, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func (dribbler) Describe(ctx context.Context, _ *nodepb.DescribeRequest) (*nodepb.Description, error) {
+func (dribbler) Describe(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func (dribbler) Status(ctx context.Context, _ *nodepb.StatusRequest) (*nodepb.StatusReply, error) {
+func (dribbler) Status(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
@@ -310,11 +310,11 @@ func TestNoCallerBlocksAServerBeyondItsDeadline(t *testing.T) {
 			return err
 		},
 		"Describe": func(ctx context.Context, n nodepb.NodeClient) error {
-			_, err := n.Describe(ctx, &nodepb.DescribeRequest{})
+			_, err := n.Describe(ctx, &nodepb.Empty{})
 			return err
 		},
 		"Status": func(ctx context.Context, n nodepb.NodeClient) error {
-			_, err := n.Status(ctx, &nodepb.StatusRequest{})
+			_, err := n.Status(ctx, &nodepb.Empty{})
 			return err
 		},
 		"Fetch": func(ctx context.Context, n nodepb.NodeClient) error {

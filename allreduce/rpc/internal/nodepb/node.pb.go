@@ -94,27 +94,28 @@ func (x *Envelope) GetPayload() []byte {
 	return nil
 }
 
-type Receipt struct {
+// Answer is the result of every unary call.
+type Answer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Receipt) Reset() {
-	*x = Receipt{}
+func (x *Answer) Reset() {
+	*x = Answer{}
 	mi := &file_node_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Receipt) String() string {
+func (x *Answer) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Receipt) ProtoMessage() {}
+func (*Answer) ProtoMessage() {}
 
-func (x *Receipt) ProtoReflect() protoreflect.Message {
+func (x *Answer) ProtoReflect() protoreflect.Message {
 	mi := &file_node_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -126,12 +127,12 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
-func (*Receipt) Descriptor() ([]byte, []int) {
+// Deprecated: Use Answer.ProtoReflect.Descriptor instead.
+func (*Answer) Descriptor() ([]byte, []int) {
 	return file_node_proto_rawDescGZIP(), []int{1}
 }
 
-func (x *Receipt) GetPayload() []byte {
+func (x *Answer) GetPayload() []byte {
 	if x != nil {
 		return x.Payload
 	}
@@ -182,27 +183,26 @@ func (x *PingRequest) GetIncarnation() uint64 {
 	return 0
 }
 
-type PingReply struct {
+type Empty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PingReply) Reset() {
-	*x = PingReply{}
+func (x *Empty) Reset() {
+	*x = Empty{}
 	mi := &file_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PingReply) String() string {
+func (x *Empty) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PingReply) ProtoMessage() {}
+func (*Empty) ProtoMessage() {}
 
-func (x *PingReply) ProtoReflect() protoreflect.Message {
+func (x *Empty) ProtoReflect() protoreflect.Message {
 	mi := &file_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -214,176 +214,9 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
-func (*PingReply) Descriptor() ([]byte, []int) {
+// Deprecated: Use Empty.ProtoReflect.Descriptor instead.
+func (*Empty) Descriptor() ([]byte, []int) {
 	return file_node_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *PingReply) GetPayload() []byte {
-	if x != nil {
-		return x.Payload
-	}
-	return nil
-}
-
-type DescribeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DescribeRequest) Reset() {
-	*x = DescribeRequest{}
-	mi := &file_node_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DescribeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DescribeRequest) ProtoMessage() {}
-
-func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
-func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{4}
-}
-
-type Description struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Description) Reset() {
-	*x = Description{}
-	mi := &file_node_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Description) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Description) ProtoMessage() {}
-
-func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Description.ProtoReflect.Descriptor instead.
-func (*Description) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *Description) GetPayload() []byte {
-	if x != nil {
-		return x.Payload
-	}
-	return nil
-}
-
-type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StatusRequest) Reset() {
-	*x = StatusRequest{}
-	mi := &file_node_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StatusRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StatusRequest) ProtoMessage() {}
-
-func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
-func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{6}
-}
-
-type StatusReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StatusReply) Reset() {
-	*x = StatusReply{}
-	mi := &file_node_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StatusReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StatusReply) ProtoMessage() {}
-
-func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
-func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *StatusReply) GetJson() []byte {
-	if x != nil {
-		return x.Json
-	}
-	return nil
 }
 
 type FetchRequest struct {
@@ -396,7 +229,7 @@ type FetchRequest struct {
 
 func (x *FetchRequest) Reset() {
 	*x = FetchRequest{}
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +241,7 @@ func (x *FetchRequest) String() string {
 func (*FetchRequest) ProtoMessage() {}
 
 func (x *FetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[8]
+	mi := &file_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +254,7 @@ func (x *FetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequest.ProtoReflect.Descriptor instead.
 func (*FetchRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{8}
+	return file_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FetchRequest) GetView() []byte {
@@ -449,7 +282,7 @@ type PartRequest struct {
 
 func (x *PartRequest) Reset() {
 	*x = PartRequest{}
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +294,7 @@ func (x *PartRequest) String() string {
 func (*PartRequest) ProtoMessage() {}
 
 func (x *PartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[9]
+	mi := &file_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +307,7 @@ func (x *PartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRequest.ProtoReflect.Descriptor instead.
 func (*PartRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{9}
+	return file_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PartRequest) GetName() string {
@@ -515,7 +348,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +360,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[10]
+	mi := &file_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +373,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{10}
+	return file_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FollowRequest) GetTrajectory() []byte {
@@ -615,7 +448,7 @@ type Raw struct {
 
 func (x *Raw) Reset() {
 	*x = Raw{}
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +460,7 @@ func (x *Raw) String() string {
 func (*Raw) ProtoMessage() {}
 
 func (x *Raw) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[11]
+	mi := &file_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +473,7 @@ func (x *Raw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raw.ProtoReflect.Descriptor instead.
 func (*Raw) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{11}
+	return file_node_proto_rawDescGZIP(), []int{7}
 }
 
 var File_node_proto protoreflect.FileDescriptor
@@ -655,19 +488,12 @@ const file_node_proto_rawDesc = "" +
 	"trajectory\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\fR\x04view\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x18\n" +
-	"\apayload\x18\x04 \x01(\fR\apayload\"#\n" +
-	"\aReceipt\x12\x18\n" +
+	"\apayload\x18\x04 \x01(\fR\apayload\"\"\n" +
+	"\x06Answer\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"/\n" +
 	"\vPingRequest\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\"%\n" +
-	"\tPingReply\x12\x18\n" +
-	"\apayload\x18\x01 \x01(\fR\apayload\"\x11\n" +
-	"\x0fDescribeRequest\"'\n" +
-	"\vDescription\x12\x18\n" +
-	"\apayload\x18\x01 \x01(\fR\apayload\"\x0f\n" +
-	"\rStatusRequest\"!\n" +
-	"\vStatusReply\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"B\n" +
+	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\"\a\n" +
+	"\x05Empty\"B\n" +
 	"\fFetchRequest\x12\x12\n" +
 	"\x04view\x18\x01 \x01(\fR\x04view\x12\x1e\n" +
 	"\n" +
@@ -691,12 +517,12 @@ const file_node_proto_rawDesc = "" +
 	"\x02lo\x18\a \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\b \x01(\x04R\x02hi\x12\x16\n" +
 	"\x06packed\x18\t \x01(\bR\x06packed\"\x05\n" +
-	"\x03Raw2\xb4\x03\n" +
-	"\x04Node\x122\n" +
-	"\aDeliver\x12\x13.dlnode.v1.Envelope\x1a\x12.dlnode.v1.Receipt\x124\n" +
-	"\x04Ping\x12\x16.dlnode.v1.PingRequest\x1a\x14.dlnode.v1.PingReply\x12>\n" +
-	"\bDescribe\x12\x1a.dlnode.v1.DescribeRequest\x1a\x16.dlnode.v1.Description\x12:\n" +
-	"\x06Status\x12\x18.dlnode.v1.StatusRequest\x1a\x16.dlnode.v1.StatusReply\x122\n" +
+	"\x03Raw2\x94\x03\n" +
+	"\x04Node\x121\n" +
+	"\aDeliver\x12\x13.dlnode.v1.Envelope\x1a\x11.dlnode.v1.Answer\x121\n" +
+	"\x04Ping\x12\x16.dlnode.v1.PingRequest\x1a\x11.dlnode.v1.Answer\x12/\n" +
+	"\bDescribe\x12\x10.dlnode.v1.Empty\x1a\x11.dlnode.v1.Answer\x12-\n" +
+	"\x06Status\x12\x10.dlnode.v1.Empty\x1a\x11.dlnode.v1.Answer\x122\n" +
 	"\x05Fetch\x12\x17.dlnode.v1.FetchRequest\x1a\x0e.dlnode.v1.Raw0\x01\x120\n" +
 	"\x04Part\x12\x16.dlnode.v1.PartRequest\x1a\x0e.dlnode.v1.Raw0\x01\x124\n" +
 	"\x06Follow\x12\x18.dlnode.v1.FollowRequest\x1a\x0e.dlnode.v1.Raw0\x01\x12*\n" +
@@ -714,43 +540,39 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_node_proto_goTypes = []any{
-	(*Envelope)(nil),        // 0: dlnode.v1.Envelope
-	(*Receipt)(nil),         // 1: dlnode.v1.Receipt
-	(*PingRequest)(nil),     // 2: dlnode.v1.PingRequest
-	(*PingReply)(nil),       // 3: dlnode.v1.PingReply
-	(*DescribeRequest)(nil), // 4: dlnode.v1.DescribeRequest
-	(*Description)(nil),     // 5: dlnode.v1.Description
-	(*StatusRequest)(nil),   // 6: dlnode.v1.StatusRequest
-	(*StatusReply)(nil),     // 7: dlnode.v1.StatusReply
-	(*FetchRequest)(nil),    // 8: dlnode.v1.FetchRequest
-	(*PartRequest)(nil),     // 9: dlnode.v1.PartRequest
-	(*FollowRequest)(nil),   // 10: dlnode.v1.FollowRequest
-	(*Raw)(nil),             // 11: dlnode.v1.Raw
+	(*Envelope)(nil),      // 0: dlnode.v1.Envelope
+	(*Answer)(nil),        // 1: dlnode.v1.Answer
+	(*PingRequest)(nil),   // 2: dlnode.v1.PingRequest
+	(*Empty)(nil),         // 3: dlnode.v1.Empty
+	(*FetchRequest)(nil),  // 4: dlnode.v1.FetchRequest
+	(*PartRequest)(nil),   // 5: dlnode.v1.PartRequest
+	(*FollowRequest)(nil), // 6: dlnode.v1.FollowRequest
+	(*Raw)(nil),           // 7: dlnode.v1.Raw
 }
 var file_node_proto_depIdxs = []int32{
-	0,  // 0: dlnode.v1.Node.Deliver:input_type -> dlnode.v1.Envelope
-	2,  // 1: dlnode.v1.Node.Ping:input_type -> dlnode.v1.PingRequest
-	4,  // 2: dlnode.v1.Node.Describe:input_type -> dlnode.v1.DescribeRequest
-	6,  // 3: dlnode.v1.Node.Status:input_type -> dlnode.v1.StatusRequest
-	8,  // 4: dlnode.v1.Node.Fetch:input_type -> dlnode.v1.FetchRequest
-	9,  // 5: dlnode.v1.Node.Part:input_type -> dlnode.v1.PartRequest
-	10, // 6: dlnode.v1.Node.Follow:input_type -> dlnode.v1.FollowRequest
-	11, // 7: dlnode.v1.Node.Ring:input_type -> dlnode.v1.Raw
-	1,  // 8: dlnode.v1.Node.Deliver:output_type -> dlnode.v1.Receipt
-	3,  // 9: dlnode.v1.Node.Ping:output_type -> dlnode.v1.PingReply
-	5,  // 10: dlnode.v1.Node.Describe:output_type -> dlnode.v1.Description
-	7,  // 11: dlnode.v1.Node.Status:output_type -> dlnode.v1.StatusReply
-	11, // 12: dlnode.v1.Node.Fetch:output_type -> dlnode.v1.Raw
-	11, // 13: dlnode.v1.Node.Part:output_type -> dlnode.v1.Raw
-	11, // 14: dlnode.v1.Node.Follow:output_type -> dlnode.v1.Raw
-	11, // 15: dlnode.v1.Node.Ring:output_type -> dlnode.v1.Raw
-	8,  // [8:16] is the sub-list for method output_type
-	0,  // [0:8] is the sub-list for method input_type
-	0,  // [0:0] is the sub-list for extension type_name
-	0,  // [0:0] is the sub-list for extension extendee
-	0,  // [0:0] is the sub-list for field type_name
+	0, // 0: dlnode.v1.Node.Deliver:input_type -> dlnode.v1.Envelope
+	2, // 1: dlnode.v1.Node.Ping:input_type -> dlnode.v1.PingRequest
+	3, // 2: dlnode.v1.Node.Describe:input_type -> dlnode.v1.Empty
+	3, // 3: dlnode.v1.Node.Status:input_type -> dlnode.v1.Empty
+	4, // 4: dlnode.v1.Node.Fetch:input_type -> dlnode.v1.FetchRequest
+	5, // 5: dlnode.v1.Node.Part:input_type -> dlnode.v1.PartRequest
+	6, // 6: dlnode.v1.Node.Follow:input_type -> dlnode.v1.FollowRequest
+	7, // 7: dlnode.v1.Node.Ring:input_type -> dlnode.v1.Raw
+	1, // 8: dlnode.v1.Node.Deliver:output_type -> dlnode.v1.Answer
+	1, // 9: dlnode.v1.Node.Ping:output_type -> dlnode.v1.Answer
+	1, // 10: dlnode.v1.Node.Describe:output_type -> dlnode.v1.Answer
+	1, // 11: dlnode.v1.Node.Status:output_type -> dlnode.v1.Answer
+	7, // 12: dlnode.v1.Node.Fetch:output_type -> dlnode.v1.Raw
+	7, // 13: dlnode.v1.Node.Part:output_type -> dlnode.v1.Raw
+	7, // 14: dlnode.v1.Node.Follow:output_type -> dlnode.v1.Raw
+	7, // 15: dlnode.v1.Node.Ring:output_type -> dlnode.v1.Raw
+	8, // [8:16] is the sub-list for method output_type
+	0, // [0:8] is the sub-list for method input_type
+	0, // [0:0] is the sub-list for extension type_name
+	0, // [0:0] is the sub-list for extension extendee
+	0, // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_node_proto_init() }
@@ -764,7 +586,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

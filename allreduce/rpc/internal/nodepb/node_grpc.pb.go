@@ -39,13 +39,13 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type NodeClient interface {
 	// Deliver sends one message of the membership protocol and returns the answer.
-	Deliver(ctx context.Context, in *Envelope, opts ...grpc.CallOption) (*Receipt, error)
+	Deliver(ctx context.Context, in *Envelope, opts ...grpc.CallOption) (*Answer, error)
 	// Ping checks that an incarnation of the node is alive.
-	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingReply, error)
+	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*Answer, error)
 	// Describe returns what the node trains.
-	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*Description, error)
-	// Status returns the page that `dlnode status` shows.
-	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
+	Describe(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Answer, error)
+	// Status returns the page that `dlnode status` shows, in JSON.
+	Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Answer, error)
 	// Fetch copies a state; its size is in the header dlnode-size.
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Raw], error)
 	// Part copies a part of a file of the data set; its size is in the header dlnode-size. NOT_FOUND means
@@ -65,9 +65,9 @@ func NewNodeClient(cc grpc.ClientConnInterface) NodeClient {
 	return &nodeClient{cc}
 }
 
-func (c *nodeClient) Deliver(ctx context.Context, in *Envelope, opts ...grpc.CallOption) (*Receipt, error) {
+func (c *nodeClient) Deliver(ctx context.Context, in *Envelope, opts ...grpc.CallOption) (*Answer, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Receipt)
+	out := new(Answer)
 	err := c.cc.Invoke(ctx, Node_Deliver_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -75,9 +75,9 @@ func (c *nodeClient) Deliver(ctx context.Context, in *Envelope, opts ...grpc.Cal
 	return out, nil
 }
 
-func (c *nodeClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingReply, error) {
+func (c *nodeClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*Answer, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PingReply)
+	out := new(Answer)
 	err := c.cc.Invoke(ctx, Node_Ping_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -85,9 +85,9 @@ func (c *nodeClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc.Cal
 	return out, nil
 }
 
-func (c *nodeClient) Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*Description, error) {
+func (c *nodeClient) Describe(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Answer, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Description)
+	out := new(Answer)
 	err := c.cc.Invoke(ctx, Node_Describe_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -95,9 +95,9 @@ func (c *nodeClient) Describe(ctx context.Context, in *DescribeRequest, opts ...
 	return out, nil
 }
 
-func (c *nodeClient) Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error) {
+func (c *nodeClient) Status(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Answer, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(StatusReply)
+	out := new(Answer)
 	err := c.cc.Invoke(ctx, Node_Status_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -180,13 +180,13 @@ type Node_RingClient = grpc.BidiStreamingClient[Raw, Raw]
 // for forward compatibility.
 type NodeServer interface {
 	// Deliver sends one message of the membership protocol and returns the answer.
-	Deliver(context.Context, *Envelope) (*Receipt, error)
+	Deliver(context.Context, *Envelope) (*Answer, error)
 	// Ping checks that an incarnation of the node is alive.
-	Ping(context.Context, *PingRequest) (*PingReply, error)
+	Ping(context.Context, *PingRequest) (*Answer, error)
 	// Describe returns what the node trains.
-	Describe(context.Context, *DescribeRequest) (*Description, error)
-	// Status returns the page that `dlnode status` shows.
-	Status(context.Context, *StatusRequest) (*StatusReply, error)
+	Describe(context.Context, *Empty) (*Answer, error)
+	// Status returns the page that `dlnode status` shows, in JSON.
+	Status(context.Context, *Empty) (*Answer, error)
 	// Fetch copies a state; its size is in the header dlnode-size.
 	Fetch(*FetchRequest, grpc.ServerStreamingServer[Raw]) error
 	// Part copies a part of a file of the data set; its size is in the header dlnode-size. NOT_FOUND means
@@ -206,16 +206,16 @@ type NodeServer interface {
 // pointer dereference when methods are called.
 type UnimplementedNodeServer struct{}
 
-func (UnimplementedNodeServer) Deliver(context.Context, *Envelope) (*Receipt, error) {
+func (UnimplementedNodeServer) Deliver(context.Context, *Envelope) (*Answer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Deliver not implemented")
 }
-func (UnimplementedNodeServer) Ping(context.Context, *PingRequest) (*PingReply, error) {
+func (UnimplementedNodeServer) Ping(context.Context, *PingRequest) (*Answer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Ping not implemented")
 }
-func (UnimplementedNodeServer) Describe(context.Context, *DescribeRequest) (*Description, error) {
+func (UnimplementedNodeServer) Describe(context.Context, *Empty) (*Answer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
 }
-func (UnimplementedNodeServer) Status(context.Context, *StatusRequest) (*StatusReply, error) {
+func (UnimplementedNodeServer) Status(context.Context, *Empty) (*Answer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
 }
 func (UnimplementedNodeServer) Fetch(*FetchRequest, grpc.ServerStreamingServer[Raw]) error {
@@ -288,7 +288,7 @@ func _Node_Ping_Handler(srv interface{}, ctx context.Context, dec func(interface
 }
 
 func _Node_Describe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DescribeRequest)
+	in := new(Empty)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -300,13 +300,13 @@ func _Node_Describe_Handler(srv interface{}, ctx context.Context, dec func(inter
 		FullMethod: Node_Describe_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(NodeServer).Describe(ctx, req.(*DescribeRequest))
+		return srv.(NodeServer).Describe(ctx, req.(*Empty))
 	}
 	return interceptor(ctx, in, info, handler)
 }
 
 func _Node_Status_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(StatusRequest)
+	in := new(Empty)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -318,7 +318,7 @@ func _Node_Status_Handler(srv interface{}, ctx context.Context, dec func(interfa
 		FullMethod: Node_Status_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(NodeServer).Status(ctx, req.(*StatusRequest))
+		return srv.(NodeServer).Status(ctx, req.(*Empty))
 	}
 	return interceptor(ctx, in, info, handler)
 }
