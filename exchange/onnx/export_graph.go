@@ -121,9 +121,9 @@ func (g *graph) result(value, name string, shape []int) {
 
 // port describes an input or output with a dynamic batch size.
 func port(name string, kind onnxpb.TensorProto_DataType, sample []int) *onnxpb.ValueInfoProto {
-	dims := []*onnxpb.TensorShapeProto_Dimension{{Value: &onnxpb.TensorShapeProto_Dimension_DimParam{DimParam: "batch"}}}
+	dims := []*onnxpb.TensorShapeProto_Dimension{{DimParam: "batch"}}
 	for _, d := range sample {
-		dims = append(dims, &onnxpb.TensorShapeProto_Dimension{Value: &onnxpb.TensorShapeProto_Dimension_DimValue{DimValue: int64(d)}})
+		dims = append(dims, &onnxpb.TensorShapeProto_Dimension{DimValue: int64(d)})
 	}
 	return &onnxpb.ValueInfoProto{Name: name, Type: &onnxpb.TypeProto{
 		TensorType: &onnxpb.TypeProto_Tensor{ElemType: int32(kind), Shape: &onnxpb.TensorShapeProto{Dim: dims}},
@@ -131,8 +131,7 @@ func port(name string, kind onnxpb.TensorProto_DataType, sample []int) *onnxpb.V
 }
 
 func integer(name string, v int) *attribute {
-	i := int64(v)
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_INT, I: &i}
+	return &attribute{Name: name, Type: onnxpb.AttributeProto_INT, I: new(int64(v))}
 }
 
 func integers(name string, v ...int) *attribute {
@@ -147,8 +146,7 @@ func toInt64s(list []int) (out []int64) {
 }
 
 func number(name string, v float64) *attribute {
-	f := float32(v)
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_FLOAT, F: &f}
+	return &attribute{Name: name, Type: onnxpb.AttributeProto_FLOAT, F: new(float32(v))}
 }
 
 func str(name, v string) *attribute {

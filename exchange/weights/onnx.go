@@ -23,7 +23,7 @@ func listONNX(r io.ReaderAt, size int64) (all []Tensor, err error) {
 			_, err = checkShape(shape)
 		}
 		switch want := int64(n) * int64(k.Size); {
-		case t.DataLocation != onnxpb.TensorProto_DEFAULT:
+		case t.DataLocation != 0:
 			return fmt.Errorf("tensor %s is stored in an external file; to embed it, run onnx.save(onnx.load(FILE), NEW) in Python", t.Name)
 		case k.Name == "":
 			return fmt.Errorf("tensor %s has the unsupported dtype %v", t.Name, onnxpb.TensorProto_DataType(t.DataType))

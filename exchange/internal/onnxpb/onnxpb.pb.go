@@ -26,61 +26,35 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// The types that dlnode writes. It reads an attribute by its name.
 type AttributeProto_AttributeType int32
 
 const (
-	AttributeProto_UNDEFINED      AttributeProto_AttributeType = 0
-	AttributeProto_FLOAT          AttributeProto_AttributeType = 1
-	AttributeProto_INT            AttributeProto_AttributeType = 2
-	AttributeProto_STRING         AttributeProto_AttributeType = 3
-	AttributeProto_TENSOR         AttributeProto_AttributeType = 4
-	AttributeProto_GRAPH          AttributeProto_AttributeType = 5
-	AttributeProto_FLOATS         AttributeProto_AttributeType = 6
-	AttributeProto_INTS           AttributeProto_AttributeType = 7
-	AttributeProto_STRINGS        AttributeProto_AttributeType = 8
-	AttributeProto_TENSORS        AttributeProto_AttributeType = 9
-	AttributeProto_GRAPHS         AttributeProto_AttributeType = 10
-	AttributeProto_SPARSE_TENSOR  AttributeProto_AttributeType = 11
-	AttributeProto_SPARSE_TENSORS AttributeProto_AttributeType = 12
-	AttributeProto_TYPE_PROTO     AttributeProto_AttributeType = 13
-	AttributeProto_TYPE_PROTOS    AttributeProto_AttributeType = 14
+	AttributeProto_UNDEFINED AttributeProto_AttributeType = 0
+	AttributeProto_FLOAT     AttributeProto_AttributeType = 1
+	AttributeProto_INT       AttributeProto_AttributeType = 2
+	AttributeProto_STRING    AttributeProto_AttributeType = 3
+	AttributeProto_INTS      AttributeProto_AttributeType = 7
+	AttributeProto_STRINGS   AttributeProto_AttributeType = 8
 )
 
 // Enum value maps for AttributeProto_AttributeType.
 var (
 	AttributeProto_AttributeType_name = map[int32]string{
-		0:  "UNDEFINED",
-		1:  "FLOAT",
-		2:  "INT",
-		3:  "STRING",
-		4:  "TENSOR",
-		5:  "GRAPH",
-		6:  "FLOATS",
-		7:  "INTS",
-		8:  "STRINGS",
-		9:  "TENSORS",
-		10: "GRAPHS",
-		11: "SPARSE_TENSOR",
-		12: "SPARSE_TENSORS",
-		13: "TYPE_PROTO",
-		14: "TYPE_PROTOS",
+		0: "UNDEFINED",
+		1: "FLOAT",
+		2: "INT",
+		3: "STRING",
+		7: "INTS",
+		8: "STRINGS",
 	}
 	AttributeProto_AttributeType_value = map[string]int32{
-		"UNDEFINED":      0,
-		"FLOAT":          1,
-		"INT":            2,
-		"STRING":         3,
-		"TENSOR":         4,
-		"GRAPH":          5,
-		"FLOATS":         6,
-		"INTS":           7,
-		"STRINGS":        8,
-		"TENSORS":        9,
-		"GRAPHS":         10,
-		"SPARSE_TENSOR":  11,
-		"SPARSE_TENSORS": 12,
-		"TYPE_PROTO":     13,
-		"TYPE_PROTOS":    14,
+		"UNDEFINED": 0,
+		"FLOAT":     1,
+		"INT":       2,
+		"STRING":    3,
+		"INTS":      7,
+		"STRINGS":   8,
 	}
 )
 
@@ -109,52 +83,6 @@ func (x AttributeProto_AttributeType) Number() protoreflect.EnumNumber {
 // Deprecated: Use AttributeProto_AttributeType.Descriptor instead.
 func (AttributeProto_AttributeType) EnumDescriptor() ([]byte, []int) {
 	return file_onnxpb_proto_rawDescGZIP(), []int{5, 0}
-}
-
-type TensorProto_DataLocation int32
-
-const (
-	TensorProto_DEFAULT  TensorProto_DataLocation = 0
-	TensorProto_EXTERNAL TensorProto_DataLocation = 1 // external_data names the file
-)
-
-// Enum value maps for TensorProto_DataLocation.
-var (
-	TensorProto_DataLocation_name = map[int32]string{
-		0: "DEFAULT",
-		1: "EXTERNAL",
-	}
-	TensorProto_DataLocation_value = map[string]int32{
-		"DEFAULT":  0,
-		"EXTERNAL": 1,
-	}
-)
-
-func (x TensorProto_DataLocation) Enum() *TensorProto_DataLocation {
-	p := new(TensorProto_DataLocation)
-	*p = x
-	return p
-}
-
-func (x TensorProto_DataLocation) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (TensorProto_DataLocation) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[1].Descriptor()
-}
-
-func (TensorProto_DataLocation) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[1]
-}
-
-func (x TensorProto_DataLocation) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use TensorProto_DataLocation.Descriptor instead.
-func (TensorProto_DataLocation) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6, 0}
 }
 
 type TensorProto_DataType int32
@@ -232,11 +160,11 @@ func (x TensorProto_DataType) String() string {
 }
 
 func (TensorProto_DataType) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[2].Descriptor()
+	return file_onnxpb_proto_enumTypes[1].Descriptor()
 }
 
 func (TensorProto_DataType) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[2]
+	return &file_onnxpb_proto_enumTypes[1]
 }
 
 func (x TensorProto_DataType) Number() protoreflect.EnumNumber {
@@ -245,7 +173,7 @@ func (x TensorProto_DataType) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TensorProto_DataType.Descriptor instead.
 func (TensorProto_DataType) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6, 1}
+	return file_onnxpb_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // ModelProto is a whole file.
@@ -254,7 +182,6 @@ type ModelProto struct {
 	IrVersion       int64                     `protobuf:"varint,1,opt,name=ir_version,json=irVersion,proto3" json:"ir_version,omitempty"`         // version of the file format
 	ProducerName    string                    `protobuf:"bytes,2,opt,name=producer_name,json=producerName,proto3" json:"producer_name,omitempty"` // program that wrote the file
 	ProducerVersion string                    `protobuf:"bytes,3,opt,name=producer_version,json=producerVersion,proto3" json:"producer_version,omitempty"`
-	DocString       string                    `protobuf:"bytes,6,opt,name=doc_string,json=docString,proto3" json:"doc_string,omitempty"`
 	Graph           *GraphProto               `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`
 	OpsetImport     []*OperatorSetIdProto     `protobuf:"bytes,8,rep,name=opset_import,json=opsetImport,proto3" json:"opset_import,omitempty"` // one entry for each domain of operators
 	MetadataProps   []*StringStringEntryProto `protobuf:"bytes,14,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty"`
@@ -309,13 +236,6 @@ func (x *ModelProto) GetProducerName() string {
 func (x *ModelProto) GetProducerVersion() string {
 	if x != nil {
 		return x.ProducerVersion
-	}
-	return ""
-}
-
-func (x *ModelProto) GetDocString() string {
-	if x != nil {
-		return x.DocString
 	}
 	return ""
 }
@@ -616,7 +536,6 @@ type AttributeProto struct {
 	I             *int64                       `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
 	S             []byte                       `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
 	T             *TensorProto                 `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
-	Floats        []float32                    `protobuf:"fixed32,7,rep,packed,name=floats,proto3" json:"floats,omitempty"`
 	Ints          []int64                      `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
 	Strings       [][]byte                     `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
 	Type          AttributeProto_AttributeType `protobuf:"varint,20,opt,name=type,proto3,enum=dlnode.onnx.AttributeProto_AttributeType" json:"type,omitempty"`
@@ -689,13 +608,6 @@ func (x *AttributeProto) GetT() *TensorProto {
 	return nil
 }
 
-func (x *AttributeProto) GetFloats() []float32 {
-	if x != nil {
-		return x.Floats
-	}
-	return nil
-}
-
 func (x *AttributeProto) GetInts() []int64 {
 	if x != nil {
 		return x.Ints
@@ -728,8 +640,8 @@ type TensorProto struct {
 	Name          string                    `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	RawData       []byte                    `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
 	DoubleData    []float64                 `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
-	ExternalData  []*StringStringEntryProto `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty"` // location, offset, length
-	DataLocation  TensorProto_DataLocation  `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3,enum=dlnode.onnx.TensorProto_DataLocation" json:"data_location,omitempty"`
+	ExternalData  []*StringStringEntryProto `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty"`  // location, offset, length
+	DataLocation  int32                     `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3" json:"data_location,omitempty"` // 0 unless external_data names the file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -827,11 +739,11 @@ func (x *TensorProto) GetExternalData() []*StringStringEntryProto {
 	return nil
 }
 
-func (x *TensorProto) GetDataLocation() TensorProto_DataLocation {
+func (x *TensorProto) GetDataLocation() int32 {
 	if x != nil {
 		return x.DataLocation
 	}
-	return TensorProto_DEFAULT
+	return 0
 }
 
 // ValueInfoProto gives the type of an input, an output or a value between nodes.
@@ -1029,13 +941,11 @@ func (x *TypeProto_Tensor) GetShape() *TensorShapeProto {
 	return nil
 }
 
+// Dimension has one of its fields.
 type TensorShapeProto_Dimension struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Types that are valid to be assigned to Value:
-	//
-	//	*TensorShapeProto_Dimension_DimValue
-	//	*TensorShapeProto_Dimension_DimParam
-	Value         isTensorShapeProto_Dimension_Value `protobuf_oneof:"value"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DimValue      int64                  `protobuf:"varint,1,opt,name=dim_value,json=dimValue,proto3" json:"dim_value,omitempty"`
+	DimParam      string                 `protobuf:"bytes,2,opt,name=dim_param,json=dimParam,proto3" json:"dim_param,omitempty"` // a name for a length that is known when the model runs, such as the batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,60 +980,31 @@ func (*TensorShapeProto_Dimension) Descriptor() ([]byte, []int) {
 	return file_onnxpb_proto_rawDescGZIP(), []int{9, 0}
 }
 
-func (x *TensorShapeProto_Dimension) GetValue() isTensorShapeProto_Dimension_Value {
-	if x != nil {
-		return x.Value
-	}
-	return nil
-}
-
 func (x *TensorShapeProto_Dimension) GetDimValue() int64 {
 	if x != nil {
-		if x, ok := x.Value.(*TensorShapeProto_Dimension_DimValue); ok {
-			return x.DimValue
-		}
+		return x.DimValue
 	}
 	return 0
 }
 
 func (x *TensorShapeProto_Dimension) GetDimParam() string {
 	if x != nil {
-		if x, ok := x.Value.(*TensorShapeProto_Dimension_DimParam); ok {
-			return x.DimParam
-		}
+		return x.DimParam
 	}
 	return ""
 }
-
-type isTensorShapeProto_Dimension_Value interface {
-	isTensorShapeProto_Dimension_Value()
-}
-
-type TensorShapeProto_Dimension_DimValue struct {
-	DimValue int64 `protobuf:"varint,1,opt,name=dim_value,json=dimValue,proto3,oneof"`
-}
-
-type TensorShapeProto_Dimension_DimParam struct {
-	DimParam string `protobuf:"bytes,2,opt,name=dim_param,json=dimParam,proto3,oneof"` // a name for a length that is known when the model runs, such as the batch
-}
-
-func (*TensorShapeProto_Dimension_DimValue) isTensorShapeProto_Dimension_Value() {}
-
-func (*TensorShapeProto_Dimension_DimParam) isTensorShapeProto_Dimension_Value() {}
 
 var File_onnxpb_proto protoreflect.FileDescriptor
 
 const file_onnxpb_proto_rawDesc = "" +
 	"\n" +
-	"\fonnxpb.proto\x12\vdlnode.onnx\"\xd9\x02\n" +
+	"\fonnxpb.proto\x12\vdlnode.onnx\"\xba\x02\n" +
 	"\n" +
 	"ModelProto\x12\x1d\n" +
 	"\n" +
 	"ir_version\x18\x01 \x01(\x03R\tirVersion\x12#\n" +
 	"\rproducer_name\x18\x02 \x01(\tR\fproducerName\x12)\n" +
-	"\x10producer_version\x18\x03 \x01(\tR\x0fproducerVersion\x12\x1d\n" +
-	"\n" +
-	"doc_string\x18\x06 \x01(\tR\tdocString\x12-\n" +
+	"\x10producer_version\x18\x03 \x01(\tR\x0fproducerVersion\x12-\n" +
 	"\x05graph\x18\a \x01(\v2\x17.dlnode.onnx.GraphProtoR\x05graph\x12B\n" +
 	"\fopset_import\x18\b \x03(\v2\x1f.dlnode.onnx.OperatorSetIdProtoR\vopsetImport\x12J\n" +
 	"\x0emetadata_props\x18\x0e \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\rmetadataProps\"F\n" +
@@ -1146,43 +1027,28 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x129\n" +
 	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x16\n" +
-	"\x06domain\x18\a \x01(\tR\x06domain\"\x83\x04\n" +
+	"\x06domain\x18\a \x01(\tR\x06domain\"\xe6\x02\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x11\n" +
 	"\x01f\x18\x02 \x01(\x02H\x00R\x01f\x88\x01\x01\x12\x11\n" +
 	"\x01i\x18\x03 \x01(\x03H\x01R\x01i\x88\x01\x01\x12\x11\n" +
 	"\x01s\x18\x04 \x01(\fH\x02R\x01s\x88\x01\x01\x12+\n" +
-	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x16\n" +
-	"\x06floats\x18\a \x03(\x02R\x06floats\x12\x12\n" +
+	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x12\n" +
 	"\x04ints\x18\b \x03(\x03R\x04ints\x12\x18\n" +
 	"\astrings\x18\t \x03(\fR\astrings\x12=\n" +
-	"\x04type\x18\x14 \x01(\x0e2).dlnode.onnx.AttributeProto.AttributeTypeR\x04type\"\xd9\x01\n" +
+	"\x04type\x18\x14 \x01(\x0e2).dlnode.onnx.AttributeProto.AttributeTypeR\x04type\"U\n" +
 	"\rAttributeType\x12\r\n" +
 	"\tUNDEFINED\x10\x00\x12\t\n" +
 	"\x05FLOAT\x10\x01\x12\a\n" +
 	"\x03INT\x10\x02\x12\n" +
 	"\n" +
-	"\x06STRING\x10\x03\x12\n" +
-	"\n" +
-	"\x06TENSOR\x10\x04\x12\t\n" +
-	"\x05GRAPH\x10\x05\x12\n" +
-	"\n" +
-	"\x06FLOATS\x10\x06\x12\b\n" +
+	"\x06STRING\x10\x03\x12\b\n" +
 	"\x04INTS\x10\a\x12\v\n" +
-	"\aSTRINGS\x10\b\x12\v\n" +
-	"\aTENSORS\x10\t\x12\n" +
-	"\n" +
-	"\x06GRAPHS\x10\n" +
-	"\x12\x11\n" +
-	"\rSPARSE_TENSOR\x10\v\x12\x12\n" +
-	"\x0eSPARSE_TENSORS\x10\f\x12\x0e\n" +
-	"\n" +
-	"TYPE_PROTO\x10\r\x12\x0f\n" +
-	"\vTYPE_PROTOS\x10\x0eB\x04\n" +
+	"\aSTRINGS\x10\bB\x04\n" +
 	"\x02_fB\x04\n" +
 	"\x02_iB\x04\n" +
 	"\x02_sB\x04\n" +
-	"\x02_t\"\x89\x05\n" +
+	"\x02_t\"\xb7\x04\n" +
 	"\vTensorProto\x12\x12\n" +
 	"\x04dims\x18\x01 \x03(\x03R\x04dims\x12\x1b\n" +
 	"\tdata_type\x18\x02 \x01(\x05R\bdataType\x12\x1d\n" +
@@ -1197,11 +1063,8 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\vdouble_data\x18\n" +
 	" \x03(\x01R\n" +
 	"doubleData\x12H\n" +
-	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12J\n" +
-	"\rdata_location\x18\x0e \x01(\x0e2%.dlnode.onnx.TensorProto.DataLocationR\fdataLocation\")\n" +
-	"\fDataLocation\x12\v\n" +
-	"\aDEFAULT\x10\x00\x12\f\n" +
-	"\bEXTERNAL\x10\x01\"\xda\x01\n" +
+	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12#\n" +
+	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\"\xda\x01\n" +
 	"\bDataType\x12\r\n" +
 	"\tUNDEFINED\x10\x00\x12\t\n" +
 	"\x05FLOAT\x10\x01\x12\t\n" +
@@ -1235,13 +1098,12 @@ const file_onnxpb_proto_rawDesc = "" +
 	"tensorType\x1aZ\n" +
 	"\x06Tensor\x12\x1b\n" +
 	"\telem_type\x18\x01 \x01(\x05R\belemType\x123\n" +
-	"\x05shape\x18\x02 \x01(\v2\x1d.dlnode.onnx.TensorShapeProtoR\x05shape\"\xa1\x01\n" +
+	"\x05shape\x18\x02 \x01(\v2\x1d.dlnode.onnx.TensorShapeProtoR\x05shape\"\x94\x01\n" +
 	"\x10TensorShapeProto\x129\n" +
-	"\x03dim\x18\x01 \x03(\v2'.dlnode.onnx.TensorShapeProto.DimensionR\x03dim\x1aR\n" +
-	"\tDimension\x12\x1d\n" +
-	"\tdim_value\x18\x01 \x01(\x03H\x00R\bdimValue\x12\x1d\n" +
-	"\tdim_param\x18\x02 \x01(\tH\x00R\bdimParamB\a\n" +
-	"\x05valueB3Z1github.com/dlnode/dlnode/exchange/internal/onnxpbb\x06proto3"
+	"\x03dim\x18\x01 \x03(\v2'.dlnode.onnx.TensorShapeProto.DimensionR\x03dim\x1aE\n" +
+	"\tDimension\x12\x1b\n" +
+	"\tdim_value\x18\x01 \x01(\x03R\bdimValue\x12\x1b\n" +
+	"\tdim_param\x18\x02 \x01(\tR\bdimParamB3Z1github.com/dlnode/dlnode/exchange/internal/onnxpbb\x06proto3"
 
 var (
 	file_onnxpb_proto_rawDescOnce sync.Once
@@ -1255,47 +1117,45 @@ func file_onnxpb_proto_rawDescGZIP() []byte {
 	return file_onnxpb_proto_rawDescData
 }
 
-var file_onnxpb_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_onnxpb_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_onnxpb_proto_goTypes = []any{
 	(AttributeProto_AttributeType)(0),  // 0: dlnode.onnx.AttributeProto.AttributeType
-	(TensorProto_DataLocation)(0),      // 1: dlnode.onnx.TensorProto.DataLocation
-	(TensorProto_DataType)(0),          // 2: dlnode.onnx.TensorProto.DataType
-	(*ModelProto)(nil),                 // 3: dlnode.onnx.ModelProto
-	(*OperatorSetIdProto)(nil),         // 4: dlnode.onnx.OperatorSetIdProto
-	(*StringStringEntryProto)(nil),     // 5: dlnode.onnx.StringStringEntryProto
-	(*GraphProto)(nil),                 // 6: dlnode.onnx.GraphProto
-	(*NodeProto)(nil),                  // 7: dlnode.onnx.NodeProto
-	(*AttributeProto)(nil),             // 8: dlnode.onnx.AttributeProto
-	(*TensorProto)(nil),                // 9: dlnode.onnx.TensorProto
-	(*ValueInfoProto)(nil),             // 10: dlnode.onnx.ValueInfoProto
-	(*TypeProto)(nil),                  // 11: dlnode.onnx.TypeProto
-	(*TensorShapeProto)(nil),           // 12: dlnode.onnx.TensorShapeProto
-	(*TypeProto_Tensor)(nil),           // 13: dlnode.onnx.TypeProto.Tensor
-	(*TensorShapeProto_Dimension)(nil), // 14: dlnode.onnx.TensorShapeProto.Dimension
+	(TensorProto_DataType)(0),          // 1: dlnode.onnx.TensorProto.DataType
+	(*ModelProto)(nil),                 // 2: dlnode.onnx.ModelProto
+	(*OperatorSetIdProto)(nil),         // 3: dlnode.onnx.OperatorSetIdProto
+	(*StringStringEntryProto)(nil),     // 4: dlnode.onnx.StringStringEntryProto
+	(*GraphProto)(nil),                 // 5: dlnode.onnx.GraphProto
+	(*NodeProto)(nil),                  // 6: dlnode.onnx.NodeProto
+	(*AttributeProto)(nil),             // 7: dlnode.onnx.AttributeProto
+	(*TensorProto)(nil),                // 8: dlnode.onnx.TensorProto
+	(*ValueInfoProto)(nil),             // 9: dlnode.onnx.ValueInfoProto
+	(*TypeProto)(nil),                  // 10: dlnode.onnx.TypeProto
+	(*TensorShapeProto)(nil),           // 11: dlnode.onnx.TensorShapeProto
+	(*TypeProto_Tensor)(nil),           // 12: dlnode.onnx.TypeProto.Tensor
+	(*TensorShapeProto_Dimension)(nil), // 13: dlnode.onnx.TensorShapeProto.Dimension
 }
 var file_onnxpb_proto_depIdxs = []int32{
-	6,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
-	4,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
-	5,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
-	7,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
-	9,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
-	10, // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
-	10, // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
-	8,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
-	9,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
+	5,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
+	3,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
+	4,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
+	6,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
+	8,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
+	9,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
+	9,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
+	7,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
+	8,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
 	0,  // 9: dlnode.onnx.AttributeProto.type:type_name -> dlnode.onnx.AttributeProto.AttributeType
-	5,  // 10: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
-	1,  // 11: dlnode.onnx.TensorProto.data_location:type_name -> dlnode.onnx.TensorProto.DataLocation
-	11, // 12: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
-	13, // 13: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
-	14, // 14: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
-	12, // 15: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	4,  // 10: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
+	10, // 11: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
+	12, // 12: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
+	13, // 13: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
+	11, // 14: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_onnxpb_proto_init() }
@@ -1304,16 +1164,12 @@ func file_onnxpb_proto_init() {
 		return
 	}
 	file_onnxpb_proto_msgTypes[5].OneofWrappers = []any{}
-	file_onnxpb_proto_msgTypes[11].OneofWrappers = []any{
-		(*TensorShapeProto_Dimension_DimValue)(nil),
-		(*TensorShapeProto_Dimension_DimParam)(nil),
-	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_onnxpb_proto_rawDesc), len(file_onnxpb_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      2,
 			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,

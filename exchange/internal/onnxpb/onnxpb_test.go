@@ -109,7 +109,7 @@ func TestLargeTensorsMayBeInExternalFiles(t *testing.T) {
 	files := fstest.MapFS{"model.data": {Data: []byte{9, 9, 9, 9, 0, 0, 0x80, 0x3f, 0, 0, 0, 0x40}}}
 	tensor := func(location, offset string, dims ...int64) *TensorProto {
 		return &TensorProto{
-			DataType: int32(TensorProto_FLOAT), Dims: dims, DataLocation: TensorProto_EXTERNAL,
+			DataType: int32(TensorProto_FLOAT), Dims: dims, DataLocation: 1,
 			ExternalData: []*StringStringEntryProto{{Key: "location", Value: location}, {Key: "offset", Value: offset}},
 		}
 	}

@@ -78,7 +78,7 @@ func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i in
 	}
 	have := 0
 	raw := t.RawData
-	if t.DataLocation == TensorProto_EXTERNAL {
+	if t.DataLocation != 0 {
 		if raw, err = t.external(files, int64(n)*int64(f.Size)); err != nil {
 			return f, 0, nil, err
 		}
