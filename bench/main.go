@@ -14,7 +14,6 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
 	"github.com/dlnode/dlnode/bench/lora"
 	"github.com/dlnode/dlnode/bench/memory"
@@ -32,8 +31,8 @@ type command interface {
 
 var commands = []command{
 	results.Command,
-	training.Command, training.Threads, lora.Command, memory.Command,
-	cluster.Command, cluster.Torch, cluster.Steps, cluster.TwoNodes, nodes.Command, nodes.Recovery, allreduce.Command,
+	training.Command, lora.Command, memory.Command,
+	cluster.Command, cluster.Torch, cluster.Steps, cluster.TwoNodes, nodes.Command, nodes.Recovery,
 	pretrained.Probabilities,
 }
 

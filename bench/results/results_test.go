@@ -49,7 +49,7 @@ func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // so no benchmark starts
 	page := filepath.Join(r.dir, "page.md")
-	if err := r.write(ctx, page, regexp.MustCompile("efficiency|threads")); err == nil || !strings.Contains(err.Error(), "table threads") {
+	if err := r.write(ctx, page, regexp.MustCompile("efficiency|recovery")); err == nil || !strings.Contains(err.Error(), "table recovery") {
 		t.Errorf("got %v, want the error of the table that is not stored", err)
 	}
 	const want = `above

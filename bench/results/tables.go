@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
 	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/bench/internal/table"
@@ -32,8 +31,6 @@ func (r *runner) tables() []pageTable {
 		firstTable(r, "one-process", training.Command, "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3"),
 		firstTable(r, "lora", lora.Command, "-python", r.python),
 		firstTable(r, "memory", memory.Command),
-		firstTable(r, "threads", training.Threads, "-rounds", "1", "-seconds", "3", "-rows", "1024|CNN|ResNet|character"),
-		firstTable(r, "all-reduce", allreduce.Command, "-python", r.python),
 		firstTable(r, "recovery", nodes.Recovery),
 	}
 }

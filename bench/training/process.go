@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,49 +24,34 @@ type entry struct {
 }
 
 // alternate runs turns with equal numbers of windows on the same CPUs, and returns their reports in the order of the entries. A process
-// stops itself before each window, with all of its threads, and the groups are resumed one after the other; the processes of a group train
-// at the same time. So the sides alternate within seconds, in which a shared machine keeps its speed.
-func alternate(ctx context.Context, env *harness.Env, cpus int, groups [][]entry) (reports []report, err error) {
+// stops itself before each window, with all of its threads, and the processes are resumed one after the other. So the sides alternate
+// within seconds, in which a shared machine keeps its speed.
+func alternate(ctx context.Context, env *harness.Env, cpus int, entries []entry) (reports []report, err error) {
 	var open harness.Closers
 	defer open.Close(&err)
-	processes := make([][]*process, len(groups))
-	for i, group := range groups {
-		for _, e := range group {
-			p, err := e.start(env, cpus)
-			if err != nil {
-				return nil, err
-			}
-			open, processes[i] = append(open, p), append(processes[i], p)
-			if err := p.await(ctx); err != nil { // so that no other process slows its start
-				return nil, err
-			}
+	var processes []*process
+	for _, e := range entries {
+		p, err := e.start(env, cpus)
+		if err != nil {
+			return nil, err
+		}
+		open, processes = append(open, p), append(processes, p)
+		if err := p.await(ctx); err != nil { // so that no other process slows its start
+			return nil, err
 		}
 	}
-	windows := groups[0][0].Windows
+	windows := entries[0].Windows
 	for range windows {
-		for _, group := range processes {
-			if err := trainWindow(ctx, group); err != nil {
+		for _, p := range processes {
+			if err := p.trainWindow(ctx); err != nil {
 				return nil, err
 			}
 		}
 	}
-	for _, p := range slices.Concat(processes...) {
+	for _, p := range processes {
 		reports = append(reports, p.report(ctx, windows))
 	}
 	return reports, ctx.Err()
-}
-
-// trainWindow lets processes train for a window. It passes over those that have ended, which their reports explain.
-func trainWindow(ctx context.Context, group []*process) (err error) {
-	for _, p := range group {
-		err = errors.Join(err, p.Signal(unix.SIGCONT))
-	}
-	for _, p := range group {
-		if err == nil {
-			err = p.await(ctx)
-		}
-	}
-	return err
 }
 
 // process is a turn that has started.
@@ -96,6 +80,14 @@ func (e entry) start(env *harness.Env, cpus int) (*process, error) {
 	c.Argv, c.Stdout = append([]string{"taskset", "-c", strings.Join(first, ",")}, c.Argv...), &p.out
 	p.Process, err = env.Start(c)
 	return p, err
+}
+
+// trainWindow lets the process train for a window. It passes over one that has ended, which its report explains.
+func (p *process) trainWindow(ctx context.Context) error {
+	if err := p.Signal(unix.SIGCONT); err != nil {
+		return err
+	}
+	return p.await(ctx)
 }
 
 // await returns when the process has stopped or ended. It kills the process if ctx ends before.

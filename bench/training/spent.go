@@ -3,8 +3,6 @@ package training
 import (
 	"errors"
 	"regexp"
-	"slices"
-	"strings"
 
 	"github.com/google/pprof/profile"
 )
@@ -82,20 +80,4 @@ func spent(p *profile.Profile, busy float64, threads int) (share [parts]float64,
 	}
 	share[waiting] += 1 - used
 	return share, nil
-}
-
-// serialShare returns which share of the work in a profile is in no loop that threads share. Waiting is no work.
-func serialShare(p *profile.Profile) float64 {
-	var serial, all float64
-	for _, s := range p.Sample {
-		stack, cpu := stackOf(s)
-		if partOf(stack) == waiting {
-			continue
-		}
-		all += cpu
-		if !slices.ContainsFunc(stack, func(f string) bool { return strings.HasSuffix(f, "/internal/compute/team.(*loop).work") }) {
-			serial += cpu
-		}
-	}
-	return serial / max(all, 1)
 }

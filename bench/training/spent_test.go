@@ -60,13 +60,6 @@ func TestSharesOfAStepAddUpToItsTime(t *testing.T) {
 	}
 }
 
-func TestSerialWorkIsOutsideOfLoopsAndNoWaiting(t *testing.T) {
-	p := profileOf(map[string]int64{module + "internal/compute/team.(*loop).work": 90, module + "optim.step": 10, "runtime.futex": 50})
-	if got := serialShare(p); !near(got, 0.1) {
-		t.Errorf("the serial share is %v, want 0.1", got)
-	}
-}
-
 func TestAProfileWithoutSamplesIsAnError(t *testing.T) {
 	if _, err := spent(new(profile.Profile), 1, 1); err == nil {
 		t.Error("no error")

@@ -24,7 +24,9 @@ var Command = harness.Command[Result]{
 	Name: "training", Summary: "training speed, memory and startup of one node beside PyTorch, JAX, Keras or another commit",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Result] {
 		c := &config{}
-		c.schedule.flags(flags)
+		c.rows = harness.Pattern(flags, "rows", "measure only the rows whose name, such as \"MNIST CNN, batch 128, 2 threads\", matches this `regexp`")
+		harness.Count(flags, &c.rounds, "rounds", 2, "`number` of turns of each side")
+		flags.Float64Var(&c.seconds, "seconds", 2, "measured `seconds` of a turn")
 		harness.List(flags, &c.threads, "threads", "1,2", "`numbers` of threads", harness.Positive)
 		flags.IntVar(&c.micro, "microbatch", 0, "dlnode's microbatch (default batch/threads)")
 		harness.List(flags, &c.pythons, "python", "", "`interpreters` with torch", harness.Word)
@@ -38,24 +40,11 @@ var Command = harness.Command[Result]{
 	},
 }
 
-// schedule says which rows are measured, and for how long.
-type schedule struct {
-	rows    *regexp.Regexp
-	rounds  int
-	seconds float64
-}
-
-func (s *schedule) flags(flags *flag.FlagSet) {
-	s.rows = harness.Pattern(flags, "rows", "measure only the rows whose name, such as \"MNIST CNN, batch 128, 2 threads\", matches this `regexp`")
-	harness.Count(flags, &s.rounds, "rounds", 2, "`number` of turns of each side")
-	flags.Float64Var(&s.seconds, "seconds", 2, "measured `seconds` of a turn")
-}
-
-var errNoRows = errors.New("-rows matches no row; see -help")
-
 // config holds the flags of Command.
 type config struct {
-	schedule
+	rows                 *regexp.Regexp
+	rounds               int
+	seconds              float64
 	threads              []int
 	micro                int
 	pythons, switches    []string
@@ -85,7 +74,7 @@ func (c *config) measure(ctx context.Context, env *harness.Env) (rows Result, er
 		}
 	}
 	if len(rows) == 0 {
-		return nil, errNoRows
+		return nil, errors.New("-rows matches no row; see -help")
 	}
 	return rows, nil
 }
@@ -117,23 +106,23 @@ func (c *config) sides(n *net) []*Side {
 
 // round runs a turn of each side. A compiled network has one turn only, since its start takes longest.
 func (c *config) round(ctx context.Context, env *harness.Env, r *Row, t turn, round int) error {
-	var groups [][]entry
+	var entries []entry
 	for i, s := range r.Sides {
 		e := entry{s, t}
 		if i == 0 && round == 0 && c.profiles != "" {
 			e.Profile = filepath.Join(c.profiles, fmt.Sprintf("%s-%d-%d.pprof", t.Net, t.Batch, t.Threads))
 		}
 		if !s.absent && (!s.compile || round == 0) {
-			groups = append(groups, []entry{e})
+			entries = append(entries, e)
 		}
 	}
-	reports, err := alternate(ctx, env, t.Threads, groups)
+	reports, err := alternate(ctx, env, t.Threads, entries)
 	if err != nil {
 		return err
 	}
 	ours := reports[0]
 	for i, got := range reports {
-		s := groups[i][0].side
+		s := entries[i].side
 		switch {
 		case got.err != nil && s.compile: // not every network can be compiled everywhere
 			s.Failure = got.err.Error()

@@ -10,18 +10,18 @@ import (
 )
 
 // scripted returns a turn of three windows, which a shell script runs in the directory of env.
-func scripted(t *testing.T, env *harness.Env, name, script string) []entry {
+func scripted(t *testing.T, env *harness.Env, name, script string) entry {
 	t.Helper()
 	if err := os.WriteFile(env.Path(name), []byte("#!/bin/sh\ncd \"$TMPDIR\"\n"+script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	return []entry{{&Side{Name: name, program: env.Path(name)}, turn{Threads: 1, Windows: 3}}}
+	return entry{&Side{Name: name, program: env.Path(name)}, turn{Threads: 1, Windows: 3}}
 }
 
 func TestSidesAlternateOnTheirCPUsAndOutliveOneThatFails(t *testing.T) {
 	env := &harness.Env{Dir: t.TempDir()}
 	const good = `for w in 1 2 3; do kill -STOP $$; printf "${0##*/}$w " >> order; done; echo "{\"rates\": [1, 2, 3], \"busy\": $(nproc)}"`
-	reports, err := alternate(t.Context(), env, 1, [][]entry{
+	reports, err := alternate(t.Context(), env, 1, []entry{
 		scripted(t, env, "a", good), scripted(t, env, "bad", "kill -STOP $$; echo out of memory >&2; exit 1"), scripted(t, env, "b", good),
 	})
 	if err != nil {

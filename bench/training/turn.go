@@ -49,8 +49,7 @@ type report struct {
 	Busy    float64   `json:"busy"`  // CPUs used, mean over the windows
 	Peak    int64     `json:"peak"`  // largest resident memory, in bytes
 
-	Spent  [parts]float64 `json:"spent"`  // shares of the threads' time in the windows, of dlnode alone
-	Serial float64        `json:"serial"` // share of the work that is in no loop which threads share, of dlnode alone
+	Spent [parts]float64 `json:"spent"` // shares of the threads' time in the windows, of dlnode alone
 
 	err error // why the process has printed no report
 }

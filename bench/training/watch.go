@@ -105,7 +105,6 @@ func (w *watch) account() error {
 	if err != nil {
 		return fmt.Errorf("reading the CPU profile: %w", err)
 	}
-	w.report.Serial = serialShare(p)
 	w.report.Spent, err = spent(p, w.report.Busy, w.turn.Threads)
 	return err
 }

@@ -64,12 +64,3 @@ func Percent(share float64) string { return Fixed(100*share, 0) + " %" }
 
 // Bold marks the figure that a row is about.
 func Bold(cell string) string { return "**" + cell + "**" }
-
-// Ratios divides each value of a by the value of b that was measured next to it, and formats the median and the range.
-func Ratios(a, b []float64) string {
-	var all []float64
-	for i := range a {
-		all = append(all, a[i]/b[i])
-	}
-	return fmt.Sprintf("**%.2f** (%.2f–%.2f)", rig.Median(all), slices.Min(all), slices.Max(all))
-}
