@@ -32,7 +32,7 @@ type command interface {
 var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command,
-	cluster.Command, cluster.Torch, cluster.Steps, cluster.TwoNodes, nodes.Command, nodes.Recovery,
+	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery,
 	pretrained.Probabilities,
 }
 

@@ -150,6 +150,6 @@ func (c *comparer) free(ctx context.Context) error {
 		return err
 	}
 	c.note("Cluster: %v.", chosen)
-	c.result.Step.Cluster = chosen.Step
+	c.result.Step.Cluster, c.result.Choice = chosen.Step, &chosen
 	return nil
 }

@@ -18,6 +18,7 @@ type Comparison struct {
 	Runs                []Run // one for each number of -steps
 	Whole               bool  // the cluster's times in Runs are measured, not computed
 	Epochs              []Epoch
+	Choice              *Choice // nil unless nodes may go on standby
 }
 
 // Times says how long something takes on one machine and on the cluster.

@@ -26,7 +26,7 @@ func (r *runner) tables() []pageTable {
 		{"time-to-score", r.timeToScore},
 		{"peer-steps", r.peerSteps},
 		{"efficiency", r.efficiency},
-		firstTable(r, "two-nodes", cluster.TwoNodes, "-links", "100mbit"),
+		{"two-nodes", r.twoNodes},
 		firstTable(r, "many-nodes", nodes.Command),
 		firstTable(r, "one-process", training.Command, "-python", r.python, "-jax", r.python, "-beside", "fit", "-rounds", "1", "-seconds", "3"),
 		firstTable(r, "lora", lora.Command, "-python", r.python),
@@ -131,6 +131,30 @@ func (r *runner) efficiency(ctx context.Context) (*table.Table, error) {
 				t.Extend(table.Millis(c.LocalStep, 1))
 			}
 			t.Extend(table.Millis(c.RoundEnd, 1), table.Bold(table.Percent(c.Efficiency(c.Runs[1].Training))))
+		}
+	}
+	return t, nil
+}
+
+// twoNodes has the speedup of two unscaled nodes over one, with sync and without it, for the networks in cluster/nets.
+func (r *runner) twoNodes(ctx context.Context) (*table.Table, error) {
+	t := table.New("link, mode", "MLP", "wide MLP", "MNIST CNN", "LSTM", "character model")
+	for _, mode := range []struct{ name, flag, value string }{
+		{"sync", "-set", "sync: {virtual_workers: 2, local_steps: 50}"},
+		{"standby", "-mode", "standby"},
+	} {
+		t.Add("100 Mbit/s, " + mode.name)
+		for _, net := range []string{"mlp", "widemlp", "mnistcnn", "lstm", "characters"} {
+			c, err := measure(ctx, r, net+"-"+mode.name, cluster.Command, "-machines", "2", "-unscaled", "-link", "100mbit", "-latency", "0",
+				"-set", "batch: {global: 128, microbatch: 64}", mode.flag, mode.value, "cluster/nets/"+net+".yaml")
+			if err != nil {
+				return nil, err
+			}
+			cell := table.Fixed(c.Step.Speedup(), 2)
+			if c.Choice != nil {
+				cell += fmt.Sprintf(" (%v)", c.Choice)
+			}
+			t.Extend(cell)
 		}
 	}
 	return t, nil
