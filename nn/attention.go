@@ -145,8 +145,12 @@ func (a attention) bound(mem *arena, maxBatch int) attentionOp {
 
 func (a *attention) bindTo(mem *arena, maxBatch int) {
 	mem.output(maxBatch * a.queries.steps * a.width())
-	a.stats = mem.take(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats)
-	mem.share(a.Room(a.keys.steps))
+	a.stats = mem.take(mem.fill.of(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats))
+	if keys := a.keys.steps; a.keys.slot >= 0 && mem.tokens > 0 {
+		mem.share(a.Room(min(keys, mem.tokens)))
+	} else {
+		mem.share(a.Room(keys))
+	}
 	if a.drop.width > 0 {
 		a.drop.streams = mem.streams(maxBatch)
 	}

@@ -53,7 +53,8 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	b.seal()
 	b.m.output, b.m.recompute = b.width, true // without a backward pass, this only makes the blocks share their memory
 	b.measure()
-	return &Decoder{w: b.m.NewWorkspace(batch * min(input[0], DecoderSteps)), sequences: batch, steps: input[0]}, nil
+	rows := batch * min(input[0], DecoderSteps) // all are reserved now: a workspace that grows would lose the KV cache
+	return &Decoder{w: b.m.newWorkspace(rows, false, nil).reserve(rows), sequences: batch, steps: input[0]}, nil
 }
 
 // Next appends one timestep, x [batch, features], to each sequence and returns the model's output for it. The result is valid

@@ -25,6 +25,7 @@ func (w *Workspace) shareGradients(mem *arena) {
 		stages []int // in the order of backward
 	}
 	var pieces []*piece
+	size := func(i int) int { return w.fillOf(w.m.stages[i], mem.tokens).of(w.maxBatch * w.m.stages[i].width) }
 	for _, i := range order {
 		at := slices.IndexFunc(pieces, func(p *piece) bool { return p.stages[len(p.stages)-1] > consumer[i] })
 		if at < 0 {
@@ -32,13 +33,13 @@ func (w *Workspace) shareGradients(mem *arena) {
 			pieces = append(pieces, new(piece))
 		}
 		p := pieces[at]
-		p.size, p.stages = max(p.size, w.maxBatch*w.m.stages[i].width), append(p.stages, i)
+		p.size, p.stages = max(p.size, size(i)), append(p.stages, i)
 	}
 	for _, p := range pieces {
 		memory := mem.take(p.size)
 		for _, i := range p.stages {
 			if memory != nil {
-				w.stages[i].grad = memory[:w.maxBatch*w.m.stages[i].width]
+				w.stages[i].grad = memory[:size(i)]
 			}
 		}
 	}

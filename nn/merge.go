@@ -59,7 +59,7 @@ func mismatch(a, b []int, want string) error {
 
 func (c concatenation) bind(mem *arena, maxBatch int) mergeOp {
 	mem.output(maxBatch * c.rows * c.total)
-	c.part = mem.take(maxBatch * c.rows * slices.Max(c.widths))
+	c.part = mem.take(mem.fill.of(maxBatch * c.rows * slices.Max(c.widths)))
 	return &c
 }
 
@@ -258,11 +258,11 @@ func combined(how combine, shapes [][]int, padded []timeAxis) (merger, []int, er
 
 func (e elementwise) bind(mem *arena, maxBatch int) mergeOp {
 	mem.output(maxBatch * e.width)
-	mem.share(e.borrow(nil, maxBatch))
+	mem.share(e.borrow(nil, mem.fill.of(maxBatch*e.width)))
 	return &e
 }
 
-// borrow takes the scratch buffers for n samples from the shared scratch memory, if there is any, and returns their total size.
+// borrow takes the scratch buffers, of n floats each, from the shared scratch memory, if there is any, and returns their total size.
 func (e *elementwise) borrow(work []float32, n int) (used int) {
 	for _, b := range []struct {
 		to    *[]float32
@@ -276,9 +276,9 @@ func (e *elementwise) borrow(work []float32, n int) (used int) {
 			continue
 		}
 		if work != nil {
-			*b.to = work[used:][:n*e.width]
+			*b.to = work[used:][:n]
 		}
-		used += lines(n * e.width)
+		used += lines(n)
 	}
 	return used
 }
@@ -290,7 +290,7 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	}
 	y := w.output(size)
 	e.y = y
-	e.borrow(w.work, w.n)
+	e.borrow(w.work, size)
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {
 		switch x := e.operand(w, sources, i+1); e.how {
@@ -318,7 +318,7 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 }
 
 func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
-	e.borrow(w.work, w.n)
+	e.borrow(w.work, len(dy))
 	if e.how == averaging {
 		kernel.Scale(dy, dy, 1/float32(len(sources)))
 	}

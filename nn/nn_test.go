@@ -362,7 +362,7 @@ func TestDropoutMasksDependOnSeedStepSampleAndLayer(t *testing.T) {
 		d := p.bind(&arena{buf: make([]float32, mem.used)}, 1).(*dropout)
 		x := make([]float32, width)
 		fill(x, 1)
-		return d.forward(&Workspace{n: 1, train: true, key: key, ids: []uint64{id}}, x)
+		return d.forward(&Workspace{n: 1, train: true, key: key, ids: []uint64{id}, kept: make(outputStore, 0, width)}, x)
 	}
 	base := mask(1, Key{1, 1}, 1)
 	if !sameBits(base, mask(1, Key{1, 1}, 1)) {

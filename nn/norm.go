@@ -166,7 +166,7 @@ type layerNorm struct {
 
 func (l layerNorm) bind(mem *arena, maxBatch int) op {
 	mem.output(maxBatch * l.width)
-	rows := maxBatch * (l.width / l.c)
+	rows := mem.fill.of(maxBatch * (l.width / l.c))
 	l.at, l.inv = mem.wider(rows), mem.wider(rows)
 	l.sum, l.factors = mem.wider(2*l.c), mem.wider(2*l.c)
 	return &l

@@ -20,35 +20,17 @@ func (w *Workspace) output(n int) []float32 {
 	return w.kept.take(n)
 }
 
-// outputStore hands out buffers that all stay valid until it is reset. It grows in chunks, as far as the largest batch needs.
-type outputStore struct {
-	chunks [][]float32 // the length of each is the part in use
-	left   int         // floats that are reserved for a full batch, and not allocated yet
-}
+// outputStore hands out buffers that all stay valid until it is reset. Its length is the part in use.
+type outputStore []float32
 
 // take returns n floats that begin at a cache line.
 func (s *outputStore) take(n int) []float32 {
-	const leastChunk, buffersPerChunk = 8 << 20, 4
-	size := lines(n)
-	for i, c := range s.chunks {
-		if lo := len(c); lo+size <= cap(c) {
-			s.chunks[i] = c[:lo+size]
-			return c[lo : lo+n : lo+n]
-		}
-	}
-	s.grow(max(size, min(s.left, max(leastChunk, buffersPerChunk*size))))
-	return s.take(n)
+	lo := len(*s)
+	*s = (*s)[:lo+lines(n)]
+	return (*s)[lo : lo+n : lo+n]
 }
 
-func (s *outputStore) grow(n int) {
-	s.chunks, s.left = append(s.chunks, pages.Float32s(n)[:0]), s.left-n
-}
-
-func (s *outputStore) reset() {
-	for i, c := range s.chunks {
-		s.chunks[i] = c[:0]
-	}
-}
+func (s *outputStore) reset() { *s = (*s)[:0] }
 
 // outputPool holds the output buffers of an inference workspace. A buffer is reused as soon as its contents are dead, so a few are
 // enough, and they stay in the cache.

@@ -69,25 +69,41 @@ type packing struct {
 // firstUnit divides the first stored timestep, so that dropout begins at a block of four random numbers.
 const firstUnit = 4
 
-// bind returns the packing of a workspace, which may return outputs.
-func (m maskPlan) bind(mem *arena, maxBatch int, returns bool) packing {
-	if m.returned && returns {
+// in returns the plan for a workspace. One that returns outputs needs all their timesteps.
+func (m maskPlan) in(w *Workspace) maskPlan {
+	if m.returned && w.blocked == nil {
 		m.read = interval{0, m.steps}
 	}
+	return m
+}
+
+func (m maskPlan) bind(mem *arena, maxBatch int) packing {
 	return packing{m, mem.take(maxBatch * m.steps), mem.ints(maxBatch), mem.ints(maxBatch + 1)}
+}
+
+// storedOf returns the timesteps that are stored of a sample with the given token ids.
+func (m maskPlan) storedOf(ids []float32, padding float32) interval {
+	stored := m.read
+	for t, id := range ids {
+		if id != padding {
+			stored = stored.cover(interval{t, t + 1})
+		}
+	}
+	stored.lo -= stored.lo % firstUnit
+	return interval{stored.lo, max(stored.lo+1, stored.hi)}
 }
 
 // set computes the mask and the layout for token ids [n, steps].
 func (m *packing) set(ids []float32, padding float32) {
 	for i := range len(ids) / m.steps {
-		stored, mask := m.read, m.of(i)
-		for t, id := range row(ids, i, m.steps) {
+		sample, mask := row(ids, i, m.steps), m.of(i)
+		for t, id := range sample {
 			if mask[t] = 0; id != padding {
-				mask[t], stored = 1, stored.cover(interval{t, t + 1})
+				mask[t] = 1
 			}
 		}
-		m.first[i] = stored.lo - stored.lo%firstUnit
-		m.start[i+1] = m.start[i] + max(1, stored.hi-m.first[i])
+		stored := m.storedOf(sample, padding)
+		m.first[i], m.start[i+1] = stored.lo, m.start[i]+stored.len()
 	}
 }
 

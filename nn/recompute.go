@@ -10,14 +10,15 @@ import "slices"
 //	              └─────────────┘  └─────────────┘
 //	segments   1  │ 2  3  4        │ never recomputed: the stages that the losses read
 //
-// A forward pass is a pure function, and its random numbers are keyed by place. So the second one gives the same bits.
+// A forward pass is a pure function, and its random numbers are keyed by place. So the second one gives the same bits, and each batch
+// can recompute just as many segments as its memory requires.
 
 // segments returns the segments of a model. Later stages take no output of a segment but that of its last stage.
 func (m *Model) segments() (all []interval) {
 	last := m.lastConsumers()
 	lo := slices.IndexFunc(m.stages, func(s *stage) bool { return len(s.from) > 0 })
 	open := 0 // the last consumer of the segment's input, and of its outputs so far
-	for i := lo; last[i] < len(m.stages); i++ {
+	for i := lo; i >= 0 && last[i] < len(m.stages); i++ {
 		if i == lo {
 			open = last[m.stages[i].from[0]]
 		}
@@ -29,16 +30,58 @@ func (m *Model) segments() (all []interval) {
 	return all
 }
 
-// useSegments makes the workspace recompute activations. It reserves transient memory for the largest segment, in place of kept memory
-// for all of them.
-func (w *Workspace) useSegments() {
-	for _, segment := range w.m.segments() {
-		size := 0
-		for _, s := range w.stages[segment.lo:segment.hi] {
-			s.segment, size = segment, size+s.outputs
+// outputFloats returns the memory of the outputs for some tokens, if the first n segments are recomputed. These share the transient memory
+// of the largest.
+func (w *Workspace) outputFloats(tokens, n int) (kept, transient int) {
+	if w.predicts {
+		return 0, 0
+	}
+	ofStages := func(stages []*stageOp) (size int) {
+		for _, s := range stages {
+			slack := lines(1) * (len(s.chain.ops) + 1) // each output begins at a cache line
+			size += min(s.outputs, lines(w.fillOf(s.stage, tokens).of(s.outputs))+slack)
 		}
-		w.transient.left = max(w.transient.left, size)
-		w.kept.left += lines(w.maxBatch*w.stages[segment.hi-1].width) - size
+		return size
+	}
+	kept = ofStages(w.stages)
+	for _, segment := range w.segments[:n] {
+		size, end := ofStages(w.stages[segment.lo:segment.hi]), w.m.stages[segment.hi-1]
+		kept, transient = kept-size+lines(w.fillOf(end, tokens).of(w.maxBatch*end.width)), max(transient, size)
+	}
+	return kept, transient
+}
+
+// leastRecomputed returns the number of segments that are recomputed regardless of memory.
+func (w *Workspace) leastRecomputed() int {
+	if w.m.recompute {
+		return len(w.segments)
+	}
+	return 0
+}
+
+// outputRange returns the least and the most floats that the outputs of some tokens can use.
+func (w *Workspace) outputRange(tokens int) (least, most int) {
+	kept, transient := w.outputFloats(tokens, w.leastRecomputed())
+	most = kept + transient
+	kept, transient = w.outputFloats(tokens, len(w.segments))
+	return min(most, kept+transient), most
+}
+
+// divideStore prepares the outputs of a batch, and chooses the fewest segments to recompute with which they fit.
+func (w *Workspace) divideStore(tokens int) {
+	n := w.leastRecomputed()
+	kept, transient := w.outputFloats(tokens, n)
+	for kept+transient > len(w.store) {
+		n++
+		kept, transient = w.outputFloats(tokens, n)
+	}
+	w.kept, w.transient = w.store[:0:kept], w.store[kept:kept:kept+transient]
+	for k, segment := range w.segments {
+		for _, s := range w.stages[segment.lo:segment.hi] {
+			if s.segment = (interval{}); k < n && !w.predicts {
+				s.segment = segment
+			}
+		}
 	}
 }
 

@@ -51,12 +51,7 @@ func unevenBatch(vocabulary, steps int, lengths ...int) *Batch {
 }
 
 // used returns the floats of the outputs that a workspace holds.
-func used(w *Workspace) (n int) {
-	for _, c := range slices.Concat(w.kept.chunks, w.transient.chunks) {
-		n += len(c)
-	}
-	return n
-}
+func used(w *Workspace) int { return len(w.kept) + len(w.transient) }
 
 func TestRecomputationSavesMemoryAndChangesNoBit(t *testing.T) {
 	const vocabulary, steps = 30, 20
@@ -83,19 +78,49 @@ func TestRecomputationSavesMemoryAndChangesNoBit(t *testing.T) {
 	}
 }
 
-func TestActivationMemoryFollowsTheTokensOfABatch(t *testing.T) {
+func TestMemoryFollowsTheTokensOfABatch(t *testing.T) {
 	const vocabulary = 30
 	var floats []int
-	for _, steps := range []int{16, 4096} {
-		spec := Spec{Layers: llamaLike(vocabulary, 16, 48, 4, 2, 12, 0), Loss: sparseCE, Padded: true}
+	for _, steps := range []int{128, 1024} {
+		spec := Spec{Layers: llamaLike(vocabulary, 32, 96, 4, 2, 12, 0), Loss: sparseCE, Padded: true, Lora: &Lora{Rank: 4}}
 		m := mustBuild(t, spec, []int{steps}, Target{Len: steps, Classes: vocabulary, Sequence: true})
 		w := m.NewLossWorkspace(2)
-		w.Forward(someFloats(1, m.NumParams()), unevenBatch(vocabulary, steps, 9, 16), Key{}, true)
-		if floats = append(floats, used(w)); len(w.kept.chunks) != 1 || cap(w.kept.chunks[0]) > 8<<20 {
-			t.Errorf("%d timesteps: %d chunks, the first of %d floats", steps, len(w.kept.chunks), cap(w.kept.chunks[0]))
+		w.Forward(someFloats(1, m.NumParams()), unevenBatch(vocabulary, steps, 60, 50), Key{}, true)
+		if _, most := m.WorkspaceBytes(2, 60); 4*len(w.memory) > most {
+			t.Errorf("%d timesteps: %d floats are allocated, but the estimate is %d bytes", steps, len(w.memory), most)
 		}
+		floats = append(floats, len(w.memory))
 	}
-	if floats[0] != floats[1] {
-		t.Errorf("the activations of 25 tokens take %d floats if padded to 16, and %d if padded to 4096", floats[0], floats[1])
+	if 10*floats[1] > 11*floats[0] {
+		t.Errorf("110 tokens take %d floats if padded to 128, and %d if padded to 1024", floats[0], floats[1])
+	}
+}
+
+func TestALimitOfMemoryChangesNoBit(t *testing.T) {
+	const vocabulary, steps, length = 300, 200, 160
+	spec := Spec{Layers: llamaLike(vocabulary, 8, 24, 2, 1, 4, 0.2), Loss: sparseCE, Padded: true}
+	m := mustBuild(t, spec, []int{steps}, Target{Len: steps, Classes: vocabulary, Sequence: true})
+	least, most := m.WorkspaceBytes(2, length)
+	var want []float32
+	for _, c := range []struct {
+		limit, lossRows int
+		recomputed      []int // segments, for a long batch and a short one
+	}{{most, 256, []int{0, 0}}, {most - 4, 256, []int{3, 0}}, {least, 64, []int{8, 0}}} {
+		w, params, grads := m.NewLimitedWorkspace(2, length, c.limit), someFloats(1, m.NumParams()), make([]float32, m.NumParams())
+		var got []float32
+		var recomputed []int
+		for _, lengths := range [][]int{{length, length}, {9, 30}} {
+			w.Forward(params, unevenBatch(vocabulary, steps, lengths...), Key{Seed: 1}, true)
+			w.Backward(params, grads, nil)
+			got = append(append(got, grads...), float32(w.Losses()[1]))
+			kept := slices.IndexFunc(w.segments, func(s interval) bool { return w.stages[s.lo].segment.len() == 0 })
+			recomputed = append(recomputed, (kept+len(w.segments)+1)%(len(w.segments)+1))
+		}
+		if want == nil {
+			want = got
+		}
+		if !sameBits(got, want) || 4*len(w.memory) > c.limit || w.lossRows != c.lossRows || !slices.Equal(recomputed, c.recomputed) {
+			t.Errorf("limit %d: same bits %t, %d bytes, blocks of %d rows, %v segments recomputed", c.limit, sameBits(got, want), 4*len(w.memory), w.lossRows, recomputed)
+		}
 	}
 }

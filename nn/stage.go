@@ -56,12 +56,12 @@ type stageOp struct {
 	merger  mergeOp
 	chain   *chainOp
 	sources []*stageOp
-	outputs int      // floats that its operations have reserved with arena.output
-	segment interval // the stages that are recomputed with it; empty if it is not recomputed
+	outputs int      // floats that its operations have reserved with arena.output, for a full batch
+	segment interval // the stages that are recomputed with it in this batch; empty if it is not recomputed
 
 	y      []float32 // [n, width], what the last forward returned
 	buffer []float32 // for y, if it is a part of the samples
-	grad   []float32 // [maxBatch·width], the gradient of y accumulated so far: see shareGradients
+	grad   []float32 // the gradient of y accumulated so far: see shareGradients
 	given  bool      // grad holds at least one contribution
 }
 

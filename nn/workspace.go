@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -48,7 +49,6 @@ type Workspace struct {
 	last     int          // its length
 	losses   []float64    // [maxBatch]
 	values   []float64    // [metrics, maxBatch], of means
-	bytes    int
 	scratch  kernel.Scratch
 	work     []float32 // scratch memory of an op during a call
 	band     []float32 // of the gradient of a dense layer; grows on first use
@@ -56,11 +56,20 @@ type Workspace struct {
 	written  []bool    // which embedding tables already have a gradient: see tiedProjection
 	masks    []packing
 
+	// See capacity.go.
+	memory     []float32
+	capacity   int // tokens
+	lossRows   int // of a block of the blockedLoss
+	maxBytes   int
+	scoreBytes int // of losses, values and tallies, which are outside memory
+
 	// The outputs of operations: see output_memory.go.
 	predicts        bool // an inference workspace, which has only the pool
 	pool            outputPool
+	store           []float32 // the end of memory, which each batch divides into kept and transient
 	kept, transient outputStore
-	inSegment       bool // the current stage is recomputed, so its outputs are transient
+	segments        []interval // of the model; a batch recomputes the first few
+	inSegment       bool       // the current stage is recomputed, so its outputs are transient
 
 	// Of the current batch; params, grads and ready only during a call.
 	n             int
@@ -92,6 +101,10 @@ type arena struct {
 
 	pooled  bool // outputs get their memory from the outputPool
 	outputs int  // floats that the outputs of a full batch need
+
+	tokens   int      // the capacity of the workspace
+	lossRows int      // the most rows of a loss block
+	fill     fraction // of a full batch, for the buffers of the current stage that have a part for each stored row
 }
 
 // share reserves n floats of Workspace.work, which all ops use in turn.
@@ -132,81 +145,59 @@ func (a *arena) take(n int) []float32 {
 func (a *arena) output(n int) { a.outputs += lines(n) }
 
 // NewWorkspace allocates a workspace for batches of up to maxBatch samples.
-func (m *Model) NewWorkspace(maxBatch int) *Workspace { return m.newWorkspace(maxBatch, false, nil) }
+func (m *Model) NewWorkspace(maxBatch int) *Workspace {
+	return m.newWorkspace(maxBatch, false, nil).reserve(1)
+}
 
 // NewLossWorkspace returns a workspace for batches with labels whose outputs are not needed. The result of its Forward is undefined, and in
 // training its losses and metrics are valid only after Backward. For a model with a label for each timestep, it computes nothing for
 // padding, and holds the logits of only a few timesteps at a time.
 func (m *Model) NewLossWorkspace(maxBatch int) *Workspace {
-	return m.newWorkspace(maxBatch, false, blockedLossOf(m))
+	return m.newWorkspace(maxBatch, false, blockedLossOf(m)).reserve(1)
 }
 
 // NewPredictionWorkspace returns a workspace for inference. It does not support Backward, and needs much less memory.
 func (m *Model) NewPredictionWorkspace(maxBatch int) *Workspace {
-	return m.newWorkspace(maxBatch, true, nil)
+	return m.newWorkspace(maxBatch, true, nil).reserve(1)
 }
 
+// newWorkspace returns a workspace that has no capacity yet.
 func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) *Workspace {
 	if maxBatch < 1 {
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
 	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
-	mem := arena{pooled: predicts}
-	w.bind(&mem)
-	mem = arena{buf: pages.Float32s(mem.used), pooled: predicts}
-	w.bind(&mem)
-	w.reserveOutputs(mem.outputs)
-	for _, h := range m.heads {
-		if blocked != nil {
-			break
-		}
-		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
+	if w.maxBytes, w.segments = math.MaxInt, m.segments(); predicts {
+		w.pool.last = m.lastConsumers()
 	}
 	w.values = make([]float64, maxBatch*len(m.metrics))
-	w.bytes += 4*len(mem.buf) + 8*(mem.wide+len(w.losses)+len(w.values))
+	w.scoreBytes = 8 * (len(w.losses) + len(w.values))
 	w.tallies = make([]*tally, len(m.metrics))
 	for i, metric := range m.metrics {
 		if !metric.Mean {
 			w.tallies[i] = newTally(metric.Width, min(metric.Width, metric.head.steps*metric.counter.maxMarks(metric.head.units)), maxBatch)
-			w.bytes += w.tallies[i].bytes()
+			w.scoreBytes += w.tallies[i].bytes()
 		}
 	}
 	return w
 }
 
-// reserveOutputs prepares the memory of the outputs, which need n floats for a full batch. It is allocated now, unless its size
-// depends on the padding in a batch.
-func (w *Workspace) reserveOutputs(n int) {
-	if w.predicts {
-		w.pool.last = w.m.lastConsumers()
-		return
-	}
-	if w.kept.left = n; w.m.recompute {
-		w.useSegments()
-	}
-	w.bytes = 4 * (w.kept.left + w.transient.left)
-	if len(w.masks) == 0 {
-		w.kept.grow(w.kept.left)
-		w.transient.grow(w.transient.left)
-	}
-}
-
 // bind gives every op its buffers, and reserves space for two gradients at a time.
 func (w *Workspace) bind(mem *arena) {
 	w.masks = nil
-	widest := w.m.widest
+	widest := w.maxBatch * w.m.widest
 	for _, m := range w.m.masks {
-		w.masks = append(w.masks, m.bind(mem, w.maxBatch, w.blocked == nil))
+		w.masks = append(w.masks, m.in(w).bind(mem, w.maxBatch))
 	}
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
 		end := len(s.chain.plans)
-		if w.blocked != nil && i == w.blocked.stage {
+		if mem.fill = w.fillOf(s, mem.tokens); w.blocked != nil && i == w.blocked.stage {
 			end -= blockedOps
 			w.blocked.bind(mem, w.maxBatch)
-			widest = max(widest, w.blocked.steps*w.blocked.in)
+			widest = max(widest, mem.fill.of(w.maxBatch*w.blocked.steps*w.blocked.in))
 		}
-		widest = max(widest, s.chain.widest(end))
+		widest = max(widest, mem.fill.of(w.maxBatch*s.chain.widest(end)))
 		w.stages[i] = s.bindTo(mem, w.maxBatch, beforeMerge, end)
 		for _, from := range s.from {
 			w.stages[i].sources = append(w.stages[i].sources, w.stages[from])
@@ -226,14 +217,10 @@ func (w *Workspace) bind(mem *arena) {
 		w.joined = mem.take(w.maxBatch * w.m.output)
 	}
 	if !mem.pooled {
-		w.grad = mem.take(w.maxBatch*widest + 15)
+		w.grad = mem.take(widest + 15)
 	}
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
 }
-
-// Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
-// the packing and band buffers and the outputs of an inference workspace, which are allocated on first use.
-func (w *Workspace) Bytes() int { return w.bytes }
 
 // Forward computes the model's output for a batch, [N, OutputLen]. As with Keras' predict, outputs of softmax and sigmoid are
 // probabilities. If the batch has labels, Forward also computes losses and metrics. If train is set, layers such as dropout run in
@@ -274,7 +261,11 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: training requires sample IDs")
 	}
 	w.labels, w.x = w.m.TargetLen(), b.X
-	w.kept.reset()
+	tokens := w.tokensIn(b)
+	if tokens > w.capacity {
+		w.reserve(tokens)
+	}
+	w.divideStore(tokens)
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
 	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
 }

@@ -1,0 +1,119 @@
+package nn
+
+import (
+	"math"
+
+	"github.com/dlnode/dlnode/internal/compute/pages"
+)
+
+// A workspace has one allocation, for a capacity in tokens: the rows that a mask of a batch may store (packing.go). Buffers of masked
+// values are in proportion to it, and a batch with more tokens makes the workspace allocate again.
+//
+//	│ buffers of the operations, gradients, loss block │ kept outputs ─►│ transient outputs ─►│ unused by this batch │
+//
+// If a limit leaves too little room for the outputs of a batch, as many segments as necessary are recomputed (recompute.go). Neither the
+// capacity nor the limit changes a bit of a result.
+
+// rowUnit divides every capacity below that of a full batch, and the rows of every loss block but the last.
+const rowUnit = 64
+
+// NewLimitedWorkspace is like [Model.NewLossWorkspace], for samples that have only padding after their first length timesteps. It uses
+// at most maxBytes, unless [Model.WorkspaceBytes] says that it needs more, and recomputes activations if those of a batch don't fit.
+func (m *Model) NewLimitedWorkspace(maxBatch, length, maxBytes int) *Workspace {
+	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
+	w.maxBytes = maxBytes
+	return w.reserve(w.tokensOf(length))
+}
+
+// WorkspaceBytes returns the least memory that [Model.NewLimitedWorkspace] needs, and the most that it can use.
+func (m *Model) WorkspaceBytes(maxBatch, length int) (least, most int) {
+	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
+	tokens := w.tokensOf(length)
+	_, least, _ = w.measure(tokens, rowUnit)
+	_, _, most = w.measure(tokens, lossRows)
+	return least, most
+}
+
+// Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
+// the packing and band buffers and the outputs of an inference workspace, which are allocated on first use.
+func (w *Workspace) Bytes() int {
+	blank := w.m.newWorkspace(w.maxBatch, w.predicts, nil)
+	if w.blocked != nil {
+		blank.blocked = blockedLossOf(w.m)
+	}
+	_, least, most := blank.measure(blank.tokensOf(math.MaxInt), w.lossRows)
+	return min(most, max(least, w.maxBytes))
+}
+
+// tokensOf returns the capacity for batches of samples whose tokens are among their first length timesteps.
+func (w *Workspace) tokensOf(length int) (tokens int) {
+	for _, m := range w.m.masks {
+		tokens = max(tokens, w.maxBatch*min(m.steps, max(length, m.in(w).read.hi)))
+	}
+	return tokens
+}
+
+// tokensIn returns the capacity that a batch needs.
+func (w *Workspace) tokensIn(b *Batch) (tokens int) {
+	slot := 0
+	for _, v := range w.m.vocabularies {
+		if !v.masked {
+			continue
+		}
+		rows := 0
+		for i := range b.N {
+			rows += w.masks[slot].storedOf(row(b.X, i, w.m.input)[v.lo:v.hi], float32(v.padding)).len()
+		}
+		slot, tokens = slot+1, max(tokens, rows)
+	}
+	return tokens
+}
+
+// measure binds the operations without memory, for some tokens and rows of a loss block. It returns the arena, and the least and the most
+// bytes of the whole workspace.
+func (w *Workspace) measure(tokens, lossRows int) (mem arena, least, most int) {
+	mem = arena{pooled: w.predicts, tokens: (tokens + rowUnit - 1) &^ (rowUnit - 1), lossRows: lossRows}
+	w.bind(&mem)
+	fewest, all := w.outputRange(mem.tokens)
+	others := w.scoreBytes + 4*mem.used + 8*mem.wide
+	return mem, others + 4*fewest, others + 4*all
+}
+
+// reserve replaces the memory of the workspace with that for some tokens.
+func (w *Workspace) reserve(tokens int) *Workspace {
+	pages.Release(w.memory) // at once: the collector doesn't know that most of it may be untouched
+	mem, least, most := w.measure(tokens, lossRows)
+	if least > w.maxBytes {
+		mem, least, most = w.measure(tokens, rowUnit)
+	}
+	_, all := w.outputRange(mem.tokens)
+	w.memory = pages.Float32s(mem.used + all - (most-min(most, max(least, w.maxBytes))+3)/4)
+	w.capacity, w.lossRows, w.store = mem.tokens, mem.lossRows, w.memory[mem.used:]
+	w.bind(&arena{buf: w.memory, pooled: w.predicts, tokens: mem.tokens, lossRows: mem.lossRows})
+	w.heads = nil
+	for i := 0; i < len(w.m.heads) && w.blocked == nil; i++ {
+		h := w.m.heads[i]
+		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
+	}
+	return w
+}
+
+// fillOf returns the share of a full batch that the values of a stage have with some tokens. A mask begins at an embedding of the data,
+// so all values of a stage are masked if its output is.
+func (w *Workspace) fillOf(s *stage, tokens int) fraction {
+	if s.mask < 0 {
+		return fraction{}
+	}
+	return fraction{tokens, w.maxBatch * w.m.masks[s.mask].steps}
+}
+
+// fraction is a number up to 1. The zero value is 1.
+type fraction struct{ part, whole int }
+
+// of returns the fraction of n, rounded up.
+func (f fraction) of(n int) int {
+	if f.part >= f.whole {
+		return n
+	}
+	return n/f.whole*f.part + (n%f.whole*f.part+f.whole-1)/f.whole
+}
