@@ -130,6 +130,9 @@ func (c *chatWriter) summarize() error {
 		}
 		p.Weigh(weights)
 	}
+	for _, p := range c.w.parts {
+		p.Info.Longest = min(longest, c.text.Length)
+	}
 	c.w.Note("chats: %d, with %d tokens, of which %d are in answers; the longest has %d tokens", chats, tokens, labels, longest)
 	*c.w.Log = append(*c.w.Log, c.remarks(slices.Sorted(slices.Values(slices.Concat(c.rows.Train, c.rows.Test))))...)
 	return nil

@@ -23,6 +23,8 @@ type Info struct {
 	// Padded reports that sequences of tokens are filled with [Padding], which the model's embeddings mask. If Sequence is set, time steps
 	// with this label are ignored, and the loss of a batch is the weighted mean of its samples' losses.
 	Padded bool `json:"padded,omitempty"`
+	// Longest, if not 0, is an index from which on every x has only [Padding]. Memory is planned for it; it is not part of the fingerprint.
+	Longest int `json:"longest,omitempty"`
 
 	Inputs []Part  `json:"inputs,omitempty"` // consecutive parts of x, which layers select by name; nil if x is a single input
 	Labels []Label `json:"labels,omitempty"` // consecutive parts of y, if it mixes class and regression targets; Classes is then 0

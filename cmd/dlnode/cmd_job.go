@@ -91,5 +91,8 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	}
 	m.stdout.printf("%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
 		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, manyNodes)), byteCount(t.Memory().Worker))
+	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
+		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
+	}
 	return dataset.Close(t.Train, t.Test)
 }

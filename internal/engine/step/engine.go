@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -19,7 +20,7 @@ type Contribution struct {
 	Grad    *exact.Sum     // the gradient
 	Scalars *exact.Scalars // loss and metrics
 	Mean    []float32      // buffer for the mean gradient
-	Threads int            // of the rank
+	Threads int            // of the rank that compute microbatches of their own
 	Input   Input
 
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
@@ -40,7 +41,9 @@ type Input struct {
 // doesn't matter.
 type Engine struct {
 	task     *Task
+	threads  int // at least as many as workers
 	workers  []*worker
+	note     string // see MemoryNote
 	grad     *exact.Sum
 	mean     []float32        // buffer for the mean gradient; if nil, the first worker's gradient is reused
 	locks    []sync.Mutex     // one per block of grad
@@ -71,9 +74,17 @@ const (
 	maxBuckets      = 1024
 )
 
-// NewEngine returns an engine of n workers.
-func NewEngine(t *Task, n int) *Engine {
-	e := &Engine{task: t, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
+// NewEngine returns an engine for a number of threads, in a process that trains alone.
+func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 1) }
+
+// NewNodeEngine returns the engine of one of some nodes, which has its data and its state already. Each thread gets a worker, as far as
+// memory allows.
+func NewNodeEngine(t *Task, threads, nodes int) *Engine {
+	return newEngine(t, threads, t.allot(threads, nodes, memlimit.Spare))
+}
+
+func newEngine(t *Task, threads int, a allotment) *Engine {
+	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, UpdateUnits(t, 0))}
 	if t.Job.Sync != nil {
 		e.Sums()
 	}
@@ -86,11 +97,14 @@ func NewEngine(t *Task, n int) *Engine {
 		}
 		b.hi = part.Hi
 	}
-	for i := range n {
-		e.workers = append(e.workers, newWorker(e, i))
+	for i := range a.workers {
+		e.workers = append(e.workers, newWorker(e, i, a.workspace))
 	}
 	return e
 }
+
+// MemoryNote tells users what the engine does to stay within its memory. It returns "" if there is enough.
+func (e *Engine) MemoryNote() string { return e.note }
 
 func (e *Engine) bucketLen() int { return bucketLen(e.grad.Blocks()) }
 

@@ -3,6 +3,7 @@ package step
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"math/bits"
 
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -17,13 +18,13 @@ const LargeState = 192 << 20
 // state and an optimizer with k state vectors:
 //
 //	State   4·P·(1+k)   parameters and optimizer state, plus 4·P for the best weights if the job restores them
-//	Start   4·P         initial parameters, except random ones of a large state; the optimizer state that a fork inherits; 4 bytes for each
-//	                    frozen parameter outside the state; with a frozen backbone, up to 1 GiB of cached features
+//	Start   4·P         initial parameters, except random ones of a large state; the optimizer state that a fork inherits; 2 or 4 bytes for
+//	                    each frozen parameter outside the state; with a frozen backbone, up to 1 GiB of cached features
 //	Copy    as State    for checkpoints and rollbacks; 0 for a large state, one of more than 192 MiB
 //	Sum     8·P         the fixed-point gradient sum
 //	Mean    4·P         the mean gradient, which arrives while workers still compute
-//	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of one microbatch and the samples of two. With
-//	                    sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
+//	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of the longest microbatch and the samples of
+//	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
@@ -54,8 +55,30 @@ func (t *Task) Memory() Memory {
 		m.Copy = m.State
 	}
 	result, gradient, second := t.virtualLengths()
-	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + int64(t.Trained.NewLossWorkspace(t.Plan.Micro).Bytes())
+	_, workspace := t.workspaceBytes()
+	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + workspace
 	return m
+}
+
+// longest returns the number of timesteps after which every sample has only padding.
+func (t *Task) longest() int {
+	longest := cmp.Or(t.Train.Info().Longest, math.MaxInt)
+	if t.Validation != nil {
+		longest = max(longest, cmp.Or(t.Validation.Info().Longest, math.MaxInt))
+	}
+	return longest
+}
+
+// workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none.
+func (t *Task) workspaceBytes() (least, most int64) {
+	a, b := t.Trained.WorkspaceBytes(t.Plan.Micro, t.longest())
+	return int64(a), int64(b)
+}
+
+// leastWorker returns the memory of a worker that recomputes all activations that it can.
+func (t *Task) leastWorker() int64 {
+	least, most := t.workspaceBytes()
+	return t.Memory().Worker - most + least
 }
 
 // Total returns the total for a node with the given number of threads.
@@ -72,16 +95,28 @@ const linkBytes, maxBusyLinks = 8 << 20, 8
 // Resident returns the peak memory of a process that is one of some nodes, excluding the dataset. It differs from Memory.Total because pages
 // use no memory until they are written. It is safe as a limit: a node may get all of a step, since the others may be slow or fail.
 func (t *Task) Resident(threads, nodes int) int64 {
+	return t.resident(nodes, int64(min(threads, UpdateUnits(t, 0)))*t.Memory().Worker)
+}
+
+// LeastResident is Resident for a process that has no memory to spare, with any number of threads: see allotment.
+func (t *Task) LeastResident(nodes int) int64 { return t.resident(nodes, t.leastWorker()) }
+
+// resident is Resident for workers that take the given bytes together.
+func (t *Task) resident(nodes int, workers int64) int64 {
+	loading, training := t.besideWorkers(nodes)
+	return programBytes + max(loading, training+workers)
+}
+
+// besideWorkers returns the peak memory of a process before it has workers, and that beside its workers.
+func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 	m, units, sum := t.Memory(), UpdateUnits(t, 0), int64(SumLen(t))
-	threads = min(threads, units)
-	loading := 2*m.State + m.Start + t.HeldBytes() // a checkpoint, or the state of another node, beside the own
-	var cluster int64
+	loading = 2*m.State + m.Start // a checkpoint, or the state of another node, beside the own
 	switch {
 	case nodes > 1:
-		loading += int64(threads) * m.Worker
-		cluster = 8*sum*int64(nodes-1)/int64(nodes) + // summands of other nodes that arrive before this node's are complete
+		cluster := 8*sum*int64(nodes-1)/int64(nodes) + // summands of other nodes that arrive before this node's are complete
 			min(12*sum, linkBytes*int64(min(nodes-1, maxBusyLinks))) +
 			m.Copy + min(m.Copy, m.Mean) // for a learner: the state, and one log entry
+		return loading, max(loading, m.Total(0)+cluster)
 	case t.Job.Sync != nil:
 	case units == 1: // see Engine.resetSum and Engine.collect
 		m.Sum, m.Mean = 0, 0
@@ -90,7 +125,7 @@ func (t *Task) Resident(threads, nodes int) int64 {
 	default:
 		m.Mean = 0
 	}
-	return programBytes + max(loading, m.Total(threads)+cluster)
+	return loading, m.Total(0)
 }
 
 // sumsInFloat32 reports whether a single node can use exact.Sum.ResetDirect in every step.
@@ -117,7 +152,7 @@ func CheckJobMemory(j *job.Job, threads, nodes, world int) error {
 
 // CheckNodes is CheckMemory for some local nodes of a cluster of the given world size, whose datasets take data bytes.
 func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
-	err := memlimit.Check(int64(nodes)*t.Resident(threads, world)+data, t.Memory().Total(threads))
+	err := memlimit.Check(int64(nodes)*t.LeastResident(world)+data, t.Memory().Total(0)+t.leastWorker())
 	if err == nil {
 		return nil
 	}
@@ -128,14 +163,14 @@ func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
 	if data > 0 {
 		err.What += fmt.Sprintf(", beside %.2f GB of data,", float64(data)/1e9)
 	}
-	err.Remedy = "use fewer threads or nodes, a smaller batch.microbatch, frozen layers or LoRA; see 'dlnode job show --summary'"
+	err.Remedy = "use fewer nodes, a smaller batch.microbatch, shorter samples, frozen layers or LoRA; see 'dlnode job show --summary'"
 	return err
 }
 
 // checkStartFits returns the error of CheckMemory if there is no memory even for the initial state. Go can't recover from a failed
 // allocation.
 func (t *Task) checkStartFits() error {
-	if size := t.StateBytes(); size > LargeState && memlimit.Check(4*int64(t.Model.NumParams()), size) != nil {
+	if size := t.StateBytes(); size > LargeState && memlimit.Check(4*int64(t.Trained.NumParams())+t.HeldBytes(), size) != nil {
 		return t.CheckMemory(1, 1)
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
@@ -130,4 +132,32 @@ func heap() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
+}
+
+func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
+	text := strings.Replace(bigTransformer, "global: 12, microbatch: 12", "global: 24, microbatch: 6", 1)
+	task := testTask(t, testjobs.File{Name: "transformer", Text: []byte(text + "loss: sparse_categorical_crossentropy\n")})
+	m, s := task.Memory(), task.Start()
+	attempt, beside := NextAttempt(task, s), programBytes+m.Copy+m.Sum+m.Mean
+	var want []float64
+	for _, c := range []struct {
+		room    int64
+		workers int
+		note    string
+	}{
+		{4 * m.Worker, 4, ""},
+		{3*m.Worker - 1, 2, "computing 2 at a time on 4 threads"},
+		{m.Worker - 1, 1, "computing one at a time, and recomputing the activations that don't fit"},
+		{task.leastWorker(), 1, "computing one at a time, and recomputing the activations that don't fit"},
+	} {
+		p := NewPool(newEngine(task, 4, task.allot(4, 1, func() int64 { return beside + c.room })))
+		got := must(p.computeAndWait(t.Context(), attempt, shard.Range{Hi: 4}, s.params))(t).Grad.Memory()
+		if p.Close(); want == nil {
+			want = got
+		}
+		_, note, _ := strings.Cut(p.engine.MemoryNote(), ": ")
+		if used := engineBytes(p.engine) - m.Sum; len(p.engine.workers) != c.workers || used > c.room || note != c.note || !slices.Equal(got, want) {
+			t.Errorf("%d bytes: %d workers use %d, with the note %q; same sum: %t", c.room, len(p.engine.workers), used, note, slices.Equal(got, want))
+		}
+	}
 }

@@ -43,7 +43,7 @@ type computation struct {
 }
 
 // NewPool starts the threads of an engine. The caller closes the pool.
-func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: len(e.workers)}) }
+func NewPool(e *Engine) *Pool { return newPool(e, team.Config{Threads: e.threads}) }
 
 // newPool is like NewPool with a configured team, which must have at least one thread per worker.
 func newPool(e *Engine, c team.Config) *Pool {

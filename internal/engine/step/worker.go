@@ -49,10 +49,10 @@ type worker struct {
 	meter       passMeter
 }
 
-func newWorker(e *Engine, index int) *worker {
+func newWorker(e *Engine, index, workspaceBytes int) *worker {
 	t := e.task
 	w := &worker{
-		task: t, engine: e, index: index, ws: t.Trained.NewLossWorkspace(t.Plan.Micro), current: newSamples(t),
+		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(t.Plan.Micro, t.longest(), workspaceBytes), current: newSamples(t),
 		grads:   pages.Float32s(t.Trained.NumParams()),
 		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
 		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,

@@ -12,6 +12,7 @@ func Outline(j *job.Job) *Task {
 	switch data := j.Data.(type) {
 	case *dataset.Chats:
 		info.Input[0], info.Target, info.Sequence, info.Padded = data.SequenceLength, data.SequenceLength, true, true
+		info.Longest = 1
 	case *dataset.Corpus:
 		info.Input[0], info.Target, info.Sequence = data.SequenceLength, data.SequenceLength, true
 	case *dataset.ImageFolder:

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // Processors returns how many CPUs this process may use: those of the machine, fewer if it is restricted
@@ -36,9 +38,14 @@ func Loopback() string {
 // Share returns the environment of one of several processes that share this machine: GOMAXPROCS is
 // the process's share of the CPUs, but at least its compute threads. With a larger GOMAXPROCS, the
 // idle threads of one process disturb the others, and short steps take twice as long. GOMAXPROCS in
-// the user's environment has precedence.
+// the user's environment has precedence. GOMEMLIMIT is the process's share of the memory, which it
+// plans its microbatches for.
 func Share(processes, threads int) []string {
-	return []string{"GOMAXPROCS=" + strconv.Itoa(max(1, threads, Processors()/max(1, processes)))}
+	processes = max(1, processes)
+	return []string{
+		"GOMAXPROCS=" + strconv.Itoa(max(1, threads, Processors()/processes)),
+		"GOMEMLIMIT=" + strconv.FormatInt(memlimit.Soft()/int64(processes), 10),
+	}
 }
 
 // CPUs returns the CPUs for process i, from 0, or nil to leave the choice to the system. Processes get

@@ -5,9 +5,11 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-func TestProcessesShareTheCPUs(t *testing.T) {
+func TestProcessesShareTheCPUsAndTheMemory(t *testing.T) {
 	t.Parallel()
 	n := Processors()
 	for _, c := range []struct{ processes, threads, want int }{
@@ -17,7 +19,8 @@ func TestProcessesShareTheCPUs(t *testing.T) {
 		{2 * n, 3, 3},
 		{0, 0, n},
 	} {
-		if got, want := Share(c.processes, c.threads), []string{fmt.Sprintf("GOMAXPROCS=%d", c.want)}; !slices.Equal(got, want) {
+		want := []string{fmt.Sprint("GOMAXPROCS=", c.want), fmt.Sprint("GOMEMLIMIT=", memlimit.Soft()/int64(max(1, c.processes)))}
+		if got := Share(c.processes, c.threads); !slices.Equal(got, want) {
 			t.Errorf("%d processes with %d threads on %d CPUs: %q, want %q", c.processes, c.threads, n, got, want)
 		}
 	}

@@ -24,6 +24,9 @@ func (cfg Config) CheckJobMemory(j *job.Job) error {
 	return step.CheckJobMemory(j, cmp.Or(cfg.Threads, runtime.GOMAXPROCS(0)), 1, cfg.smallestWorld(j))
 }
 
+// plannedWorld returns the size of the cluster that the node plans its memory for.
+func (a *agent) plannedWorld() int { return max(a.cfg.smallestWorld(a.task.Job), a.expectedNodes()) }
+
 // checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory. Log entries for learners get what is left.
 func (a *agent) checkMemory() error {
 	const programHeap = 16 << 20 // bytes, which Resident includes
@@ -31,7 +34,7 @@ func (a *agent) checkMemory() error {
 	var heap runtime.MemStats
 	runtime.ReadMemStats(&heap)
 	data := max(0, int64(heap.HeapAlloc)-a.task.Memory().Start-programHeap)
-	world := max(a.cfg.smallestWorld(a.task.Job), a.expectedNodes())
+	world := a.plannedWorld()
 	if left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2)); left < max(64<<20, 3*a.task.StateBytes()) {
 		a.donor.EntryBytes = int(max(left, 1))
 	}

@@ -97,7 +97,10 @@ func (a *agent) start(s *step.State) error {
 		return err
 	}
 	a.freeMemory()
-	a.engine = step.NewEngine(a.task, a.cfg.Threads)
+	a.engine = step.NewNodeEngine(a.task, a.cfg.Threads, a.plannedWorld())
+	if note := a.engine.MemoryNote(); note != "" {
+		a.log.Info(note)
+	}
 	a.engine.SetClock(func() time.Duration { return time.Since(a.started) })
 	if f := a.cfg.Flip; f.ActiveIn(a.returns) && f.InGradients() {
 		a.engine.InjectFault(f.GradientFault(&a.faultInjected))

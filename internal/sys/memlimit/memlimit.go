@@ -1,7 +1,11 @@
 // Package memlimit finds out how much memory this process may use, and keeps garbage from using it up.
 package memlimit
 
-import "fmt"
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+)
 
 // limit is a number of bytes, and what sets it.
 type limit struct {
@@ -18,6 +22,18 @@ func (l limit) orLower(other limit) limit {
 
 // Bytes returns how many bytes the process may use: the minimum of physical memory, its cgroup limits and its resource limits (ulimit).
 func Bytes() int64 { return min(residentLimit().bytes, addressLimit().bytes) }
+
+// Soft returns the bytes that the heap should stay within: nine tenths of Bytes, or the garbage collector's limit (GOMEMLIMIT) if that is
+// lower.
+func Soft() int64 { return min(Bytes()/10*9, debug.SetMemoryLimit(-1)) }
+
+// Spare returns how many more bytes the process should allocate for what it can do without. Unlike Bytes, it leaves other processes the
+// memory that they are using.
+func Spare() int64 {
+	var heap runtime.MemStats
+	runtime.ReadMemStats(&heap)
+	return min(Soft()-int64(heap.HeapAlloc), min(available(), addressLimit().bytes-addressSpace())/10*9)
+}
 
 // Error reports work that needs more memory than the process may use.
 type Error struct {

@@ -29,6 +29,17 @@ func residentLimit() limit {
 	return l
 }
 
+// available returns the memory that the machine can provide without swapping.
+func available() int64 {
+	text, _ := os.ReadFile("/proc/meminfo") // without it, there is no such bound
+	_, rest, _ := strings.Cut(string(text), "MemAvailable:")
+	var kibibytes int64
+	if _, err := fmt.Sscan(rest, &kibibytes); err != nil {
+		return math.MaxInt64
+	}
+	return kibibytes << 10
+}
+
 // addressLimit returns the resource limit of the process's address space.
 func addressLimit() limit {
 	return resourceLimit(syscall.RLIMIT_AS, "set by ulimit -v").orLower(resourceLimit(syscall.RLIMIT_DATA, "set by ulimit -d"))

@@ -1,0 +1,37 @@
+package step
+
+import (
+	"fmt"
+	"math"
+)
+
+// allotment is how an engine divides its memory. Threads without a worker help the others, which costs little, while recomputing
+// activations costs up to half as much again. So an engine first gives up workers, and recomputes only if a single one doesn't fit. Neither
+// affects a result.
+type allotment struct {
+	workers   int
+	workspace int    // the most bytes of each worker's workspace
+	note      string // for users, if memory limits the speed
+}
+
+// allot divides the memory that spare returns: what the process may allocate beyond its data and its state.
+func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
+	m := t.Memory()
+	if int64(threads)*m.Worker <= programBytes/4 { // the estimate of the program has room for that
+		return allotment{workers: threads, workspace: math.MaxInt}
+	}
+	_, training := t.besideWorkers(nodes)
+	_, workspace := t.workspaceBytes()
+	toCome := programBytes + max(training, m.Total(0)) - m.State - m.Start + t.Backbone.Memory(t.Model.TargetLen())
+	room := max(0, spare()-toCome)
+	workers := max(1, min(int64(threads), room/m.Worker))
+	a := allotment{workers: int(workers), workspace: int(min(room/workers-(m.Worker-workspace), math.MaxInt))}
+	const short = "%.2f GB of memory are left for microbatches, and the longest needs %.2f GB: "
+	switch left, each := float64(room)/1e9, float64(m.Worker)/1e9; {
+	case room < m.Worker && t.leastWorker() < m.Worker:
+		a.note = fmt.Sprintf(short+"computing one at a time, and recomputing the activations that don't fit", left, each)
+	case a.workers < min(threads, UpdateUnits(t, 0)):
+		a.note = fmt.Sprintf(short+"computing %d at a time on %d threads", left, each, a.workers, threads)
+	}
+	return a
+}
