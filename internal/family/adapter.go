@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -26,9 +24,6 @@ const (
 	tokensKey    = "trainable_token_indices"
 	tokensSuffix = ".token_adapter.trainable_tokens_delta" // follows the name of a module; despite the name, it holds whole rows
 )
-
-// labelKeys are the keys of config.json that describe the outputs of a classifier.
-var labelKeys = []string{"id2label", "label2id", "problem_type", "num_classes", "label_names"}
 
 // peftConfig is the content of adapter_config.json.
 type peftConfig struct {
@@ -59,13 +54,6 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	case r.Merged:
 		return nil, fmt.Errorf("the run started from the merged weights of %s, which PEFT cannot load as a base model (export the whole model instead)", r.Name)
 	}
-	if err := r.base.protect(dir); err != nil {
-		return nil, err
-	}
-	all, err := r.inputFiles()
-	if err != nil {
-		return nil, err
-	}
 	c := r.peftConfig(spec.Lora)
 	tensors, err := r.adapterHead(c, nn.Spec{Layers: spec.Layers, Lora: spec.Lora})
 	if err != nil {
@@ -76,26 +64,17 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 			tensors = slices.Concat(tensors, c.adapter(r.loaded(t), r.Weights), c.tokens(t, r.Weights, spec.Lora.TrainableTokenIndices))
 		}
 	}
-	if all["adapter_model.safetensors"], err = safetensors.NewEncoderWithMetadata(tensors, map[string]string{"format": "pt"}); err != nil {
+	weights, err := safetensors.NewEncoderWithMetadata(tensors, map[string]string{"format": "pt"})
+	if err != nil {
 		return nil, err
 	}
-	objects := map[string]any{AdapterFile: c}
-	switch labels := r.headSettings(); r.Head {
-	case Classifier:
-		maps.DeleteFunc(labels, func(key string, _ any) bool { return !slices.Contains(labelKeys, key) })
-		objects[labelsFile] = labels
+	config, _ := json.Marshal(c) // can't fail for a validated job
+	all := contents{"adapter_model.safetensors": weights, AdapterFile: indented(string(config))}
+	if r.Head == Classifier {
+		all[labelsFile] = jsonFile(r.labels())
 		notes = append(notes, "in Python, pass the values in "+labelsFile+" to from_pretrained, so that the base model gets a head of the right size")
-	case Embedding:
-		if err := r.addEmbeddingHead(all); err != nil {
-			return nil, err
-		}
-		notes = append(notes, embeddingHeadNote)
 	}
-	for name, object := range objects {
-		text, _ := json.Marshal(object) // can't fail for a validated job
-		all[name] = indented(string(text))
-	}
-	return notes, writeDirectory(dir, all)
+	return r.write(dir, all, notes)
 }
 
 // peftConfig returns the configuration of an adapter without its modules.
@@ -122,13 +101,7 @@ func (r *Run) adapterHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor
 	if err != nil {
 		return nil, err
 	}
-	model := slices.Clone(r.Weights)
-	for i, x := range model {
-		if path.Dir(x.Name) == OutputLayer {
-			model[i].Data = slices.Clone(x.Data)
-		}
-	}
-	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
+	model := r.unscaled(r.Weights)
 	for _, t := range r.Tensors {
 		module, learned := t.module(), slices.ContainsFunc(net.Tensors(), func(x nn.Tensor) bool { return x.Use != nn.Frozen && slices.Contains(t.Ours, x.Name) })
 		if c.Task == "SEQ_CLS" && strings.Contains(module, "classifier") { // for this task, PEFT always saves that whole module

@@ -1,8 +1,8 @@
 package family
 
 import (
+	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -10,12 +10,15 @@ import (
 	"math"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 )
@@ -33,7 +36,7 @@ type Adapter struct {
 
 // OpenAdapter reads the settings of an adapter. The error lists all settings that can't be applied.
 func OpenAdapter(dir string) (*Adapter, error) {
-	d := &directory{path: dir, kept: map[string][]byte{}}
+	d := newDirectory(dir)
 	c := d.settings(AdapterFile)
 	if c.oneOf("peft_type", "", "LORA"); d.failed() != nil {
 		return nil, d.failed()
@@ -68,28 +71,23 @@ func OpenAdapter(dir string) (*Adapter, error) {
 // Merge writes a model directory: that of the base model, with the adapter's tokenizer and labels, and with the adapter added to its
 // weights. It holds one tensor in memory at a time.
 func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error {
-	d, all := openDirectory(baseDir), map[string]io.WriterTo{}
-	for _, from := range []*directory{d, a.dir} {
-		if from.read(tokenizerConfigFile) != nil { // the settings of two tokenizers don't mix
+	d, all := openDirectory(baseDir), contents{}
+	for _, from := range []string{baseDir, a.dir.path} {
+		if _, err := os.Stat(filepath.Join(from, tokenizerConfigFile)); err == nil { // the settings of two tokenizers don't mix
 			maps.DeleteFunc(all, func(name string, _ io.WriterTo) bool {
 				return name == specialTokensFile || name == addedTokensFile || path.Ext(name) == ".jinja"
 			})
 		}
-		for _, pattern := range append([]string{"*config*.json", "[0-9]*_*/config.json", "*.jinja", modulesFile}, Companions...) {
-			names, _ := fs.Glob(os.DirFS(from.path), pattern) // the patterns are valid
+		for _, pattern := range append([]string{"*config*.json", "[0-9]*_*/config.json", "*.jinja", modulesFile, tokenizerFile, EmbeddingHeadFiles}, Companions...) {
+			names, _ := fs.Glob(os.DirFS(from), pattern) // the patterns are valid
 			for _, name := range names {
-				all[name] = strings.NewReader(string(from.read(name)))
+				content, err := cachefs.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
+				d.fail(err)
+				all[name] = bytes.NewReader(content)
 			}
-		}
-		if content, err := fs.ReadFile(os.DirFS(from.path), tokenizerFile); !errors.Is(err, fs.ErrNotExist) {
-			from.fail(err)
-			all[tokenizerFile] = strings.NewReader(string(content))
 		}
 	}
 	delete(all, AdapterFile)
-	if err := cmp.Or(d.failed(), a.dir.failed()); err != nil {
-		return err
-	}
 	return withFile(adapterWeights, func(own *weights.File) (err error) {
 		m := &merger{Adapter: a, own: own}
 		if m.base, err = weights.Open(baseWeights); err != nil {
@@ -97,7 +95,7 @@ func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error 
 		}
 		defer m.base.Close() // read-only
 		config, err := m.plan(string(d.kept[ConfigFile]), string(d.read(processorFile)))
-		if err != nil {
+		if err := cmp.Or(d.failed(), a.dir.failed(), err); err != nil {
 			return err
 		}
 		all[ConfigFile], all[weightsFile] = indented(config), safetensors.Stream{Tensors: m.merged, DType: "float32"}
@@ -173,7 +171,7 @@ func (m *merger) labels(outputs int) map[string]any {
 	if outputs != m.model.Outputs && m.model.Type != timmType {
 		edits["num_labels"], edits["id2label"], edits["label2id"], edits["problem_type"] = outputs, nil, nil, nil
 	}
-	for _, key := range labelKeys {
+	for _, key := range []string{"id2label", "label2id", "problem_type", "num_classes", "label_names"} {
 		if c.has(key) {
 			edits[key], edits[oldActivationKey], edits["sentence_transformers"] = c.values[key], nil, nil
 		}

@@ -18,12 +18,14 @@ func (s *settings) keyHeads(heads, groups, dim int) (int, int) {
 	return groups, dim
 }
 
-// headSize returns the size of the heads that divide the hidden size among them.
-func (s *settings) headSize(width, heads int) int {
+// heads reads the number of attention heads, which divide the hidden size among them. The default is 12.
+func (s *settings) heads(key string, width int) int {
+	heads := s.size(key, 12)
 	if width%heads != 0 {
-		s.reject("num_attention_heads", "a divisor of hidden_size (%d)", width)
+		s.reject(key, "a divisor of the hidden size (%d)", width)
+		return 1
 	}
-	return max(1, width/heads)
+	return heads
 }
 
 // rotary reads the settings of rotary position embeddings. Version 5 of transformers moved them to rope_parameters.

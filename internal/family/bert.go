@@ -12,16 +12,22 @@ func init() { register("bert", bert) }
 func bert(d *directory, n *network) {
 	base := n.base("bert.")
 	bertBackbone(d, n, base, 0)
+	n.encoderHead("Bert", base+"pooler.dense", "tanh", "classifier")
+}
+
+// encoderHead adds the layers after an encoder: its pooling, or a classifier of the first token with one hidden layer. class begins the
+// names of its classes in transformers, and hidden and output name the published modules.
+func (n *network) encoderHead(class, hidden, activation, output string) {
 	if n.Head == Embedding {
-		n.exportAs("BertModel")
+		n.exportAs(class + "Model")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")
 		n.pool()
 		return
 	}
-	n.exportAs("BertForSequenceClassification")
+	n.exportAs(class + "ForSequenceClassification")
 	n.add(nn.NewTokenPooling("first"))
-	n.headDense(base+"pooler.dense", "pooler", n.Width, "tanh")
-	n.classifier("classifier")
+	n.headDense(hidden, "pooler", n.Width, activation)
+	n.classifier(output)
 }
 
 // bertBackbone adds the embeddings and the blocks of BERT or RoBERTa. offset is the number of position embeddings that no token uses.
@@ -35,7 +41,7 @@ func bertBackbone(d *directory, n *network, base string, offset int) {
 	n.encoder(d, encoder{
 		vocabulary: c.size("vocab_size", 0), width: c.size("hidden_size", 768), segments: c.size("type_vocab_size", 2),
 		positions: c.between("max_position_embeddings", 512, offset+1, maxSize), offset: offset,
-		blocks: c.count("num_hidden_layers", 12), heads: c.size("num_attention_heads", 12), intermediate: c.size("intermediate_size", 3072),
+		blocks: c.count("num_hidden_layers", 12), heads: "num_attention_heads", intermediate: c.size("intermediate_size", 3072),
 		activation: c.activation("hidden_act", "gelu"), epsilon: get(c, "layer_norm_eps", 1e-12),
 		base: base, block: "encoder.layer.%d.",
 		query: "attention.self.query", key: "attention.self.key", value: "attention.self.value", output: "attention.output.dense",
@@ -46,7 +52,8 @@ func bertBackbone(d *directory, n *network, base string, offset int) {
 // encoder describes a post-norm transformer encoder with learned position embeddings.
 type encoder struct {
 	vocabulary, width, segments, positions, offset int
-	blocks, heads, intermediate                    int
+	blocks, intermediate                           int
+	heads                                          string // the key of their number
 	activation                                     string
 	epsilon                                        float64
 
@@ -77,12 +84,9 @@ func (n *network) encoderEmbeddings(d *directory, e encoder) string {
 
 // encoder adds the text input, the embeddings and the blocks of an encoder.
 func (n *network) encoder(d *directory, e encoder) {
-	if e.width%e.heads != 0 {
-		d.fail(fmt.Errorf("%s: the hidden size (%d) must be divisible by the number of heads (%d)", ConfigFile, e.width, e.heads))
-	}
 	n.encoderEmbeddings(d, e)
 	for i := range e.blocks {
-		b := nn.NewTransformerEncoder(e.intermediate, e.heads)
+		b := nn.NewTransformerEncoder(e.intermediate, d.config.heads(e.heads, e.width))
 		b.Name, b.Activation, b.LayerNormEpsilon, b.Dropout = blockName(i), e.activation, e.epsilon, n.dropout
 		n.add(b)
 		theirs := e.base + fmt.Sprintf(e.block, i)

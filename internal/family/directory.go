@@ -30,8 +30,11 @@ type directory struct {
 	absent func(name string) error // see Options
 }
 
+func newDirectory(path string) *directory { return &directory{path: path, kept: map[string][]byte{}} }
+
+// openDirectory reads the config.json of a directory.
 func openDirectory(path string) *directory {
-	d := &directory{path: path, kept: map[string][]byte{}}
+	d := newDirectory(path)
 	if d.config = d.settings(ConfigFile); d.kept[ConfigFile] == nil && d.errs == nil {
 		d.fail(fmt.Errorf("%s: %w", ConfigFile, fs.ErrNotExist))
 	}

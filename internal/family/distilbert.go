@@ -1,7 +1,5 @@
 package family
 
-import "github.com/dlnode/dlnode/nn"
-
 func init() { register("distilbert", distilBERT) }
 
 // distilBERT describes DistilBERT (Sanh et al. 2019): BERT without segments, under other names.
@@ -11,19 +9,11 @@ func distilBERT(d *directory, n *network) {
 	c.harmless("sinusoidal_pos_embds") // it selects the initial values of a table that the files hold
 	n.encoder(d, encoder{
 		vocabulary: c.size("vocab_size", 0), width: c.size("dim", 768), positions: c.size("max_position_embeddings", 512),
-		blocks: c.count("n_layers", 6), heads: c.size("n_heads", 12), intermediate: c.size("hidden_dim", 3072),
+		blocks: c.count("n_layers", 6), heads: "n_heads", intermediate: c.size("hidden_dim", 3072),
 		activation: c.activation("activation", "gelu"), epsilon: 1e-12,
 		base: n.base("distilbert."), block: "transformer.layer.%d.",
 		query: "attention.q_lin", key: "attention.k_lin", value: "attention.v_lin", output: "attention.out_lin",
 		attentionNorm: "sa_layer_norm", up: "ffn.lin1", down: "ffn.lin2", outputNorm: "output_layer_norm",
 	})
-	if n.Head == Embedding {
-		n.exportAs("DistilBertModel")
-		n.pool()
-		return
-	}
-	n.exportAs("DistilBertForSequenceClassification")
-	n.add(nn.NewTokenPooling("first"))
-	n.headDense("pre_classifier", "pooler", n.Width, "relu")
-	n.classifier("classifier")
+	n.encoderHead("DistilBert", "pre_classifier", "relu", "classifier")
 }

@@ -35,6 +35,9 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	if err := withFile(path, m.match); err != nil {
 		return nil, err
 	}
+	if _, err := m.readEmbeddingHead(published.Dir); err != nil { // so that the run warns that it is dropped
+		return nil, err
+	}
 	if m.Head == Embedding {
 		top := nn.NewDense(1, "linear")
 		top.Name = OutputLayer
@@ -42,7 +45,7 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	}
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
-	m.Merged = (&directory{path: published.Dir}).read(MergedFile) != nil
+	m.Merged = newDirectory(published.Dir).read(MergedFile) != nil
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err

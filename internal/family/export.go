@@ -1,7 +1,6 @@
 package family
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,13 +22,11 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// embeddingHeadNote says where addEmbeddingHead puts the head.
-const embeddingHeadNote = "the exported model computes embeddings; the trained head is in the folder " + OutputLayer + ", as a Dense module of sentence-transformers"
-
 // The names of the files of an export that a run does not keep as text.
 const (
 	weightsFile   = "model.safetensors"
 	tokenizerFile = "tokenizer.json"
+	templateFile  = "chat_template.jinja"
 	modelfileName = "Modelfile"
 	oldModelfile  = modelfileName + ".old" // followed by a number if there are several
 )
@@ -69,16 +67,12 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	return &Run{Origin: *o, Job: m, Preprocessing: data, Weights: snap.Model}, nil
 }
 
+// contents holds the files of a directory by their relative paths.
+type contents map[string]io.WriterTo
+
 // Export writes a directory that transformers, sentence-transformers or timm loads, with LoRA adapters merged into the weights. The
 // notes say what the directory lacks.
 func (r *Run) Export(dir string) (notes []string, err error) {
-	if err := r.base.protect(dir); err != nil {
-		return nil, err
-	}
-	all, err := r.inputFiles()
-	if err != nil {
-		return nil, err
-	}
 	tensors, notes, err := r.encodeWeights(false)
 	if err != nil {
 		return nil, err
@@ -87,24 +81,27 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	all[weightsFile], all[ConfigFile] = tensors, indented(config)
-	if r.Head == Embedding {
-		if err := r.addEmbeddingHead(all); err != nil {
-			return nil, err
-		}
-		notes = append(notes, embeddingHeadNote)
-	}
+	all := contents{weightsFile: tensors, ConfigFile: indented(config)}
 	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
-		text, warnings := modelfile(w)
-		all[modelfileName], notes = strings.NewReader(text), append(notes, warnings...)
-		if err := checkDirectory(dir, all); err != nil {
+		more, err := addModelfile(all, dir, w)
+		if notes = append(notes, more...); err != nil {
 			return nil, err
 		}
-		if kept, err := keepModelfile(dir, text); err != nil {
-			return nil, err
-		} else if kept != "" {
-			notes = append(notes, "the previous Modelfile differs from the new one, and is kept as "+kept)
-		}
+	}
+	return r.write(dir, all, notes)
+}
+
+// write completes a model or an adapter with the files that both have, and writes it. It returns the notes with its own.
+func (r *Run) write(dir string, all contents, notes []string) ([]string, error) {
+	if info, err := os.Stat(dir); err == nil && os.SameFile(info, r.base.info) {
+		return nil, fmt.Errorf("%s holds the model that the run started from, which the export would overwrite (specify a new directory)", dir)
+	}
+	if _, trained := checkpoint.Find(r.Weights, OutputLayer+"/bias"); trained && r.Head == Embedding {
+		r.addEmbeddingHead(all)
+		notes = append(notes, "the exported model computes embeddings; the trained head is in the folder "+OutputLayer+", as a Dense module of sentence-transformers")
+	}
+	if err := r.addInputFiles(all); err != nil {
+		return nil, err
 	}
 	return notes, writeDirectory(dir, all)
 }
@@ -115,7 +112,7 @@ func (r *Run) ExportWeights(file string) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return notes, writeFile(file, content)
+	return notes, files.Write(file, content)
 }
 
 // encodeWeights returns the weights as a safetensors file in the published layout.
@@ -124,24 +121,13 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if err != nil {
 		return file, nil, err
 	}
-	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
+	rows := slices.Clone(r.Tensors)
 	var zeros []string
-	for _, t := range r.Tensors {
-		x := safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: func() ([]float32, error) {
-			x, err := t.published(model)
-			return x.Data, err
-		}}
-		if t.Head { // the data determines its shape
-			trained, err := t.published(model)
-			if err != nil {
-				return file, nil, err
-			}
-			x.Shape = trained.Shape
-		}
+	for i, t := range rows {
 		if originalNames {
-			x.Name = t.source()
+			rows[i].Name = t.source()
 		}
-		if file.Tensors = append(file.Tensors, x); len(t.Ours) == 0 && len(t.Shape) > 0 {
+		if len(t.Ours) == 0 && len(t.Shape) > 0 {
 			zeros = append(zeros, t.Name)
 		}
 	}
@@ -151,19 +137,40 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if r.Head == Embedding && originalNames { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
-	file.DType, err = r.dtype()
+	if file = stream(rows, r.unscaled(model), cmp.Or(r.DType, "float32")); r.DType == PublishedDType {
+		if file.DType = r.base.dtype; file.DType == "" {
+			err = fmt.Errorf("the dtype of %s is unknown without its directory (specify bfloat16, float16 or float32)", r.Name)
+		}
+	}
 	return file, notes, err
 }
 
-// dtype returns the dtype of the exported weights.
-func (r *Run) dtype() (string, error) {
-	switch {
-	case r.DType != PublishedDType:
-		return cmp.Or(r.DType, "float32"), nil
-	case r.base.dtype == "":
-		return "", fmt.Errorf("the dtype of %s is unknown without its directory (specify bfloat16, float16 or float32)", r.Name)
+// stream returns a file with the published tensors of some rows.
+func stream(rows []Tensor, model []checkpoint.Tensor, dtype string) safetensors.Stream {
+	file := safetensors.Stream{DType: dtype}
+	for _, t := range rows {
+		if t.Head { // the data determines its shape
+			trained, _ := checkpoint.Find(model, t.Ours[0])
+			t.Shape = reorder(trained.Shape, inverse(t.Axes))
+		}
+		file.Tensors = append(file.Tensors, safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: func() ([]float32, error) {
+			x, err := t.published(model)
+			return x.Data, err
+		}})
 	}
-	return r.base.dtype, nil
+	return file
+}
+
+// unscaled returns a model with a copy of its output layer that predicts numeric targets in their original units.
+func (r *Run) unscaled(model []checkpoint.Tensor) []checkpoint.Tensor {
+	model = slices.Clone(model)
+	for i, x := range model {
+		if path.Dir(x.Name) == OutputLayer {
+			model[i].Data = slices.Clone(x.Data)
+		}
+	}
+	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
+	return model
 }
 
 // merged returns a copy of the weights in which the LoRA adapters are added to their kernels.
@@ -200,26 +207,9 @@ func TokenizerOf(p *dataset.Preprocess) *tokenizer.Tokenizer {
 	return nil
 }
 
-// keepModelfile copies the Modelfile in dir, which the user may have edited, if it differs from text. It returns the path of the copy, or "".
-func keepModelfile(dir, text string) (string, error) {
-	old, err := os.ReadFile(filepath.Join(dir, modelfileName))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && string(old) == text {
-		return "", nil
-	} else if err != nil {
-		return "", err
-	}
-	for path, n := filepath.Join(dir, oldModelfile), 2; ; path, n = filepath.Join(dir, fmt.Sprint(oldModelfile, n)), n+1 {
-		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-			return path, writeFile(path, bytes.NewReader(old))
-		} else if err != nil {
-			return "", err
-		}
-	}
-}
-
-// checkDirectory fails if dir has other files than those of content, since a framework might load them instead.
-func checkDirectory(dir string, content map[string]io.WriterTo) error {
-	names := slices.Sorted(maps.Keys(content))
+// writeDirectory writes files into a directory. It fails if that has other files, since a framework might load them instead.
+func writeDirectory(dir string, all contents) error {
+	names := slices.Sorted(maps.Keys(all))
 	if i := slices.IndexFunc(names, func(name string) bool { return !filepath.IsLocal(name) }); i >= 0 {
 		return fmt.Errorf("%s: the path leads out of the directory", names[i])
 	}
@@ -233,44 +223,13 @@ func checkDirectory(dir string, content map[string]io.WriterTo) error {
 			return fmt.Errorf("%s already contains %s, which is no part of this export (specify a new directory)", dir, e.Name())
 		}
 	}
-	return nil
-}
-
-// writeDirectory writes files by their relative paths, after checkDirectory. It writes config.json last, so that a new directory is
-// complete if it can be loaded.
-func writeDirectory(dir string, content map[string]io.WriterTo) error {
-	if err := checkDirectory(dir, content); err != nil {
-		return err
-	}
-	names := slices.Sorted(maps.Keys(content))
-	if i := slices.Index(names, ConfigFile); i >= 0 {
-		names = append(slices.Delete(names, i, i+1), ConfigFile)
-	}
+	// The old Modelfile is saved before it is replaced, and a new directory is complete when it can be loaded.
+	turn := map[string]int{modelfileName: 1, ConfigFile: 2}
+	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
 	for _, name := range names {
-		if err := writeFile(filepath.Join(dir, name), content[name]); err != nil {
+		if err := files.Write(filepath.Join(dir, name), all[name]); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// writeFile creates or replaces a file atomically.
-func writeFile(path string, content io.WriterTo) (err error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	temp, release, err := files.Temp(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, release()) }()
-	f, err := os.Create(temp)
-	if err != nil {
-		return err
-	}
-	_, err = content.WriteTo(f)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp, path)
 }

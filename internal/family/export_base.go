@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -58,14 +57,6 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		r.base.dir, failed = filepath.Abs(published.Dir)
 	}
 	return cmp.Or(err, failed, d.failed())
-}
-
-// protect fails if dir is the directory of the published model.
-func (b base) protect(dir string) error {
-	if info, err := os.Stat(dir); err == nil && os.SameFile(info, b.info) {
-		return fmt.Errorf("%s holds the model that the run started from, which the export would overwrite (specify a new directory)", dir)
-	}
-	return nil
 }
 
 // sameVocabulary reports whether two preprocessings have the same tokens under the same ids, or both have no tokenizer.

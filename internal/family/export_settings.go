@@ -21,15 +21,28 @@ import (
 
 // config returns the exported config.json.
 func (r *Run) config(dtype string) (string, error) {
+	edits := map[string]any{}
+	if r.Head == Classifier {
+		edits = r.labels()
+	}
 	if r.Type == timmType {
-		return edited(r.Files[ConfigFile], r.headSettings())
+		return edited(r.Files[ConfigFile], edits)
 	}
 	d := inMemory(r.Files[ConfigFile], r.Files[processorFile])
 	if _, err := describe(d, Options{Head: r.Head}); err != nil {
 		return "", err
 	}
-	edits := maps.Clone(d.config.assumed)
-	maps.DeleteFunc(edits, func(_ string, v any) bool { return v == nil || v != false && reflect.ValueOf(v).IsZero() })
+	for key, v := range d.config.assumed {
+		if _, set := edits[key]; !set && v != nil && (v == false || !reflect.ValueOf(v).IsZero()) {
+			edits[key] = v
+		}
+	}
+	if r.Head == Classifier && r.Preprocessing.Preprocess.Tokenizer() != nil {
+		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
+		if outputActivation(r.Job.Loss) == "linear" { // a cross-encoder applies a sigmoid by default
+			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
+		}
+	}
 	if rope := get[map[string]any](d.config, "rope_parameters", nil); rope["rope_theta"] != nil && !d.config.has("rope_scaling") {
 		edits["rope_theta"], edits["rope_parameters"] = rope["rope_theta"], nil
 		delete(rope, "rope_theta")
@@ -38,17 +51,14 @@ func (r *Run) config(dtype string) (string, error) {
 		}
 	}
 	edits["dtype"], edits["torch_dtype"] = dtype, dtype
-	maps.Copy(edits, r.headSettings())
 	return edited(r.Files[ConfigFile], edits)
 }
 
-// headSettings returns the values of config.json that describe the trained classifier.
-func (r *Run) headSettings() map[string]any {
+// labels returns the values of config.json that describe the trained output layer. Those that are nil must be removed.
+func (r *Run) labels() map[string]any {
 	bias, _ := checkpoint.Find(r.Weights, OutputLayer+"/bias")
 	outputs, labels := len(bias.Data), outputLabels(r.Preprocessing)
 	switch {
-	case r.Head != Classifier:
-		return nil
 	case outputs == 1 && len(labels) == 2:
 		labels = labels[1:] // the probability of the second class
 	case outputs != len(labels):
@@ -57,41 +67,38 @@ func (r *Run) headSettings() map[string]any {
 			labels = append(labels, "LABEL_"+strconv.Itoa(i))
 		}
 	}
-	if r.Type == timmType {
+	if r.Type == timmType && r.Head == Classifier {
 		return map[string]any{"num_classes": outputs, "label_names": labels, "label_descriptions": nil}
 	}
 	names, ids := map[string]string{}, map[string]int{}
 	for i, label := range labels {
 		names[strconv.Itoa(i)], ids[label] = label, i
 	}
-	activation := outputActivation(r.Job.Loss)
-	edits := map[string]any{"id2label": names, "label2id": ids, "problem_type": problemTypes[activation], "num_labels": nil, "_num_labels": nil}
-	if r.Preprocessing.Preprocess.Tokenizer() != nil {
-		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
-		if activation == "linear" { // a cross-encoder applies a sigmoid by default
-			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
-		}
-	}
-	return edits
+	return map[string]any{"id2label": names, "label2id": ids, "problem_type": problemTypes[outputActivation(r.Job.Loss)], "num_labels": nil, "_num_labels": nil}
 }
 
-// inputFiles returns the files that a model and its adapter have in common, by their paths: all but the weights and config.json.
-func (r *Run) inputFiles() (map[string]io.WriterTo, error) {
-	texts, all := maps.Clone(r.Files), map[string]io.WriterTo{}
+// addInputFiles adds the files that a model and its adapter have in common: all but the weights and config.json.
+func (r *Run) addInputFiles(all contents) (err error) {
+	texts := maps.Clone(r.Files)
 	delete(texts, ConfigFile)
 	for name, content := range r.base.files {
 		all[name] = bytes.NewReader(content)
 	}
 	if t := TokenizerOf(r.Preprocessing.Preprocess); t != nil {
-		own, err := r.tokenizerFiles(t)
+		own := map[string][]byte{}
+		if w := r.Preprocessing.Preprocess.Windows; w != nil {
+			own, err = w.Files()
+		} else {
+			own[tokenizerFile], err = t.MarshalJSON()
+		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for name, content := range own {
 			texts[name] = string(content)
 		}
-		if texts[tokenizerConfigFile], err = r.tokenizerConfig(t, cmp.Or(texts[tokenizerConfigFile], "{}"), own[tokenizerFile]); err != nil {
-			return nil, err
+		if texts[tokenizerConfigFile], err = r.tokenizerConfig(t, texts); err != nil {
+			return err
 		}
 	}
 	for name, text := range texts {
@@ -99,26 +106,18 @@ func (r *Run) inputFiles() (map[string]io.WriterTo, error) {
 			all[name] = indented(text)
 		}
 	}
-	return all, nil
+	return nil
 }
 
-// tokenizerFiles returns the files that hold the run's tokenizer, and for a language model its other settings.
-func (r *Run) tokenizerFiles(t *tokenizer.Tokenizer) (map[string][]byte, error) {
-	if w := r.Preprocessing.Preprocess.Windows; w != nil {
-		return w.Files()
-	}
-	content, err := t.MarshalJSON()
-	return map[string][]byte{tokenizerFile: content}, err
-}
-
-// tokenizerConfig completes a tokenizer_config.json with the settings that a reader would otherwise assume. file is the tokenizer.json.
-func (r *Run) tokenizerConfig(t *tokenizer.Tokenizer, config string, file []byte) (string, error) {
+// tokenizerConfig completes tokenizer_config.json with the settings that a reader would otherwise assume. texts holds the exported files.
+func (r *Run) tokenizerConfig(t *tokenizer.Tokenizer, texts map[string]string) (string, error) {
+	config := cmp.Or(texts[tokenizerConfigFile], "{}")
 	var parts struct {
 		Added      []map[string]any `json:"added_tokens"`
 		Normalizer map[string]any
 	}
 	var own map[string]any
-	if err := cmp.Or(json.Unmarshal(file, &parts), json.Unmarshal([]byte(config), &own)); err != nil {
+	if err := cmp.Or(json.Unmarshal([]byte(texts[tokenizerFile]), &parts), json.Unmarshal([]byte(config), &own)); err != nil {
 		return "", err
 	}
 	edits, added := map[string]any{}, map[string]any{}
@@ -137,11 +136,11 @@ func (r *Run) tokenizerConfig(t *tokenizer.Tokenizer, config string, file []byte
 	} else if n := parts.Normalizer; n["type"] == "BertNormalizer" {
 		edits["do_lower_case"], edits["strip_accents"], edits["tokenize_chinese_chars"] = n["lowercase"], n["strip_accents"], n["handle_chinese_chars"]
 	}
-	if w := r.Preprocessing.Preprocess.Windows; w != nil {
+	if r.Preprocessing.Preprocess.Windows != nil {
 		edits["add_bos_token"], edits["add_eos_token"], edits["add_prefix_space"] = affixes(t)
 		edits["clean_up_tokenization_spaces"] = false
-		if w.Model != nil && w.Model.Template != "" { // older readers know only this place, and newer ones prefer chat_template.jinja
-			edits["chat_template"] = w.Model.Template
+		if texts[templateFile] != "" { // older readers know only this place, and newer ones prefer chat_template.jinja
+			edits["chat_template"] = texts[templateFile]
 		}
 		m, err := FromConfig([]byte(r.Files[ConfigFile]), Options{})
 		if err != nil {
@@ -161,6 +160,12 @@ func affixes(t *tokenizer.Tokenizer) (bos, eos, space bool) {
 		token, _ := t.Token(id)
 		return strings.ContainsAny(token, "Ġ▁") // a space in byte-level BPE and in SentencePiece
 	})
+}
+
+// jsonFile returns a file with some settings, without those that are nil.
+func jsonFile(settings map[string]any) io.WriterTo {
+	text, _ := edited("{}", settings) // can't fail for strings and finite numbers
+	return indented(text)
 }
 
 // indented returns a file with a JSON text, laid out for reading.

@@ -89,9 +89,7 @@ func Open(dir string, o Options) (*Model, error) { return describe(openDirectory
 
 // FromConfig is Open for the content of a config.json alone. The model has no preprocessing.
 func FromConfig(config []byte, o Options) (*Model, error) {
-	d := &directory{kept: map[string][]byte{ConfigFile: config}}
-	d.config = d.parse("", config)
-	return describe(d, o)
+	return describe(inMemory(string(config), ""), o)
 }
 
 func describe(d *directory, o Options) (*Model, error) {
@@ -124,9 +122,7 @@ func describe(d *directory, o Options) (*Model, error) {
 	if err := d.check(); err != nil {
 		return nil, err
 	}
-	if n.Head == Classifier && n.Preprocessing != nil && len(n.Labels) > 1 && n.Loss != regressionLoss {
-		n.nameOutputs()
-	}
+	n.nameOutputs()
 	var err error
 	if n.Files, err = d.files(n.edits); err != nil {
 		return nil, fmt.Errorf("%s: %w", d.path, err)

@@ -56,10 +56,7 @@ func gpt2(d *directory, n *network) {
 
 // gpt2Block reads the settings that all blocks share.
 func gpt2Block(c *settings, width int) nn.TransformerBlock {
-	b := nn.NewTransformerDecoder(c.size("n_inner", 4*width), c.size("n_head", 12)).TransformerBlock
-	if width%b.NumHeads != 0 {
-		c.reject("n_head", "a divisor of n_embd (%d)", width)
-	}
+	b := nn.NewTransformerDecoder(c.size("n_inner", 4*width), c.heads("n_head", width)).TransformerBlock
 	b.NormalizeFirst, b.Activation = true, c.activation("activation_function", "gelu_new")
 	b.LayerNormEpsilon = c.number("layer_norm_epsilon", 1e-5, minEpsilon, 1)
 	return b

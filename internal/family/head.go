@@ -44,16 +44,6 @@ func (n *network) readHead(c *settings) Head {
 		return Embedding
 	}
 	n.readLabels(c)
-	problem := c.oneOf("problem_type", problemTypes["softmax"], slices.Sorted(maps.Values(problemTypes))...)
-	crossEncoder := c.section("sentence_transformers")
-	crossEncoder.harmless("version")
-	score := crossEncoder.oneOf("activation_fn", c.oneOf(oldActivationKey, identityModule, identityModule, sigmoidModule), identityModule, sigmoidModule)
-	switch {
-	case problem == problemTypes["sigmoid"] || score == sigmoidModule:
-		n.Loss = multiLabelLoss
-	case problem == problemTypes["linear"] || n.Outputs == 1:
-		n.Loss = regressionLoss
-	}
 	return Classifier
 }
 
@@ -73,27 +63,39 @@ var metadata = strings.Fields(`transformers_version transformers.js_config torch
 	output_past output_attentions output_hidden_states torchscript use_bfloat16 tf_legacy_loss attn_implementation
 	bos_token_id eos_token_id eos_token_ids pad_token_id sep_token_id`)
 
-// readLabels reads the labels of a classifier of transformers. By default it has two outputs.
-func (n *network) readLabels(c *settings) {
+// readLabels reads the labels and the loss of a classifier of transformers. By default it has two outputs.
+func (m *Model) readLabels(c *settings) {
 	names := get[map[string]string](c, "id2label", nil)
-	if n.Outputs = len(names); n.Outputs == 0 {
-		n.Outputs = c.size("num_labels", 2)
+	if m.Outputs = len(names); m.Outputs == 0 {
+		m.Outputs = c.size("num_labels", 2)
 	}
 	for id := range len(names) {
 		name, ok := names[strconv.Itoa(id)]
-		if n.Labels = append(n.Labels, name); !ok {
+		if m.Labels = append(m.Labels, name); !ok {
 			c.reject("id2label", "the ids from 0 to %d", len(names)-1)
 		}
 	}
+	problem := c.oneOf("problem_type", problemTypes["softmax"], slices.Sorted(maps.Values(problemTypes))...)
+	crossEncoder := c.section("sentence_transformers")
+	crossEncoder.harmless("version")
+	score := crossEncoder.oneOf("activation_fn", c.oneOf(oldActivationKey, identityModule, identityModule, sigmoidModule), identityModule, sigmoidModule)
+	switch {
+	case problem == problemTypes["sigmoid"] || score == sigmoidModule:
+		m.Loss = multiLabelLoss
+	case problem == problemTypes["linear"] || m.Outputs == 1:
+		m.Loss = regressionLoss
+	}
 }
 
-// nameOutputs gives the preprocessing the labels of the published classifier.
-func (n *network) nameOutputs() {
-	if p := n.Preprocessing.Preprocess; n.Loss == multiLabelLoss && p.Text != nil {
-		p.Target = &dataset.Column{Name: "labels", Names: n.Labels, Scale: 1, Read: &column.Reading{Separator: ","}}
-		return
+// nameOutputs gives the preprocessing the labels of the published classifier, if it has classes.
+func (m *Model) nameOutputs() {
+	switch {
+	case m.Head != Classifier || m.Preprocessing == nil || len(m.Labels) < 2 || m.Loss == regressionLoss:
+	case m.Loss == multiLabelLoss && m.Preprocessing.Preprocess.Text != nil:
+		m.Preprocessing.Preprocess.Target = &dataset.Column{Name: "labels", Names: m.Labels, Scale: 1, Read: &column.Reading{Separator: ","}}
+	default:
+		m.Preprocessing.ClassNames = m.Labels
 	}
-	n.Preprocessing.ClassNames = n.Labels
 }
 
 // KnowsNames reports whether each of some classes is a different label of the published classifier. Case and whitespace are ignored.
@@ -136,9 +138,7 @@ func (n *network) headDense(published, name string, units int, activation string
 
 // classifier appends the output layer of a classifier. published is its name in the files, such as "fc".
 func (n *network) classifier(published string) {
-	if n.dropout > 0 {
-		n.add(nn.NewDropout(n.dropout))
-	}
+	n.addDropout()
 	n.headDense(published, OutputLayer, max(1, n.Outputs), outputActivation(n.Loss))
 }
 

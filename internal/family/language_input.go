@@ -7,7 +7,7 @@ func (n *network) languageInput(d *directory) {
 	if d.path == "" {
 		return
 	}
-	d.read("chat_template.jinja") // both must be present or known to be absent
+	d.read(templateFile) // both must be present or known to be absent
 	d.read("generation_config.json")
 	text, err := dataset.OpenWindows(d.path, n.Length)
 	if err != nil {

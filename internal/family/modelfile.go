@@ -1,16 +1,33 @@
 package family
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/cachefs"
 )
+
+// addModelfile adds the Modelfile to an export. If the one in dir differs, the user may have edited it, so it adds that under a new name.
+func addModelfile(all contents, dir string, w *dataset.Windows) (notes []string, err error) {
+	text, notes := modelfile(w)
+	all[modelfileName] = strings.NewReader(text)
+	old, err := os.ReadFile(filepath.Join(dir, modelfileName))
+	for name, n := oldModelfile, 2; err == nil && string(old) != text; name, n = fmt.Sprint(oldModelfile, n), n+1 {
+		if _, err = os.Lstat(filepath.Join(dir, name)); err != nil {
+			all[name], notes = bytes.NewReader(old), append(notes, "the previous Modelfile differs from the new one, and is kept as "+filepath.Join(dir, name))
+		}
+	}
+	return notes, cachefs.IgnoreMissing(err)
+}
 
 // modelfile returns the Modelfile with which Ollama prompts a chat model, samples and stops as dlnode generate does. The warnings say
 // where it falls short of that.

@@ -18,8 +18,8 @@ func modernBERT(d *directory, n *network) {
 	c.only("rope_scaling", nil)
 	n.Length, n.Width = c.size("max_position_embeddings", 8192), c.size("hidden_size", 768)
 	n.norms = norms{epsilon: c.number("norm_eps", 1e-5, minEpsilon, 1), bias: get(c, "norm_bias", false)}
-	heads, bias := c.size("num_attention_heads", 12), get(c, "attention_bias", false)
-	dim, parameters := c.headSize(n.Width, heads), c.section("rope_parameters")
+	heads, bias := c.heads("num_attention_heads", n.Width), get(c, "attention_bias", false)
+	dim, parameters := n.Width/heads, c.section("rope_parameters")
 	units, unitBias, activation := c.size("intermediate_size", 1152), get(c, "mlp_bias", false), c.activation("hidden_activation", "gelu")
 	windows := map[string]int{slidingAttention: c.size("local_attention", 128)/2 + 1}
 	ropes := map[string]nn.RotaryEmbedding{

@@ -18,8 +18,8 @@ func mpnet(d *directory, n *network) {
 		vocabulary: c.size("vocab_size", 30527), width: c.size("hidden_size", 768), base: n.base("mpnet."),
 		positions: c.between("max_position_embeddings", 512, offset+1, maxSize), offset: offset, epsilon: c.number("layer_norm_eps", 1e-12, minEpsilon, 1),
 	}
-	heads, units, activation := c.size("num_attention_heads", 12), c.size("intermediate_size", 3072), c.activation("hidden_act", "gelu")
-	dim, previous := c.headSize(e.width, heads), n.encoderEmbeddings(d, e)
+	heads, units, activation := c.heads("num_attention_heads", e.width), c.size("intermediate_size", 3072), c.activation("hidden_act", "gelu")
+	dim, previous := e.width/heads, n.encoderEmbeddings(d, e)
 
 	bias := nn.NewRelativePositionBias(heads)
 	bias.Name = "position_bias"

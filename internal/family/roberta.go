@@ -1,7 +1,5 @@
 package family
 
-import "github.com/dlnode/dlnode/nn"
-
 func init() {
 	register("roberta", func(d *directory, n *network) { roberta(d, n, "Roberta") })
 	register("xlm-roberta", func(d *directory, n *network) { roberta(d, n, "XLMRoberta") })
@@ -16,15 +14,6 @@ func roberta(d *directory, n *network, class string) {
 
 // robertaHead adds the layers after the encoder.
 func (n *network) robertaHead(class string) {
-	if n.Head == Embedding {
-		n.exportAs(class + "Model")
-		n.unused("pooler.dense.weight", "pooler.dense.bias")
-		n.pool()
-		return
-	}
-	n.exportAs(class + "ForSequenceClassification")
-	n.ignore("pooler.dense.weight", "pooler.dense.bias")
-	n.add(nn.NewTokenPooling("first"))
-	n.headDense("classifier.dense", "pooler", n.Width, "tanh")
-	n.classifier("classifier.out_proj")
+	n.ignore("pooler.dense.weight", "pooler.dense.bias") // its classifier does not use them
+	n.encoderHead(class, "classifier.dense", "tanh", "classifier.out_proj")
 }

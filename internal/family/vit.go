@@ -43,10 +43,7 @@ type visionTransformer struct {
 func (n *network) visionTransformer(c *settings, v visionTransformer) {
 	c.harmless("hidden_dropout_prob", "attention_probs_dropout_prob")
 	c.only("qkv_bias", true)
-	heads, activation := c.size("num_attention_heads", 12), c.activation("hidden_act", "gelu")
-	if v.width%heads != 0 {
-		c.reject("num_attention_heads", "a divisor of hidden_size (%d)", v.width)
-	}
+	heads, activation := c.heads("num_attention_heads", v.width), c.activation("hidden_act", "gelu")
 	n.patchEmbedding(v, c.between("image_size", 224, v.patch, maxSize)/v.patch)
 	for i := range c.count("num_hidden_layers", 12) {
 		b := nn.NewTransformerEncoder(v.intermediate, heads)
@@ -67,10 +64,8 @@ func (n *network) visionTransformer(c *settings, v visionTransformer) {
 			n.tensor(theirs+"layer_scale2.lambda1", nil, b.Name+"/feedforward_layer_scale/gamma")
 		}
 	}
-	norm := nn.NewLayerNormalization()
-	norm.Name, norm.Epsilon = "final_norm", v.epsilon
-	n.add(norm)
-	n.norm(v.base+"layernorm", norm.Name)
+	n.norms = norms{epsilon: v.epsilon, bias: true}
+	n.addNorm(v.base+"layernorm", "final_norm")
 }
 
 // patchEmbedding adds the layers that turn an image into a sequence. The position embeddings are those of grid × grid patches.
@@ -78,9 +73,8 @@ func (n *network) patchEmbedding(v visionTransformer, grid int) {
 	patches, positions := nn.NewConv2D(v.width, nn.Pair{v.patch, v.patch}, "linear"), nn.NewPatchPositionEmbedding()
 	patches.Name, patches.Strides = "patches", patches.KernelSize
 	positions.Name, positions.GridSize = "embeddings", nn.Pair{grid, grid}
-	if n.add(patches, positions); n.dropout > 0 {
-		n.add(nn.NewDropout(n.dropout))
-	}
+	n.add(patches, positions)
+	n.addDropout()
 	theirs := v.base + "embeddings."
 	n.tensor(theirs+"patch_embeddings.projection.weight", convAxes, "patches/kernel")
 	n.tensor(theirs+"patch_embeddings.projection.bias", nil, "patches/bias")

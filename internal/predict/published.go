@@ -1,6 +1,7 @@
 package predict
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,11 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	_, notFetched := files.Files(ctx, family.EmbeddingHeadFiles)
+	loadHead, err := model.UseEmbeddingHead(files.Dir)
+	if err := cmp.Or(notFetched, err); err != nil {
+		return nil, err
+	}
 	if model.Head == family.Embedding && model.Length > 0 {
 		return nil, fmt.Errorf("%s is a text encoder without a head that classifies whole texts: compute embeddings with dlnode embed or "+
 			"infer.LoadEncoder, or train a classifier with dlnode init DATA --from %[1]s", name)
@@ -43,13 +49,16 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 		return nil, err
 	}
 	snap, err := model.Snapshot(weights)
-	if err == nil && model.Unread != nil {
+	if err != nil {
+		return nil, err
+	}
+	if model.Unread != nil {
 		o.Notify(dataset.Note{Warning: true, Text: name + ": " + model.Warning()}, nil)
 	}
-	if err == nil && len(model.Dropped) > 0 {
+	if len(model.Dropped) > 0 {
 		o.Notify(dataset.Note{Warning: true, Text: fmt.Sprintf("%s: unused tensors in the file: %s", name, diag.List(model.Dropped))}, nil)
 	}
-	return &Run{Path: files.Name, Snapshot: snap}, err
+	return &Run{Path: files.Name, Snapshot: snap}, loadHead(snap)
 }
 
 // ErrRun is matched by the error of [Encoder] for the directory of a run.

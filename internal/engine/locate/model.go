@@ -82,7 +82,7 @@ func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (
 }
 
 func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hub.Model, error) {
-	m, err := s.merged(name, func(dir string) error {
+	return s.merged(name, func(dir string) error {
 		snap, path, err := run.LoadNewest(func(path string, err error) {
 			s.env.Log.Warn("skipped a corrupt checkpoint", "error", Corruption(path, err))
 		})
@@ -96,13 +96,9 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 		if err := s.readBase(ctx, tuned, path); err != nil {
 			s.env.Log.Warn("an export will lack files of the base model", "error", err)
 		}
-		_, err = tuned.Export(dir) // the notes are about other frameworks, except for the one below
+		_, err = tuned.Export(dir) // the notes are about other frameworks
 		return err
 	}, run.Entries[len(run.Entries)-1].Path)
-	if err == nil && exists(filepath.Join(m.Dir, family.OutputLayer)) {
-		s.env.Log.Warn("the run has head: embedding, so only its embedding model is used, without its trained head", "run", name)
-	}
-	return m, err
 }
 
 func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {

@@ -2,16 +2,31 @@
 package files
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 )
 
 // Replace writes a file atomically: it appears complete or not at all, even if the machine crashes.
 func Replace(path string, text []byte) error { return ReplaceAs(path, text, 0o644, -1) }
 
 // ReplaceAs is Replace with the given permissions and group; -1 is the group of the process.
-func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) (err error) {
+func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) error {
+	return replace(path, bytes.NewReader(text), mode, gid)
+}
+
+// Write is Replace for content that may be larger than memory. It creates the file's directory if necessary.
+func Write(path string, content io.WriterTo) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return replace(path, content, 0o644, -1)
+}
+
+func replace(path string, content io.WriterTo, mode fs.FileMode, gid int) (err error) {
 	temp, release, err := Temp(path)
 	if err != nil {
 		return err
@@ -21,7 +36,7 @@ func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) (err error) 
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(text); gid >= 0 {
+	if _, err = content.WriteTo(f); gid >= 0 {
 		err = errors.Join(err, f.Chown(-1, gid))
 	}
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
