@@ -68,6 +68,10 @@ type Group struct {
 	inUse   atomic.Int64  // payloads that gRPC has not released
 	drained chan struct{} // holds a token if inUse has become 0
 
+	// shared is written after a payload is copied to shared memory, and read before a frame is received. A peer's answer may overwrite
+	// that payload, and Go's memory model does not order what passes through another process.
+	shared atomic.Bool
+
 	ctx    context.Context // of the streams; cancelled Linger after the end
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup        // all goroutines but run

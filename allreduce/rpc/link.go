@@ -252,6 +252,7 @@ func (l *link) isProbe(f allreduce.Frame) bool {
 
 // receive processes the frames of one message.
 func (l *link) receive(b []byte) (err error) {
+	l.g.shared.Load()
 	l.update(func(m *allreduce.Group) {
 		for first := true; err == nil && (first || len(b) > 0); first = false {
 			var f allreduce.Frame

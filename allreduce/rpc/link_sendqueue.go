@@ -297,6 +297,7 @@ func (c *outgoing) toSharedMemory(l *link) {
 		return
 	}
 	encoding, place, ok, err := l.memory.PutFrame(f)
+	l.g.shared.Swap(true)
 	if err != nil {
 		l.update(func(m *allreduce.Group) { m.Protocol(l.rank, err) })
 	}
