@@ -216,18 +216,6 @@ func (a Attention) scale() float32 { return float32(1 / math.Sqrt(float64(a.Dim)
 
 func (a Attention) log2Scale() float32 { return float32(log2e / math.Sqrt(float64(a.Dim))) }
 
-// AffineColumns is [Affine] for some columns of a wider matrix, whose rows lie ldc elements apart.
-func AffineColumns(s *Scratch, m, n, k int, a, b, bias, c []float32, ldc int) {
-	checkGemm(m, 0, k, a, b, nil)
-	if bias != nil {
-		same("AffineColumns: bias", len(bias), n)
-	}
-	if len(b) < k*n || ldc < n || m > 0 && len(c) < (m-1)*ldc+n {
-		panic("kernel: AffineColumns: mismatched matrix sizes")
-	}
-	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, n, 1}, c, ldc, false, epilogue{bias: bias})
-}
-
 // transposeSteps sets dst, whose rows lie width apart, to the transpose of n steps of dim elements: blocks of 8 by 8 the fast way, if
 // there is one, the rest one by one.
 func transposeSteps(dst, src []float32, n, dim, width, stride int) {

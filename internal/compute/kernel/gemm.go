@@ -7,6 +7,8 @@ import "fmt"
 type Scratch struct {
 	packed        []float32 // a column of b as wide as a tile, kBlock rows high
 	packedA       []float32 // a block of a
+	wide          []float32 // a part of a 16-bit b
+	int8          int8Buffers
 	turn          *turnBuffers
 	image         []float32 // of a convolution, with its border
 	parts         []float32 // of the windows of several samples
@@ -150,12 +152,20 @@ func Gemm(s *Scratch, transA, transB bool, m, n, k int, a []float32, lda int, b 
 func view(x []float32, stride, rows, cols int, trans bool) matrix {
 	v := matrix{x, stride, 1}
 	if trans {
-		v, rows, cols = matrix{x, 1, stride}, cols, rows
+		v = matrix{x, 1, stride}
 	}
-	if stride < cols || rows > 0 && len(x) < (rows-1)*stride+cols {
-		panic(fmt.Sprintf("kernel: a factor of %d by %d in %d elements, %d a row", rows, cols, len(x), stride))
-	}
+	checkFactor(len(x), stride, rows, cols, trans)
 	return v
+}
+
+// checkFactor panics unless n elements hold a matrix [rows, cols], or its transpose.
+func checkFactor(n, stride, rows, cols int, trans bool) {
+	if trans {
+		rows, cols = cols, rows
+	}
+	if stride < cols || rows > 0 && n < (rows-1)*stride+cols {
+		panic(fmt.Sprintf("kernel: a factor of %d by %d in %d elements, %d a row", rows, cols, n, stride))
+	}
 }
 
 func checkGemm(m, n, k int, a, b, c []float32) {

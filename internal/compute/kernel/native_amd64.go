@@ -47,3 +47,21 @@ func lacks() string {
 	}
 	return "this processor has no " + strings.Join(missing, ", ")
 }
+
+// nativeInt8 returns the codes for 8-bit products that this CPU supports.
+func nativeInt8() (codes []int8Code) {
+	if cpu.X86.HasAVX512VNNI {
+		codes = append(codes, int8Code{"avx512vnni", []string{"avx512"}, 6, 32, true, int8TileAVX512VNNI})
+	}
+	if cpu.X86.HasAVXVNNI {
+		codes = append(codes, int8Code{"avxvnni", []string{"avx512", "avx2"}, 6, 16, true, int8TileAVXVNNI})
+	}
+	if lacks() == "" {
+		codes = append(codes, int8Code{"avx2", []string{"avx512", "avx2"}, 6, 16, true, int8TileAVX2})
+	}
+	return codes
+}
+
+func int8TileAVX512VNNI(t *int8Tile)
+func int8TileAVXVNNI(t *int8Tile)
+func int8TileAVX2(t *int8Tile)

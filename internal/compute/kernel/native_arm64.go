@@ -1,5 +1,7 @@
 package kernel
 
+import "golang.org/x/sys/cpu"
+
 // native returns the variant in assembly. Every processor that Go supports as arm64 has NEON.
 func native() []variant { return []variant{eightLanes("neon")} }
 
@@ -11,3 +13,14 @@ func assembly(function, variant string) any {
 }
 
 func lacks() string { return "" }
+
+// nativeInt8 returns the codes for 8-bit products that this CPU supports.
+func nativeInt8() (codes []int8Code) {
+	if cpu.ARM64.HasASIMDDP {
+		codes = append(codes, int8Code{"neondot", []string{"neon"}, 6, 16, false, int8TileDot})
+	}
+	return append(codes, int8Code{"neon", []string{"neon"}, 3, 16, false, int8TileNEON})
+}
+
+func int8TileDot(t *int8Tile)
+func int8TileNEON(t *int8Tile)

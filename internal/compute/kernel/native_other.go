@@ -8,3 +8,5 @@ func native() []variant { return nil }
 func assembly(function, variant string) any { return nil }
 
 func lacks() string { return "there is no assembly for this architecture" }
+
+func nativeInt8() []int8Code { return nil }

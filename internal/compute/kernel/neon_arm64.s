@@ -46224,6 +46224,2097 @@ next:
 underloop:
 	RET
 
+TEXT ·quantizeInt8Vec256(SB), $0-60
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD x_base+24(FP), R2
+	MOVD width+48(FP), R3
+	LSL $2, R3, R3
+	FMOVQ 1456(R0), F0
+	FLDPQ 0(R2), (F1, F2)
+	FLDPQ 288(R2), (F3, F4)
+	FLDPQ 576(R2), (F5, F6)
+	FLDPQ 864(R2), (F7, F8)
+	FLDPQ 1152(R2), (F9, F10)
+	FLDPQ 1440(R2), (F11, F12)
+	FLDPQ 1728(R2), (F13, F14)
+	FLDPQ 2016(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 0(R2)
+	FSTPQ (F5, F6), 288(R2)
+	FSTPQ (F11, F12), 576(R2)
+	FSTPQ (F7, F8), 864(R2)
+	FSTPQ (F15, F16), 1152(R2)
+	FSTPQ (F3, F4), 1440(R2)
+	FSTPQ (F17, F18), 1728(R2)
+	FSTPQ (F1, F2), 2016(R2)
+	FLDPQ 2304(R2), (F1, F2)
+	FLDPQ 2592(R2), (F3, F4)
+	FLDPQ 2880(R2), (F5, F6)
+	FLDPQ 3168(R2), (F7, F8)
+	FLDPQ 3456(R2), (F9, F10)
+	FLDPQ 3744(R2), (F11, F12)
+	FLDPQ 4032(R2), (F13, F14)
+	FLDPQ 4320(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 2304(R2)
+	FSTPQ (F5, F6), 2592(R2)
+	FSTPQ (F11, F12), 2880(R2)
+	FSTPQ (F7, F8), 3168(R2)
+	FSTPQ (F15, F16), 3456(R2)
+	FSTPQ (F3, F4), 3744(R2)
+	FSTPQ (F17, F18), 4032(R2)
+	FSTPQ (F1, F2), 4320(R2)
+	FLDPQ 4608(R2), (F1, F2)
+	FLDPQ 4896(R2), (F3, F4)
+	FLDPQ 5184(R2), (F5, F6)
+	FLDPQ 5472(R2), (F7, F8)
+	FLDPQ 5760(R2), (F9, F10)
+	FLDPQ 6048(R2), (F11, F12)
+	FLDPQ 6336(R2), (F13, F14)
+	FLDPQ 6624(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 4608(R2)
+	FSTPQ (F5, F6), 4896(R2)
+	FSTPQ (F11, F12), 5184(R2)
+	FSTPQ (F7, F8), 5472(R2)
+	FSTPQ (F15, F16), 5760(R2)
+	FSTPQ (F3, F4), 6048(R2)
+	FSTPQ (F17, F18), 6336(R2)
+	FSTPQ (F1, F2), 6624(R2)
+	FLDPQ 6912(R2), (F1, F2)
+	FLDPQ 7200(R2), (F3, F4)
+	FLDPQ 7488(R2), (F5, F6)
+	FLDPQ 7776(R2), (F7, F8)
+	FLDPQ 8064(R2), (F9, F10)
+	FLDPQ 8352(R2), (F11, F12)
+	FLDPQ 8640(R2), (F13, F14)
+	FLDPQ 8928(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 6912(R2)
+	FSTPQ (F5, F6), 7200(R2)
+	FSTPQ (F11, F12), 7488(R2)
+	FSTPQ (F7, F8), 7776(R2)
+	FSTPQ (F15, F16), 8064(R2)
+	FSTPQ (F3, F4), 8352(R2)
+	FSTPQ (F17, F18), 8640(R2)
+	FSTPQ (F1, F2), 8928(R2)
+	FLDPQ 9216(R2), (F1, F2)
+	FLDPQ 9504(R2), (F3, F4)
+	FLDPQ 9792(R2), (F5, F6)
+	FLDPQ 10080(R2), (F7, F8)
+	FLDPQ 10368(R2), (F9, F10)
+	FLDPQ 10656(R2), (F11, F12)
+	FLDPQ 10944(R2), (F13, F14)
+	FLDPQ 11232(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 9216(R2)
+	FSTPQ (F5, F6), 9504(R2)
+	FSTPQ (F11, F12), 9792(R2)
+	FSTPQ (F7, F8), 10080(R2)
+	FSTPQ (F15, F16), 10368(R2)
+	FSTPQ (F3, F4), 10656(R2)
+	FSTPQ (F17, F18), 10944(R2)
+	FSTPQ (F1, F2), 11232(R2)
+	FLDPQ 11520(R2), (F1, F2)
+	FLDPQ 11808(R2), (F3, F4)
+	FLDPQ 12096(R2), (F5, F6)
+	FLDPQ 12384(R2), (F7, F8)
+	FLDPQ 12672(R2), (F9, F10)
+	FLDPQ 12960(R2), (F11, F12)
+	FLDPQ 13248(R2), (F13, F14)
+	FLDPQ 13536(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 11520(R2)
+	FSTPQ (F5, F6), 11808(R2)
+	FSTPQ (F11, F12), 12096(R2)
+	FSTPQ (F7, F8), 12384(R2)
+	FSTPQ (F15, F16), 12672(R2)
+	FSTPQ (F3, F4), 12960(R2)
+	FSTPQ (F17, F18), 13248(R2)
+	FSTPQ (F1, F2), 13536(R2)
+	FLDPQ 13824(R2), (F1, F2)
+	FLDPQ 14112(R2), (F3, F4)
+	FLDPQ 14400(R2), (F5, F6)
+	FLDPQ 14688(R2), (F7, F8)
+	FLDPQ 14976(R2), (F9, F10)
+	FLDPQ 15264(R2), (F11, F12)
+	FLDPQ 15552(R2), (F13, F14)
+	FLDPQ 15840(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 13824(R2)
+	FSTPQ (F5, F6), 14112(R2)
+	FSTPQ (F11, F12), 14400(R2)
+	FSTPQ (F7, F8), 14688(R2)
+	FSTPQ (F15, F16), 14976(R2)
+	FSTPQ (F3, F4), 15264(R2)
+	FSTPQ (F17, F18), 15552(R2)
+	FSTPQ (F1, F2), 15840(R2)
+	FLDPQ 16128(R2), (F1, F2)
+	FLDPQ 16416(R2), (F3, F4)
+	FLDPQ 16704(R2), (F5, F6)
+	FLDPQ 16992(R2), (F7, F8)
+	FLDPQ 17280(R2), (F9, F10)
+	FLDPQ 17568(R2), (F11, F12)
+	FLDPQ 17856(R2), (F13, F14)
+	FLDPQ 18144(R2), (F15, F16)
+	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4e27d4a3 // fadd v3.4s, v5.4s, v7.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4ea7cc05 // fmls v5.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4e2bd527 // fadd v7.4s, v9.4s, v11.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4eabcc09 // fmls v9.4s, v0.4s, v11.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4e2fd5ab // fadd v11.4s, v13.4s, v15.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4eafcc0d // fmls v13.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4e23d62f // fadd v15.4s, v17.4s, v3.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4ea3cc11 // fmls v17.4s, v0.4s, v3.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4e25d423 // fadd v3.4s, v1.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4ea5cc01 // fmls v1.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4e2bd4e5 // fadd v5.4s, v7.4s, v11.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e2dd52b // fadd v11.4s, v9.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4e25d5ed // fadd v13.4s, v15.4s, v5.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4ea5cc0f // fmls v15.4s, v0.4s, v5.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4e2bd465 // fadd v5.4s, v3.4s, v11.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4e27d62b // fadd v11.4s, v17.4s, v7.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4e29d427 // fadd v7.4s, v1.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	FSTPQ (F13, F14), 16128(R2)
+	FSTPQ (F5, F6), 16416(R2)
+	FSTPQ (F11, F12), 16704(R2)
+	FSTPQ (F7, F8), 16992(R2)
+	FSTPQ (F15, F16), 17280(R2)
+	FSTPQ (F3, F4), 17568(R2)
+	FSTPQ (F17, F18), 17856(R2)
+	FSTPQ (F1, F2), 18144(R2)
+	WORD $0x6f00e401 // movi v1.2d, #0x0
+	FLDPQ 0(R2), (F2, F3)
+	FLDPQ 2592(R2), (F4, F5)
+	FLDPQ 5184(R2), (F6, F7)
+	FLDPQ 7776(R2), (F8, F9)
+	FLDPQ 10368(R2), (F10, F11)
+	FLDPQ 12960(R2), (F12, F13)
+	FLDPQ 15552(R2), (F14, F15)
+	FLDPQ 18144(R2), (F16, F17)
+	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
+	WORD $0x4e25d473 // fadd v19.4s, v3.4s, v5.4s
+	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
+	WORD $0x4ea5cc03 // fmls v3.4s, v0.4s, v5.4s
+	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
+	WORD $0x4e29d4e5 // fadd v5.4s, v7.4s, v9.4s
+	WORD $0x4ea8cc06 // fmls v6.4s, v0.4s, v8.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4e2cd548 // fadd v8.4s, v10.4s, v12.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4eaccc0a // fmls v10.4s, v0.4s, v12.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4e30d5cc // fadd v12.4s, v14.4s, v16.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4eb0cc0e // fmls v14.4s, v0.4s, v16.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4e24d650 // fadd v16.4s, v18.4s, v4.4s
+	WORD $0x4e25d671 // fadd v17.4s, v19.4s, v5.4s
+	WORD $0x4ea4cc12 // fmls v18.4s, v0.4s, v4.4s
+	WORD $0x4ea5cc13 // fmls v19.4s, v0.4s, v5.4s
+	WORD $0x4e26d444 // fadd v4.4s, v2.4s, v6.4s
+	WORD $0x4e27d465 // fadd v5.4s, v3.4s, v7.4s
+	WORD $0x4ea6cc02 // fmls v2.4s, v0.4s, v6.4s
+	WORD $0x4ea7cc03 // fmls v3.4s, v0.4s, v7.4s
+	WORD $0x4e2cd506 // fadd v6.4s, v8.4s, v12.4s
+	WORD $0x4e2dd527 // fadd v7.4s, v9.4s, v13.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4eadcc09 // fmls v9.4s, v0.4s, v13.4s
+	WORD $0x4e2ed54c // fadd v12.4s, v10.4s, v14.4s
+	WORD $0x4e2fd56d // fadd v13.4s, v11.4s, v15.4s
+	WORD $0x4eaecc0a // fmls v10.4s, v0.4s, v14.4s
+	WORD $0x4eafcc0b // fmls v11.4s, v0.4s, v15.4s
+	WORD $0x4e26d60e // fadd v14.4s, v16.4s, v6.4s
+	WORD $0x4e27d62f // fadd v15.4s, v17.4s, v7.4s
+	WORD $0x4ea6cc10 // fmls v16.4s, v0.4s, v6.4s
+	WORD $0x4ea7cc11 // fmls v17.4s, v0.4s, v7.4s
+	WORD $0x4e2cd486 // fadd v6.4s, v4.4s, v12.4s
+	WORD $0x4e2dd4a7 // fadd v7.4s, v5.4s, v13.4s
+	WORD $0x4eaccc04 // fmls v4.4s, v0.4s, v12.4s
+	WORD $0x4eadcc05 // fmls v5.4s, v0.4s, v13.4s
+	WORD $0x4e28d64c // fadd v12.4s, v18.4s, v8.4s
+	WORD $0x4e29d66d // fadd v13.4s, v19.4s, v9.4s
+	WORD $0x4ea8cc12 // fmls v18.4s, v0.4s, v8.4s
+	WORD $0x4ea9cc13 // fmls v19.4s, v0.4s, v9.4s
+	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
+	WORD $0x4e2bd469 // fadd v9.4s, v3.4s, v11.4s
+	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
+	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
+	FSTPQ (F14, F15), 0(R2)
+	FSTPQ (F6, F7), 2592(R2)
+	FSTPQ (F12, F13), 5184(R2)
+	FSTPQ (F8, F9), 7776(R2)
+	FSTPQ (F16, F17), 10368(R2)
+	FSTPQ (F4, F5), 12960(R2)
+	FSTPQ (F18, F19), 15552(R2)
+	FSTPQ (F2, F3), 18144(R2)
+	WORD $0x6e2eddca // fmul v10.4s, v14.4s, v14.4s
+	WORD $0x6e2fddeb // fmul v11.4s, v15.4s, v15.4s
+	WORD $0x4e26ccca // fmla v10.4s, v6.4s, v6.4s
+	WORD $0x4e27cceb // fmla v11.4s, v7.4s, v7.4s
+	WORD $0x4e2ad426 // fadd v6.4s, v1.4s, v10.4s
+	WORD $0x4e2bd427 // fadd v7.4s, v1.4s, v11.4s
+	WORD $0x6eaa642a // umax v10.4s, v1.4s, v10.4s
+	WORD $0x6eab642b // umax v11.4s, v1.4s, v11.4s
+	WORD $0x6e2cdd8c // fmul v12.4s, v12.4s, v12.4s
+	WORD $0x6e2dddad // fmul v13.4s, v13.4s, v13.4s
+	WORD $0x4e28cd0c // fmla v12.4s, v8.4s, v8.4s
+	WORD $0x4e29cd2d // fmla v13.4s, v9.4s, v9.4s
+	WORD $0x4e2cd428 // fadd v8.4s, v1.4s, v12.4s
+	WORD $0x4e2dd421 // fadd v1.4s, v1.4s, v13.4s
+	WORD $0x6eac6549 // umax v9.4s, v10.4s, v12.4s
+	WORD $0x6ead656a // umax v10.4s, v11.4s, v13.4s
+	WORD $0x6e30de0b // fmul v11.4s, v16.4s, v16.4s
+	WORD $0x6e31de2c // fmul v12.4s, v17.4s, v17.4s
+	WORD $0x4e24cc8b // fmla v11.4s, v4.4s, v4.4s
+	WORD $0x4e25ccac // fmla v12.4s, v5.4s, v5.4s
+	WORD $0x4e2bd4c4 // fadd v4.4s, v6.4s, v11.4s
+	WORD $0x4e2cd4e5 // fadd v5.4s, v7.4s, v12.4s
+	WORD $0x6eab6526 // umax v6.4s, v9.4s, v11.4s
+	WORD $0x6eac6547 // umax v7.4s, v10.4s, v12.4s
+	WORD $0x6e32de49 // fmul v9.4s, v18.4s, v18.4s
+	WORD $0x6e33de6a // fmul v10.4s, v19.4s, v19.4s
+	WORD $0x4e22cc49 // fmla v9.4s, v2.4s, v2.4s
+	WORD $0x4e23cc6a // fmla v10.4s, v3.4s, v3.4s
+	WORD $0x4e29d502 // fadd v2.4s, v8.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea964c3 // umax v3.4s, v6.4s, v9.4s
+	WORD $0x6eaa64e6 // umax v6.4s, v7.4s, v10.4s
+	FLDPQ 288(R2), (F7, F8)
+	FLDPQ 2304(R2), (F9, F10)
+	FLDPQ 5472(R2), (F11, F12)
+	FLDPQ 7488(R2), (F13, F14)
+	FLDPQ 10656(R2), (F15, F16)
+	FLDPQ 12672(R2), (F17, F18)
+	FLDPQ 15840(R2), (F19, F20)
+	FLDPQ 17856(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 288(R2)
+	FSTPQ (F11, F12), 2304(R2)
+	FSTPQ (F17, F18), 5472(R2)
+	FSTPQ (F13, F14), 7488(R2)
+	FSTPQ (F21, F22), 10656(R2)
+	FSTPQ (F9, F10), 12672(R2)
+	FSTPQ (F23, F24), 15840(R2)
+	FSTPQ (F7, F8), 17856(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 576(R2), (F7, F8)
+	FLDPQ 3168(R2), (F9, F10)
+	FLDPQ 4608(R2), (F11, F12)
+	FLDPQ 7200(R2), (F13, F14)
+	FLDPQ 10944(R2), (F15, F16)
+	FLDPQ 13536(R2), (F17, F18)
+	FLDPQ 14976(R2), (F19, F20)
+	FLDPQ 17568(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 576(R2)
+	FSTPQ (F11, F12), 3168(R2)
+	FSTPQ (F17, F18), 4608(R2)
+	FSTPQ (F13, F14), 7200(R2)
+	FSTPQ (F21, F22), 10944(R2)
+	FSTPQ (F9, F10), 13536(R2)
+	FSTPQ (F23, F24), 14976(R2)
+	FSTPQ (F7, F8), 17568(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 864(R2), (F7, F8)
+	FLDPQ 2880(R2), (F9, F10)
+	FLDPQ 4896(R2), (F11, F12)
+	FLDPQ 6912(R2), (F13, F14)
+	FLDPQ 11232(R2), (F15, F16)
+	FLDPQ 13248(R2), (F17, F18)
+	FLDPQ 15264(R2), (F19, F20)
+	FLDPQ 17280(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 864(R2)
+	FSTPQ (F11, F12), 2880(R2)
+	FSTPQ (F17, F18), 4896(R2)
+	FSTPQ (F13, F14), 6912(R2)
+	FSTPQ (F21, F22), 11232(R2)
+	FSTPQ (F9, F10), 13248(R2)
+	FSTPQ (F23, F24), 15264(R2)
+	FSTPQ (F7, F8), 17280(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 1152(R2), (F7, F8)
+	FLDPQ 3744(R2), (F9, F10)
+	FLDPQ 6336(R2), (F11, F12)
+	FLDPQ 8928(R2), (F13, F14)
+	FLDPQ 9216(R2), (F15, F16)
+	FLDPQ 11808(R2), (F17, F18)
+	FLDPQ 14400(R2), (F19, F20)
+	FLDPQ 16992(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 1152(R2)
+	FSTPQ (F11, F12), 3744(R2)
+	FSTPQ (F17, F18), 6336(R2)
+	FSTPQ (F13, F14), 8928(R2)
+	FSTPQ (F21, F22), 9216(R2)
+	FSTPQ (F9, F10), 11808(R2)
+	FSTPQ (F23, F24), 14400(R2)
+	FSTPQ (F7, F8), 16992(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 1440(R2), (F7, F8)
+	FLDPQ 3456(R2), (F9, F10)
+	FLDPQ 6624(R2), (F11, F12)
+	FLDPQ 8640(R2), (F13, F14)
+	FLDPQ 9504(R2), (F15, F16)
+	FLDPQ 11520(R2), (F17, F18)
+	FLDPQ 14688(R2), (F19, F20)
+	FLDPQ 16704(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 1440(R2)
+	FSTPQ (F11, F12), 3456(R2)
+	FSTPQ (F17, F18), 6624(R2)
+	FSTPQ (F13, F14), 8640(R2)
+	FSTPQ (F21, F22), 9504(R2)
+	FSTPQ (F9, F10), 11520(R2)
+	FSTPQ (F23, F24), 14688(R2)
+	FSTPQ (F7, F8), 16704(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 1728(R2), (F7, F8)
+	FLDPQ 4320(R2), (F9, F10)
+	FLDPQ 5760(R2), (F11, F12)
+	FLDPQ 8352(R2), (F13, F14)
+	FLDPQ 9792(R2), (F15, F16)
+	FLDPQ 12384(R2), (F17, F18)
+	FLDPQ 13824(R2), (F19, F20)
+	FLDPQ 16416(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 1728(R2)
+	FSTPQ (F11, F12), 4320(R2)
+	FSTPQ (F17, F18), 5760(R2)
+	FSTPQ (F13, F14), 8352(R2)
+	FSTPQ (F21, F22), 9792(R2)
+	FSTPQ (F9, F10), 12384(R2)
+	FSTPQ (F23, F24), 13824(R2)
+	FSTPQ (F7, F8), 16416(R2)
+	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
+	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd90 // fmla v16.4s, v12.4s, v12.4s
+	WORD $0x4e2fd484 // fadd v4.4s, v4.4s, v15.4s
+	WORD $0x4e30d4a5 // fadd v5.4s, v5.4s, v16.4s
+	WORD $0x6eaf6463 // umax v3.4s, v3.4s, v15.4s
+	WORD $0x6eb064c6 // umax v6.4s, v6.4s, v16.4s
+	WORD $0x6e31de2b // fmul v11.4s, v17.4s, v17.4s
+	WORD $0x6e32de4c // fmul v12.4s, v18.4s, v18.4s
+	WORD $0x4e2dcdab // fmla v11.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcc // fmla v12.4s, v14.4s, v14.4s
+	WORD $0x4e2bd442 // fadd v2.4s, v2.4s, v11.4s
+	WORD $0x4e2cd421 // fadd v1.4s, v1.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e35deab // fmul v11.4s, v21.4s, v21.4s
+	WORD $0x6e36decc // fmul v12.4s, v22.4s, v22.4s
+	WORD $0x4e29cd2b // fmla v11.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4c // fmla v12.4s, v10.4s, v10.4s
+	WORD $0x4e2bd484 // fadd v4.4s, v4.4s, v11.4s
+	WORD $0x4e2cd4a5 // fadd v5.4s, v5.4s, v12.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6eac64c6 // umax v6.4s, v6.4s, v12.4s
+	WORD $0x6e37dee9 // fmul v9.4s, v23.4s, v23.4s
+	WORD $0x6e38df0a // fmul v10.4s, v24.4s, v24.4s
+	WORD $0x4e27cce9 // fmla v9.4s, v7.4s, v7.4s
+	WORD $0x4e28cd0a // fmla v10.4s, v8.4s, v8.4s
+	WORD $0x4e29d442 // fadd v2.4s, v2.4s, v9.4s
+	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
+	FLDPQ 2016(R2), (F7, F8)
+	FLDPQ 4032(R2), (F9, F10)
+	FLDPQ 6048(R2), (F11, F12)
+	FLDPQ 8064(R2), (F13, F14)
+	FLDPQ 10080(R2), (F15, F16)
+	FLDPQ 12096(R2), (F17, F18)
+	FLDPQ 14112(R2), (F19, F20)
+	FLDPQ 16128(R2), (F21, F22)
+	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
+	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
+	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
+	WORD $0x4eaacc08 // fmls v8.4s, v0.4s, v10.4s
+	WORD $0x4e2dd569 // fadd v9.4s, v11.4s, v13.4s
+	WORD $0x4e2ed58a // fadd v10.4s, v12.4s, v14.4s
+	WORD $0x4eadcc0b // fmls v11.4s, v0.4s, v13.4s
+	WORD $0x4eaecc0c // fmls v12.4s, v0.4s, v14.4s
+	WORD $0x4e31d5ed // fadd v13.4s, v15.4s, v17.4s
+	WORD $0x4e32d60e // fadd v14.4s, v16.4s, v18.4s
+	WORD $0x4eb1cc0f // fmls v15.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc10 // fmls v16.4s, v0.4s, v18.4s
+	WORD $0x4e35d671 // fadd v17.4s, v19.4s, v21.4s
+	WORD $0x4e36d692 // fadd v18.4s, v20.4s, v22.4s
+	WORD $0x4eb5cc13 // fmls v19.4s, v0.4s, v21.4s
+	WORD $0x4eb6cc14 // fmls v20.4s, v0.4s, v22.4s
+	WORD $0x4e29d6f5 // fadd v21.4s, v23.4s, v9.4s
+	WORD $0x4e2ad716 // fadd v22.4s, v24.4s, v10.4s
+	WORD $0x4ea9cc17 // fmls v23.4s, v0.4s, v9.4s
+	WORD $0x4eaacc18 // fmls v24.4s, v0.4s, v10.4s
+	WORD $0x4e2bd4e9 // fadd v9.4s, v7.4s, v11.4s
+	WORD $0x4e2cd50a // fadd v10.4s, v8.4s, v12.4s
+	WORD $0x4eabcc07 // fmls v7.4s, v0.4s, v11.4s
+	WORD $0x4eaccc08 // fmls v8.4s, v0.4s, v12.4s
+	WORD $0x4e31d5ab // fadd v11.4s, v13.4s, v17.4s
+	WORD $0x4e32d5cc // fadd v12.4s, v14.4s, v18.4s
+	WORD $0x4eb1cc0d // fmls v13.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0e // fmls v14.4s, v0.4s, v18.4s
+	WORD $0x4e33d5f1 // fadd v17.4s, v15.4s, v19.4s
+	WORD $0x4e34d612 // fadd v18.4s, v16.4s, v20.4s
+	WORD $0x4eb3cc0f // fmls v15.4s, v0.4s, v19.4s
+	WORD $0x4eb4cc10 // fmls v16.4s, v0.4s, v20.4s
+	WORD $0x4e2bd6b3 // fadd v19.4s, v21.4s, v11.4s
+	WORD $0x4e2cd6d4 // fadd v20.4s, v22.4s, v12.4s
+	WORD $0x4eabcc15 // fmls v21.4s, v0.4s, v11.4s
+	WORD $0x4eaccc16 // fmls v22.4s, v0.4s, v12.4s
+	WORD $0x4e31d52b // fadd v11.4s, v9.4s, v17.4s
+	WORD $0x4e32d54c // fadd v12.4s, v10.4s, v18.4s
+	WORD $0x4eb1cc09 // fmls v9.4s, v0.4s, v17.4s
+	WORD $0x4eb2cc0a // fmls v10.4s, v0.4s, v18.4s
+	WORD $0x4e2dd6f1 // fadd v17.4s, v23.4s, v13.4s
+	WORD $0x4e2ed712 // fadd v18.4s, v24.4s, v14.4s
+	WORD $0x4eadcc17 // fmls v23.4s, v0.4s, v13.4s
+	WORD $0x4eaecc18 // fmls v24.4s, v0.4s, v14.4s
+	WORD $0x4e2fd4ed // fadd v13.4s, v7.4s, v15.4s
+	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
+	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
+	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
+	FSTPQ (F19, F20), 2016(R2)
+	FSTPQ (F11, F12), 4032(R2)
+	FSTPQ (F17, F18), 6048(R2)
+	FSTPQ (F13, F14), 8064(R2)
+	FSTPQ (F21, F22), 10080(R2)
+	FSTPQ (F9, F10), 12096(R2)
+	FSTPQ (F23, F24), 14112(R2)
+	FSTPQ (F7, F8), 16128(R2)
+	WORD $0x6e33de60 // fmul v0.4s, v19.4s, v19.4s
+	WORD $0x6e34de8f // fmul v15.4s, v20.4s, v20.4s
+	WORD $0x4e2bcd60 // fmla v0.4s, v11.4s, v11.4s
+	WORD $0x4e2ccd8f // fmla v15.4s, v12.4s, v12.4s
+	WORD $0x4e20d484 // fadd v4.4s, v4.4s, v0.4s
+	WORD $0x4e2fd4a5 // fadd v5.4s, v5.4s, v15.4s
+	WORD $0x6ea06460 // umax v0.4s, v3.4s, v0.4s
+	WORD $0x6eaf64c3 // umax v3.4s, v6.4s, v15.4s
+	WORD $0x6e31de26 // fmul v6.4s, v17.4s, v17.4s
+	WORD $0x6e32de4b // fmul v11.4s, v18.4s, v18.4s
+	WORD $0x4e2dcda6 // fmla v6.4s, v13.4s, v13.4s
+	WORD $0x4e2ecdcb // fmla v11.4s, v14.4s, v14.4s
+	WORD $0x4e26d442 // fadd v2.4s, v2.4s, v6.4s
+	WORD $0x4e2bd421 // fadd v1.4s, v1.4s, v11.4s
+	WORD $0x6ea66400 // umax v0.4s, v0.4s, v6.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6e35dea6 // fmul v6.4s, v21.4s, v21.4s
+	WORD $0x6e36decb // fmul v11.4s, v22.4s, v22.4s
+	WORD $0x4e29cd26 // fmla v6.4s, v9.4s, v9.4s
+	WORD $0x4e2acd4b // fmla v11.4s, v10.4s, v10.4s
+	WORD $0x4e26d484 // fadd v4.4s, v4.4s, v6.4s
+	WORD $0x4e2bd4a5 // fadd v5.4s, v5.4s, v11.4s
+	WORD $0x6ea66400 // umax v0.4s, v0.4s, v6.4s
+	WORD $0x6eab6463 // umax v3.4s, v3.4s, v11.4s
+	WORD $0x6e37dee6 // fmul v6.4s, v23.4s, v23.4s
+	WORD $0x6e38df09 // fmul v9.4s, v24.4s, v24.4s
+	WORD $0x4e27cce6 // fmla v6.4s, v7.4s, v7.4s
+	WORD $0x4e28cd09 // fmla v9.4s, v8.4s, v8.4s
+	WORD $0x4e26d442 // fadd v2.4s, v2.4s, v6.4s
+	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
+	WORD $0x6ea66400 // umax v0.4s, v0.4s, v6.4s
+	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
+	FMOVQ 1888(R0), F6
+	FMOVQ 2976(R0), F7
+	FMOVQ 2992(R0), F8
+	FMOVQ 3008(R0), F9
+	WORD $0x6e29dc00 // fmul v0.4s, v0.4s, v9.4s
+	WORD $0x6e29dc63 // fmul v3.4s, v3.4s, v9.4s
+	WORD $0x6ea464c4 // umax v4.4s, v6.4s, v4.4s
+	WORD $0x6ea564c5 // umax v5.4s, v6.4s, v5.4s
+	WORD $0x6ea26482 // umax v2.4s, v4.4s, v2.4s
+	WORD $0x6ea164a1 // umax v1.4s, v5.4s, v1.4s
+	WORD $0x6ea06440 // umax v0.4s, v2.4s, v0.4s
+	WORD $0x6ea36421 // umax v1.4s, v1.4s, v3.4s
+	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
+	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
+	WORD $0x6e20fce2 // fdiv v2.4s, v7.4s, v0.4s
+	WORD $0x6e21fce3 // fdiv v3.4s, v7.4s, v1.4s
+	WORD $0x6e20dd04 // fmul v4.4s, v8.4s, v0.4s
+	WORD $0x6e21dd05 // fmul v5.4s, v8.4s, v1.4s
+	WORD $0x4ea0d400 // fsub v0.4s, v0.4s, v0.4s
+	WORD $0x4ea1d421 // fsub v1.4s, v1.4s, v1.4s
+	WORD $0x4e20d480 // fadd v0.4s, v4.4s, v0.4s
+	WORD $0x4e21d4a1 // fadd v1.4s, v5.4s, v1.4s
+	FMOVQ 2144(R0), F4
+	FMOVQ 3024(R0), F5
+	FMOVS flip+56(FP), F6
+	WORD $0x4e0404c6 // dup v6.4s, v6.s[0]
+	FMOVQ 3040(R0), F7
+	FLDPQ 0(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 2592(R2), (F9, F11)
+	VMOV V4.B16, V12.B16
+	WORD $0x4e22cd2c // fmla v12.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd69 // fmla v9.4s, v11.4s, v3.4s
+	FLDPQ 5184(R2), (F11, F13)
+	VMOV V4.B16, V14.B16
+	WORD $0x4e22cd6e // fmla v14.4s, v11.4s, v2.4s
+	VMOV V4.B16, V11.B16
+	WORD $0x4e23cdab // fmla v11.4s, v13.4s, v3.4s
+	FLDPQ 7776(R2), (F13, F15)
+	VMOV V4.B16, V16.B16
+	WORD $0x4e22cdb0 // fmla v16.4s, v13.4s, v2.4s
+	VMOV V4.B16, V13.B16
+	WORD $0x4e23cded // fmla v13.4s, v15.4s, v3.4s
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4f30556b // shl v11.4s, v11.4s, #16
+	WORD $0x4eae854a // add v10.4s, v10.4s, v14.4s
+	WORD $0x4eab8508 // add v8.4s, v8.4s, v11.4s
+	WORD $0x6eaa84eb // sub v11.4s, v7.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30560e // shl v14.4s, v16.4s, #16
+	WORD $0x4f3055ad // shl v13.4s, v13.4s, #16
+	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
+	WORD $0x4ead8529 // add v9.4s, v9.4s, v13.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R1)
+	ADD R3, R1, R0
+	FLDPQ 10368(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 12960(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 15552(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 18144(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 288(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 2304(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 5472(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 7488(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 10656(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 12672(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 15840(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 17856(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 576(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 3168(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 4608(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 7200(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 10944(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 13536(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 14976(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 17568(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 864(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 2880(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 4896(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 6912(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 11232(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 13248(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 15264(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 17280(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 1152(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 3744(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 6336(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 8928(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 9216(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 11808(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 14400(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 16992(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 1440(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 3456(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 6624(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 8640(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 9504(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 11520(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 14688(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 16704(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 1728(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 4320(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 5760(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 8352(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 9792(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 12384(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 13824(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 16416(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 2016(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 4032(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 6048(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 8064(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	VMOV V4.B16, V14.B16
+	WORD $0x4e23ce0e // fmla v14.4s, v16.4s, v3.4s
+	WORD $0x4f3055ef // shl v15.4s, v15.4s, #16
+	WORD $0x4f30558c // shl v12.4s, v12.4s, #16
+	WORD $0x4eaf854a // add v10.4s, v10.4s, v15.4s
+	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
+	WORD $0x6eaa856b // sub v11.4s, v11.4s, v10.4s
+	WORD $0x6ea884e7 // sub v7.4s, v7.4s, v8.4s
+	WORD $0x4f30562c // shl v12.4s, v17.4s, #16
+	WORD $0x4f3055ce // shl v14.4s, v14.4s, #16
+	WORD $0x4eac85ac // add v12.4s, v13.4s, v12.4s
+	WORD $0x4eae8529 // add v9.4s, v9.4s, v14.4s
+	WORD $0x6eac856b // sub v11.4s, v11.4s, v12.4s
+	WORD $0x6ea984e7 // sub v7.4s, v7.4s, v9.4s
+	WORD $0x4f28558c // shl v12.4s, v12.4s, #8
+	WORD $0x4f285529 // shl v9.4s, v9.4s, #8
+	WORD $0x4eac854a // add v10.4s, v10.4s, v12.4s
+	WORD $0x4ea98508 // add v8.4s, v8.4s, v9.4s
+	WORD $0x4ea58549 // add v9.4s, v10.4s, v5.4s
+	WORD $0x4ea58508 // add v8.4s, v8.4s, v5.4s
+	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
+	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
+	FSTPQ (F9, F8), 0(R0)
+	ADD R3, R0, R0
+	FLDPQ 10080(R2), (F8, F9)
+	VMOV V4.B16, V10.B16
+	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
+	VMOV V4.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	FLDPQ 12096(R2), (F9, F12)
+	VMOV V4.B16, V13.B16
+	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
+	FLDPQ 14112(R2), (F12, F14)
+	VMOV V4.B16, V15.B16
+	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
+	VMOV V4.B16, V12.B16
+	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
+	FLDPQ 16128(R2), (F14, F16)
+	VMOV V4.B16, V17.B16
+	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
+	WORD $0x4e23ce04 // fmla v4.4s, v16.4s, v3.4s
+	WORD $0x4f3055e2 // shl v2.4s, v15.4s, #16
+	WORD $0x4f305583 // shl v3.4s, v12.4s, #16
+	WORD $0x4ea28542 // add v2.4s, v10.4s, v2.4s
+	WORD $0x4ea38503 // add v3.4s, v8.4s, v3.4s
+	WORD $0x6ea28568 // sub v8.4s, v11.4s, v2.4s
+	WORD $0x6ea384e7 // sub v7.4s, v7.4s, v3.4s
+	WORD $0x4f30562a // shl v10.4s, v17.4s, #16
+	WORD $0x4f305484 // shl v4.4s, v4.4s, #16
+	WORD $0x4eaa85aa // add v10.4s, v13.4s, v10.4s
+	WORD $0x4ea48524 // add v4.4s, v9.4s, v4.4s
+	WORD $0x6eaa8508 // sub v8.4s, v8.4s, v10.4s
+	WORD $0x6ea484e7 // sub v7.4s, v7.4s, v4.4s
+	WORD $0x4f285549 // shl v9.4s, v10.4s, #8
+	WORD $0x4f285484 // shl v4.4s, v4.4s, #8
+	WORD $0x4ea98442 // add v2.4s, v2.4s, v9.4s
+	WORD $0x4ea48463 // add v3.4s, v3.4s, v4.4s
+	WORD $0x4ea58442 // add v2.4s, v2.4s, v5.4s
+	WORD $0x4ea58463 // add v3.4s, v3.4s, v5.4s
+	WORD $0x6e261c42 // eor v2.16b, v2.16b, v6.16b
+	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
+	FSTPQ (F2, F3), 0(R0)
+	ADD R3, R0, R0
+	FSTPQ (F0, F1), 0(R0)
+	ADD R3, R0, R0
+	FSTPQ (F8, F7), 0(R0)
+	RET
+
+TEXT ·widenBFloat16Vec256(SB), $0-48
+	MOVD dst+0(FP), R0
+	MOVD src+8(FP), R1
+	MOVD rows+16(FP), R2
+	MOVD n+24(FP), R3
+	MOVD dstStride+32(FP), R4
+	LSL $2, R4, R4
+	MOVD srcStride+40(FP), R5
+	LSL $1, R5, R5
+
+row:
+	MOVD R0, R6
+	MOVD R1, R7
+	MOVD R3, R8
+
+loop:
+	CMP $32, R8
+	BLT underloop
+	FMOVQ 0(R7), F0
+	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
+	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
+	FSTPQ (F1, F0), 0(R6)
+	FMOVQ 16(R7), F0
+	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
+	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
+	FSTPQ (F1, F0), 32(R6)
+	FMOVQ 32(R7), F0
+	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
+	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
+	FSTPQ (F1, F0), 64(R6)
+	FMOVQ 48(R7), F0
+	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
+	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
+	FSTPQ (F1, F0), 96(R6)
+	ADD $128, R6, R6
+	ADD $64, R7, R7
+	SUB $32, R8, R8
+	JMP loop
+
+underloop:
+	ADD R4, R0, R0
+	ADD R5, R1, R1
+	SUBS $1, R2, R2
+	BNE row
+	RET
+
+TEXT ·widenFloat16Vec256(SB), $0-48
+	MOVD dst+0(FP), R0
+	MOVD src+8(FP), R1
+	MOVD rows+16(FP), R2
+	MOVD n+24(FP), R3
+	MOVD dstStride+32(FP), R4
+	LSL $2, R4, R4
+	MOVD srcStride+40(FP), R5
+	LSL $1, R5, R5
+
+row:
+	MOVD R0, R6
+	MOVD R1, R7
+	MOVD R3, R8
+
+loop:
+	CMP $32, R8
+	BLT underloop
+	FMOVQ 0(R7), F0
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 0(R6)
+	FMOVQ 16(R7), F0
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 32(R6)
+	FMOVQ 32(R7), F0
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 64(R6)
+	FMOVQ 48(R7), F0
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 96(R6)
+	ADD $128, R6, R6
+	ADD $64, R7, R7
+	SUB $32, R8, R8
+	JMP loop
+
+underloop:
+	ADD R4, R0, R0
+	ADD R5, R1, R1
+	SUBS $1, R2, R2
+	BNE row
+	RET
+
 // loadFirst moves R26 words between (R25) and V30, V31.
 TEXT loadFirst<>(SB), NOSPLIT|NOFRAME, $0-0
 	TBNZ $3, R26, from8
@@ -46706,4 +48797,14 @@ DATA constants<>+2944(SB)/8, $0x3780000037800000
 DATA constants<>+2952(SB)/8, $0x3780000037800000
 DATA constants<>+2960(SB)/8, $0x0000000000000008
 DATA constants<>+2968(SB)/8, $0x0000000000000008
-GLOBL constants<>(SB), RODATA|NOPTR, $2976
+DATA constants<>+2976(SB)/8, $0x4332000043320000
+DATA constants<>+2984(SB)/8, $0x4332000043320000
+DATA constants<>+2992(SB)/8, $0x3a3817033a381703
+DATA constants<>+3000(SB)/8, $0x3a3817033a381703
+DATA constants<>+3008(SB)/8, $0x4050000040500000
+DATA constants<>+3016(SB)/8, $0x4050000040500000
+DATA constants<>+3024(SB)/8, $0xf5408080f5408080
+DATA constants<>+3032(SB)/8, $0xf5408080f5408080
+DATA constants<>+3040(SB)/8, $0x7800100078001000
+DATA constants<>+3048(SB)/8, $0x7800100078001000
+GLOBL constants<>(SB), RODATA|NOPTR, $3056

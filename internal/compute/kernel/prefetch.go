@@ -93,3 +93,7 @@ func PrefetchNow(b []byte) {
 		prefetchKernel.run(&b[0], min(len(b), most))
 	}
 }
+
+func bytesOf[T uint16 | float32](x []T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0])))
+}

@@ -68,6 +68,7 @@ var ownTests = map[string]func(t *testing.T){
 	"prefetch":        TestPrefetchingChangesNoProduct,
 	"product":         TestProductsOfEveryShapeMatchTheirTwin,
 	"quantize":        TestQuantizeIsItsLoop,
+	"quantizeInt8":    TestInt8ProductsHaveTheRecordedBits,
 	"regrid":          TestRegridIsRoundNewAndNarrow,
 	"regridAdd":       TestRegridIsRoundNewAndNarrow,
 	"roundAdd":        TestRoundAddAddsIntegers,
@@ -83,6 +84,8 @@ var ownTests = map[string]func(t *testing.T){
 	"unpack32":        TestPackingIsItsLoop,
 	"unpack64":        TestPackingIsItsLoop,
 	"unpackAdd64":     TestPackingIsItsLoop,
+	"widenBFloat16":   TestEvery16BitNumberIsWidenedExactly,
+	"widenFloat16":    TestEvery16BitNumberIsWidenedExactly,
 }
 
 // vectorFunctions returns the rest of the table, which the tests below call.

@@ -107,6 +107,9 @@ var vec256Functions = map[string]any{
 	"unpack32":           unpack32Vec256,
 	"transpose":          transposeVec256,
 	"quantize":           quantizeVec256,
+	"quantizeInt8":       quantizeInt8Vec256,
+	"widenBFloat16":      widenBFloat16Vec256,
+	"widenFloat16":       widenFloat16Vec256,
 }
 
 func productVec256(w *panel)
@@ -210,3 +213,6 @@ func pack32Vec256(dst []byte, x []float32) int
 func unpack32Vec256(dst []float32, src []byte) (done, read int)
 func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)
+func quantizeInt8Vec256(dst []uint32, x []float32, width int, flip uint32)
+func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
+func widenFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)

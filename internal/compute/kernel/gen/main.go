@@ -35,6 +35,9 @@ func main() {
 		functions(s)
 		transpose()
 		quantize()
+		quantizeInt8()
+		widen("widenBFloat16", fromBFloat16)
+		widen("widenFloat16", fromFloat16)
 	case "avx512":
 		s = avx512
 		functions(s)

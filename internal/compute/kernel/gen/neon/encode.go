@@ -100,7 +100,7 @@ var (
 	dup       = map[int]form{32: encoded("dup", 0x4e040400, "w", "4s", "s[0]"), 64: encoded("dup", 0x4e080400, "w", "2d", "d[0]")}
 
 	// These widen the lower and the upper half of a register, or narrow into them. Keys are the bits of a source lane.
-	fcvtl  = widening("fcvtl", 0x0e617800, 32, 1)
+	fcvtl  = map[int][2]form{16: widening("fcvtl", 0x0e217800, 16, 1), 32: widening("fcvtl", 0x0e617800, 32, 1)}
 	umull  = widening("umull", 0x2ea0c000, 32, 2)
 	uxtl   = map[int][2]form{8: widening("uxtl", 0x2f08a400, 8, 1), 16: widening("uxtl", 0x2f10a400, 16, 1), 32: widening("uxtl", 0x2f20a400, 32, 1)}
 	fcvtn  = narrowing("fcvtn", 0x0e616800, 64)

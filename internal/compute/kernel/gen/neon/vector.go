@@ -18,7 +18,7 @@ func vectorRules() map[string]rule {
 
 		"VFMADD213PS": fused(fmla, 0, 1, 2), "VFMADD231PS": fused(fmla, 1, 2, 0), "VFNMADD231PS": fused(fmls, 1, 2, 0),
 		multiplyByLane: addByLane,
-		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats, "VCVTPD2PSY": narrowFloats,
+		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats(fcvtl[32]), "VCVTPH2PS": widenFloats(fcvtl[16]), "VCVTPD2PSY": narrowFloats,
 
 		"VPADDD": each(plain(add)), "VPADDQ": each(plain(add.of(64))), "VPSUBD": each(plain(sub)), "VPSUBQ": each(plain(sub.of(64))),
 		"VPMULLD": each(plain(mul)), "VPMULUDQ": multiplyEven,
@@ -27,7 +27,7 @@ func vectorRules() map[string]rule {
 		"VPSLLD": shiftLanes("shl", 32), "VPSRLD": shiftLanes("ushr", 32), "VPSRAD": shiftLanes("sshr", 32),
 		"VPSLLQ": shiftLanes("shl", 64), "VPSRLQ": shiftLanes("ushr", 64),
 		"VPAND": each(andLanes), "VPANDN": each(andNot), "VPOR": each(orLanes), "VPXOR": exclusiveOr, "VPTEST": testVectors,
-		"VPMOVZXBD": extend(8, 32), "VPMOVZXBQ": extend(8, 64), "VPMOVZXDQ": extend(32, 64),
+		"VPMOVZXBD": extend(8, 32), "VPMOVZXBQ": extend(8, 64), "VPMOVZXWD": extend(16, 32), "VPMOVZXDQ": extend(32, 64),
 		"VPACKSSDW": each(narrow(sqxtn[32])), "VPACKSSWB": each(narrow(sqxtn[16])), "VPACKUSWB": each(narrow(sqxtun)),
 
 		"VPUNPCKLBW": each(plain(zip1Bytes)), "VPUNPCKLDQ": each(plain(zip1)), "VPUNPCKHDQ": each(plain(zip2)),
@@ -284,7 +284,9 @@ func (t *translator) widen(to operand, f [2]form, sources ...register) {
 	t.setVector(to.name, []register{t.compute(f[0], sources...), t.compute(f[1], sources...)}[:width(to)]...)
 }
 
-func widenFloats(t *translator, o []operand) { t.widen(o[1], fcvtl, t.read(o[0], 8*width(o[1]))[0]) }
+func widenFloats(f [2]form) rule {
+	return func(t *translator, o []operand) { t.widen(o[1], f, t.read(o[0], 8*width(o[1]))[0]) }
+}
 
 // extend widens unsigned lanes.
 func extend(from, to int) rule {

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"math"
+
+	. "github.com/mmcloughlin/avo/build"
+	. "github.com/mmcloughlin/avo/operand"
+	. "github.com/mmcloughlin/avo/reg"
+)
+
+// widen writes the conversion of rows of 16-bit numbers, 32 at a time.
+func widen(name string, convert func(from Mem, to VecVirtual)) {
+	avx2.function(name)
+	dst, src, rows := integer(Param("dst")), integer(Param("src")), integer(Param("rows"))
+	n, dstStride, srcStride := integer(Param("n")), inBytes(Param("dstStride")), integer(Param("srcStride"))
+	SHLQ(U8(1), srcStride)
+	Label("row")
+	to, from, left := stream{ptr: GP64(), size: 4}, stream{ptr: GP64(), size: 2}, GP64()
+	MOVQ(dst, to.ptr)
+	MOVQ(src, from.ptr)
+	MOVQ(n, left)
+	repeat("loop", left, 32, []stream{to, from}, func([]*mask) {
+		for i := 0; i < 32; i += 8 {
+			v := YMM()
+			convert(from.at(i), v)
+			VMOVUPS(v, to.at(i))
+		}
+	})
+	ADDQ(dstStride, dst)
+	ADDQ(srcStride, src)
+	DECQ(rows)
+	JNZ(LabelRef("row"))
+	finish()
+}
+
+func fromBFloat16(from Mem, to VecVirtual) {
+	VPMOVZXWD(from, to)
+	VPSLLD(U8(16), to, to)
+}
+
+func fromFloat16(from Mem, to VecVirtual) { VCVTPH2PS(from, to) }
+
+// quantizeInt8 writes the quantization of eight blocks, one in each lane, so that no lane needs another. Both variants run it with AVX2.
+func quantizeInt8() {
+	const (
+		stride                          = 72
+		halfNorm, pairWeight, leastNorm = 178, 3.25, 0x1p-100
+		magic                           = 0x4b400000 // adding this float32 rounds to an integer, which is then added to its bits
+	)
+	s := avx2
+	s.function("quantizeInt8")
+	dst, x, width, one := open("dst", 4), open("x", 4), inBytes(Param("width")), s.all32(1)
+	at := func(i, j int) Mem { return x.at((8*i + j) * stride) }
+	// transform reads a row or a diagonal. It subtracts by multiply-adds, which other units than the adders compute.
+	transform := func(element func(i int) Mem) (v [8]VecVirtual) {
+		for i := range v {
+			v[i] = s.vec()
+			VMOVUPS(element(i), v[i])
+		}
+		for apart := 1; apart < 8; apart *= 2 {
+			for i := range v {
+				if sum := s.vec(); i&apart == 0 {
+					VADDPS(v[i|apart], v[i], sum)
+					VFNMADD231PS(v[i|apart], one, v[i])
+					v[i], v[i|apart] = sum, v[i]
+				}
+			}
+		}
+		return v
+	}
+	for i := range 8 {
+		for j, v := range transform(func(j int) Mem { return at(i, j) }) {
+			VMOVUPS(v, at(i, j))
+		}
+	}
+	halves, top := [2]VecVirtual{s.zero(), s.zero()}, s.zero()
+	for j := range 8 {
+		y := transform(func(i int) Mem { return at(i, i^j) })
+		for i, v := range y {
+			VMOVUPS(v, at(i, i^j))
+		}
+		for i := 0; i < 8; i += 2 {
+			VMULPS(y[i], y[i], y[i])
+			VFMADD231PS(y[i+1], y[i+1], y[i])
+			VADDPS(y[i], halves[i/2%2], halves[i/2%2])
+			VPMAXUD(y[i], top, top) // of the bits, so that a NaN wins
+		}
+	}
+	norm, inverse, scale := s.all32(leastNorm), s.all32(halfNorm), s.all32(1.0/(8*halfNorm))
+	VMULPS(s.all32(pairWeight), top, top)
+	for _, v := range []VecVirtual{halves[0], halves[1], top} {
+		VPMAXUD(v, norm, norm)
+	}
+	VSQRTPS(norm, norm)
+	VDIVPS(norm, inverse, inverse)
+	VMULPS(norm, scale, scale)
+	VSUBPS(norm, norm, norm)
+	VADDPS(norm, scale, scale)
+
+	store := func(v VecVirtual) {
+		VMOVUPS(v, dst.mem())
+		ADDQ(width, dst.ptr)
+	}
+	// Shifts push the bits of magic out of a word. The constants cancel what remains of them.
+	round, bias := all32bits(s.vec(), magic), all32bits(s.vec(), (0x80808080-magic-magic<<8)&math.MaxUint32)
+	flip, sums := s.repeated(Param("flip")), all32bits(s.vec(), (4096<<16|4096+32*magic)&math.MaxUint32)
+	for row := range 16 {
+		var q [4]VecVirtual
+		for b := range q {
+			i := row%2*4 + b
+			q[b] = s.vec()
+			VMOVUPS(at(i, i^row/2), q[b])
+			VFMADD213PS(round, inverse, q[b])
+		}
+		for b := range 2 {
+			VPSLLD(U8(16), q[b+2], q[b+2])
+			VPADDD(q[b+2], q[b], q[b])
+			VPSUBD(q[b], sums, sums)
+		}
+		VPSLLD(U8(8), q[1], q[1])
+		VPADDD(q[1], q[0], q[0])
+		VPADDD(bias, q[0], q[0])
+		VPXOR(flip, q[0], q[0])
+		store(q[0])
+	}
+	store(scale)
+	VMOVUPS(sums, dst.mem())
+	finish()
+}

@@ -1,0 +1,163 @@
+package kernel
+
+// A product with Product.Int8 multiplies 8-bit integers. Each row of a and each column of b is cut into blocks of 64 elements along k,
+// the last of which is filled with zeros, and each block is quantized to integers q and a scale (see int8_quantize.go). Then
+//
+//	s := bias[j], or c[i,j] if Accumulate, or +0
+//	for each block, in ascending order:
+//		s = fma(float32(Σ qa[p]*qb[p]), scaleA*scaleB, s)
+//	c[i,j] = s
+//
+// The sum of integers is exact in any order, so all instruction sets give the same bits. A product may be cut anywhere along m and n,
+// and along k at multiples of Int8Block. Both factors are quantized as they are packed, so no second copy of a weight matrix exists.
+
+// Int8Block is the number of elements that share a scale.
+const Int8Block = 64
+
+// A factor is packed in strips of a few lanes: rows of a, or columns of b. A strip holds its blocks one after another, and a block is
+// stripWords rows of one 32-bit word for each lane:
+//
+//	rows 0 to 15   four consecutive integers, one in each byte
+//	row 16         the scale
+//	row 17         for each half of the block, 4096 minus the sum of its integers, in 16 bits
+const (
+	quadRows   = Int8Block / 4
+	scaleRow   = quadRows
+	sumRow     = quadRows + 1
+	stripWords = quadRows + 2
+	stripRows  = 24 // lanes in a strip of a
+)
+
+// The sizes of the parts of a product. A strip of a and one of b stay in the L1 cache, and all packed columns of b in L2.
+const (
+	int8Deep    = 9 * Int8Block
+	int8Columns = 256
+	int8Rows    = 86 * stripRows
+)
+
+// int8Buffers are those of a Scratch.
+type int8Buffers struct {
+	a, b   []uint32
+	staged []float32 // what the quantizer reads
+	sums   []float32 // of a tile while it runs
+	edge   []float32 // a tile that lies partly outside of c
+	tile   int8Tile
+	code   *int8Code
+	codeOf *variant
+}
+
+// int8Part is a part of a product whose rows of a are packed by one loop and multiplied by the next.
+type int8Part struct {
+	Product
+	rows   patch // of a
+	blocks int
+	code   *int8Code
+	packed []uint32
+}
+
+func (s *Scratch) int8Product(p Product) {
+	part := int8Part{Product: p, code: s.int8Code()}
+	part.A.Transposed = !p.A.Transposed // its lanes are columns, as those of b
+	high, deep := even(p.M, int8Rows, stripRows), even(p.K, int8Deep, Int8Block)
+	for i := 0; i < p.M; i += high {
+		for q := 0; q < p.K; q += deep {
+			m, k := min(high, p.M-i), min(deep, p.K-q)
+			strips := (m + stripRows - 1) / stripRows
+			part.rows, part.blocks = patch{i, i + m, q, q + k}, (k+Int8Block-1)/Int8Block
+			part.packed = grow(&s.int8.a, strips*part.blocks*stripWords*stripRows)
+			Share(s, s.Dynamic(PassCost(m*k)), strips, part, int8Part.packRows)
+			Share(s, s.Dynamic(ProductCost(m, p.N, k)/3+PassCost(k*p.N)), (p.N+maxCols-1)/maxCols, part, int8Part.multiply)
+		}
+	}
+}
+
+// packRows packs strips lo to hi of a.
+func (p int8Part) packRows(s *Scratch, lo, hi int) {
+	lanes := patch{p.rows.j0, p.rows.j1, p.rows.i0 + lo*stripRows, min(p.rows.i0+hi*stripRows, p.rows.i1)}
+	s.packInt8(p.packed[lo*p.blocks*stripWords*stripRows:], &p.A, lanes, stripRows, p.code.unsigned)
+}
+
+// multiply computes the columns from lo to hi times maxCols.
+func (p int8Part) multiply(s *Scratch, lo, hi int) {
+	cols, size := p.code.cols, p.blocks*stripWords
+	lo, hi = lo*maxCols, min(hi*maxCols, p.N)
+	b, t := grow(&s.int8.b, size*int8Columns), &s.int8.tile
+	t.blocks, t.sums = p.blocks, grow(&s.int8.sums, maxTileRows*maxCols)
+	for j0 := lo; j0 < hi; j0 += int8Columns {
+		j1 := min(j0+int8Columns, hi)
+		s.packInt8(b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, cols, false)
+		next := p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, min(j1+int8Columns, hi)})
+		for i0 := p.rows.i0; i0 < p.rows.i1; i0 += stripRows {
+			a, i1 := p.packed[(i0-p.rows.i0)*size:], min(i0+stripRows, p.rows.i1)
+			for j := j0; j < j1; j += cols {
+				t.b = b[(j-j0)*size:]
+				for i := i0; i < i1; i += p.code.rows {
+					t.a = a[i-i0:]
+					next.step()
+					p.tile(s, i, j, min(p.code.rows, i1-i), min(cols, j1-j))
+				}
+			}
+			for i := i0; i < i1 && p.ReLU && p.rows.j1 == p.K; i++ {
+				row := p.C[i*p.Stride:][j0:j1]
+				ReLU(row, row)
+			}
+		}
+	}
+	*t = int8Tile{} // drop the references to the caller's memory
+}
+
+// zeroRow is the row from which a product without a bias starts.
+var zeroRow [maxCols]float32
+
+// tile computes the tile of c at (i, j), of which the given rows and columns exist.
+func (p *int8Part) tile(s *Scratch, i, j, rows, cols int) {
+	t, c := &s.int8.tile, p.C[i*p.Stride+j:]
+	switch {
+	case p.Accumulate || p.rows.j0 > 0:
+		t.from, t.fromStride = c, p.Stride
+	case p.Bias != nil:
+		t.from, t.fromStride = p.Bias[j:], 0
+	default:
+		t.from, t.fromStride = zeroRow[:], 0
+	}
+	if rows == p.code.rows && cols == p.code.cols {
+		t.c, t.stride = c, p.Stride
+		p.code.run(t)
+		return
+	}
+	edge := grow(&s.int8.edge, maxTileRows*maxCols)
+	clear(edge)
+	for r := range rows {
+		copy(edge[r*maxCols:], t.from[r*t.fromStride:][:cols])
+	}
+	t.from, t.fromStride, t.c, t.stride = edge, maxCols, edge, maxCols
+	p.code.run(t)
+	for r := range rows {
+		copy(c[r*p.Stride:][:cols], edge[r*maxCols:])
+	}
+}
+
+// lookahead prefetches a part of a factor row by row.
+type lookahead struct {
+	bytes                []byte // from the next row on
+	rows, length, stride int    // in bytes
+}
+
+func (f *Factor) lookahead(p patch) lookahead {
+	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
+	switch at := f.at(p.i0, p.j0); {
+	case rows == 0 || cols == 0:
+		return lookahead{}
+	case f.Half.Bits != nil:
+		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride}
+	default:
+		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride}
+	}
+}
+
+func (l *lookahead) step() {
+	if l.rows > 0 {
+		PrefetchNow(l.bytes[:l.length])
+		l.rows, l.bytes = l.rows-1, l.bytes[min(l.stride, len(l.bytes)):]
+	}
+}

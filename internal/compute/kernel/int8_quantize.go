@@ -1,0 +1,133 @@
+package kernel
+
+import (
+	"math"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
+)
+
+// A block of 64 elements is rotated and then quantized:
+//
+//	y := H·x                     H has the entries ±1, and HᵀH = 64·I: see rotate
+//	pair[p] := fma(y[2p+1], y[2p+1], y[2p]*y[2p])
+//	half[h] := the sum of pair[h], pair[h+2], ... in this order
+//	norm := sqrt(max(half[0], half[1], pairWeight*max(pair), 2^-100))
+//	q[p] := the integer nearest to y[p] * (halfNorm/norm), with ties to even
+//	scale := norm * (1/(8*halfNorm)), or NaN if that is infinite
+//
+// The rotation leaves a product as it is, and spreads an outlier over its block. The scale bounds Euclidean norms instead of the
+// largest element. That costs about 0.7 bits, but by the Cauchy–Schwarz inequality the dot product of two halves then fits in 16 bits.
+// So processors without instructions for 8-bit dot products can sum a whole block in 16-bit lanes, which is twice as fast as in 32.
+//
+// A block with an infinity, a NaN or elements near 2^64 makes every result NaN that it contributes to. A block below 2^-65 becomes zeros.
+const (
+	halfNorm   = 178  // rounding adds at most √32/2, and 180.9² < 2^15
+	pairWeight = 3.25 // pairs have a norm below 99, so that (q+128)·q′ of a pair is below 2^15, where x86 saturates
+	leastNorm  = 0x1p-100
+)
+
+// stagedStride is the distance between the elements of a block while it is quantized. With a power of two, loads would wait for
+// unrelated stores.
+const stagedStride = 72
+
+// signedBytes makes the bytes of a word signed, if they are their value plus 128.
+const signedBytes = 0x80808080
+
+// packInt8 packs a part of a factor, whose columns are the lanes, into strips. Their bytes are signed, or their values plus 128.
+func (s *Scratch) packInt8(dst []uint32, f *Factor, p patch, width int, unsigned bool) {
+	flip, group := uint32(signedBytes), 64/width*width
+	if unsigned {
+		flip = 0
+	}
+	blocks, groups := (p.i1-p.i0+Int8Block-1)/Int8Block, (p.j1-p.j0+group-1)/group
+	for i := range blocks * groups {
+		block, first := i/groups, i%groups*group // in the order of the factor's memory
+		if f.Transposed {
+			block, first = i%blocks, i/blocks*group
+		}
+		q, j := p.i0+block*Int8Block, p.j0+first
+		x, lanes := s.stage(f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)}), min(group, p.j1-j)
+		for lane := first; lane < first+lanes; lane += 8 {
+			at := (lane/width*blocks+block)*stripWords*width + lane%width
+			quantizeInt8Kernel.run(dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
+		}
+	}
+}
+
+// stage returns up to 64 by 64 elements of a factor as float32, with zeros below them and up to the next multiple of eight columns.
+func (s *Scratch) stage(f *Factor, p patch) []float32 {
+	x, k, n, at := grow(&s.int8.staged, Int8Block*stagedStride), p.i1-p.i0, p.j1-p.j0, f.at(p.i0, p.j0)
+	if k < Int8Block || n%8 != 0 {
+		clear(x)
+	}
+	switch half := f.Half.Bits != nil; {
+	case half && f.Transposed:
+		transposeSteps(x, s.widened(f, p).x, n, k, stagedStride, k)
+	case half:
+		f.Half.widenRows(x, stagedStride, at, f.Stride, k, n)
+	case f.Transposed:
+		transposeSteps(x, f.Float32[at:], n, k, stagedStride, f.Stride)
+	default:
+		for i := range k {
+			copy(x[i*stagedStride:], f.Float32[at+i*f.Stride:][:n])
+		}
+	}
+	return x
+}
+
+var quantizeInt8Kernel = define("quantizeInt8", quantizeInt8Generic)
+
+// quantizeInt8Generic writes eight lanes of a block of a strip. It may overwrite those of x. The words of a NaN's block are undefined.
+func quantizeInt8Generic(dst []uint32, x []float32, width int, flip uint32) {
+	for lane := range 8 {
+		var y [Int8Block]float32
+		for p := range y {
+			y[p] = x[p*stagedStride+lane]
+		}
+		rotate(&y)
+		var halves [2]float32
+		top := float32(0)
+		for p := range Int8Block / 2 {
+			pair := fmath.FMA32(y[2*p+1], y[2*p+1], y[2*p]*y[2*p])
+			halves[p%2], top = halves[p%2]+pair, max(top, pair)
+		}
+		norm := float32(math.Sqrt(float64(max(halves[0], halves[1], pairWeight*top, leastNorm))))
+		inverse, sums := float64(halfNorm/norm), uint32(4096<<16|4096)
+		for row := range quadRows {
+			word := uint32(signedBytes)
+			for i, v := range y[4*row:][:4] {
+				q := uint32(int32(math.RoundToEven(float64(v) * inverse)))
+				word, sums = word+q<<(8*i), sums-q<<(16*(i/2))
+			}
+			dst[row*width+lane] = word ^ flip
+		}
+		dst[scaleRow*width+lane], dst[sumRow*width+lane] = math.Float32bits(float32(norm*(1.0/(8*halfNorm)))+(norm-norm)), sums
+	}
+}
+
+// rotate multiplies by a Hadamard matrix of order 64: it transforms the rows of an 8 by 8 matrix, and then its wrapped diagonals. With
+// columns in their place, a constant block would become one outlier.
+func rotate(x *[Int8Block]float32) {
+	for i := range 8 {
+		hadamard((*[8]float32)(x[8*i:]))
+	}
+	rows := *x
+	for j := range 8 {
+		diagonal := (*[8]float32)(x[8*j:])
+		for i := range diagonal {
+			diagonal[i] = rows[8*i+(i^j)]
+		}
+		hadamard(diagonal)
+	}
+}
+
+// hadamard is the Walsh–Hadamard transform of order 8.
+func hadamard(x *[8]float32) {
+	for apart := 1; apart < 8; apart *= 2 {
+		for i := range x {
+			if i&apart == 0 {
+				x[i], x[i|apart] = x[i]+x[i|apart], x[i]-x[i|apart]
+			}
+		}
+	}
+}

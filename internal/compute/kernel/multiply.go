@@ -1,0 +1,173 @@
+package kernel
+
+import (
+	"fmt"
+	"unsafe"
+)
+
+// Values is a vector in one of two forms: Float32, unless Half has elements.
+type Values struct {
+	Float32 []float32
+	Half    Half
+}
+
+// Copy sets dst to the elements from at on.
+func (v Values) Copy(dst []float32, at int) {
+	if v.Half.Bits != nil {
+		v.Half.Widen(dst, at)
+	} else {
+		copy(dst, v.Float32[at:at+len(dst)])
+	}
+}
+
+// Len returns the number of elements.
+func (v Values) Len() int { return len(v.Float32) + len(v.Half.Bits) }
+
+// Factor is a row-major matrix, or the transpose of one.
+type Factor struct {
+	Values
+	Stride     int // elements between the stored rows
+	Transposed bool
+}
+
+// Product describes c[M,N] = a[M,K]·b[K,N].
+type Product struct {
+	M, N, K int
+	A, B    Factor // only B may have 16-bit values
+	C       []float32
+	Stride  int // elements between the rows of C
+
+	Accumulate bool      // add to C
+	Bias       []float32 // [N], added to each row; may be nil, and must be with Accumulate
+	ReLU       bool
+	Int8       bool // quantize both factors: see int8.go
+}
+
+// Multiply computes a product. Without Int8, it has the bits of [Gemm] and [Affine] for the float32 values of the factors.
+func (s *Scratch) Multiply(p *Product) {
+	m, n, k := p.M, p.N, p.K
+	if min(m, n, k) < 0 || p.Stride < n || m > 0 && len(p.C) < (m-1)*p.Stride+n || p.Bias != nil && (len(p.Bias) != n || p.Accumulate) {
+		panic(fmt.Sprintf("kernel: a product of m=%d n=%d k=%d into %d elements, %d a row, with %d biases", m, n, k, len(p.C), p.Stride, len(p.Bias)))
+	}
+	a, end := view(p.A.Float32, p.A.Stride, m, k, p.A.Transposed), epilogue{p.Bias, p.ReLU}
+	checkFactor(p.B.Len(), p.B.Stride, k, n, p.B.Transposed)
+	switch {
+	case min(m, n, k) == 0:
+		s.gemmAlone(m, n, k, a, matrix{}, p.C, p.Stride, p.Accumulate, end)
+	case p.Int8:
+		s.int8Product(*p)
+	case p.B.Half.Bits != nil:
+		s.halfProduct(*p)
+	default:
+		s.gemm(m, n, k, a, p.B.matrix(), p.C, p.Stride, p.Accumulate, end)
+	}
+}
+
+// stored converts a row and a column, or numbers of them, to those of the stored matrix.
+func (f *Factor) stored(i, j int) (row, col int) {
+	if f.Transposed {
+		return j, i
+	}
+	return i, j
+}
+
+// at returns the index of element (i, j).
+func (f *Factor) at(i, j int) int {
+	i, j = f.stored(i, j)
+	return i*f.Stride + j
+}
+
+// matrix returns the view of float32 values.
+func (f *Factor) matrix() matrix {
+	rs, cs := f.stored(f.Stride, 1)
+	return matrix{f.Float32, rs, cs}
+}
+
+// widened returns a part of a factor with 16-bit values as float32, in a buffer that the next call overwrites.
+func (s *Scratch) widened(f *Factor, p patch) matrix {
+	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
+	x := grow(&s.wide, rows*cols)
+	f.Half.widenRows(x, cols, f.at(p.i0, p.j0), f.Stride, rows, cols)
+	rs, cs := f.stored(cols, 1)
+	return matrix{x, rs, cs}
+}
+
+// halfProduct widens b part by part, while the products with the part before prefetch it.
+func (s *Scratch) halfProduct(p Product) {
+	const widenCost = 16 // multiply-adds per element
+	sharePatches(s, ProductCost(p.M+widenCost, p.N, p.K), p.M, p.N, p, func(p Product, s *Scratch, at patch) {
+		if at.i1-at.i0 == 1 {
+			s.halfRow(&p, at)
+			return
+		}
+		const width = 64
+		v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
+		tall, deep := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, widenUnit)
+		w.crs, w.runs = p.Stride, 1
+		for i, high := at.i0, even(rows, BlockRows, tall); i < at.i1; i += high {
+			high = min(high, at.i1-i)
+			s.height = share(high, tall)
+			s.readers = s.height.tiles
+			for q := 0; q < p.K; q += deep {
+				var end epilogue
+				if w.k, w.load = min(deep, p.K-q), min(q, 1); p.Accumulate {
+					w.load = 1
+				}
+				if q+w.k == p.K {
+					end = epilogue{p.Bias, p.ReLU}
+				}
+				s.chooseA(v, a, i, q, high, at.j1-at.j0)
+				for j := at.j0; j < at.j1; j += width {
+					j1 := min(j+width, at.j1)
+					next := patch{q, q + w.k, j1, j1 + width}
+					if j1 == at.j1 {
+						next = patch{q + w.k, q + 2*w.k, at.j0, at.j0 + width}
+					}
+					b := s.widened(&p.B, patch{q, q + w.k, j, j1})
+					w.prefetch = s.prefetchLists.ofHalf(v, &p.B, next)
+					s.block(v, b, 0, j1-j, p.C[i*p.Stride+j:], end.columns(j, j1), false)
+				}
+			}
+		}
+		s.panel, s.a = panel{wide: w.wide}, matrix{}
+	})
+}
+
+// halfRow computes one row of c. That takes as long as reading b, so it reads b in the order of its memory.
+func (s *Scratch) halfRow(p *Product, at patch) {
+	deep, width := p.B.stored(8, 768)
+	a, c := p.A.matrix(), p.C[at.i0*p.Stride:]
+	part := func(q, j int) {
+		k, n := min(deep, p.K-q), min(width, at.j1-j)
+		r := rowProduct{n, k, matrix{a.from(at.i0, q), a.rs, a.cs}, s.widened(&p.B, patch{q, q + k, j, j + n}), c[j : j+n], p.Accumulate || q > 0, epilogue{}}
+		if p.B.Transposed {
+			r.transposed(s)
+		} else {
+			r.alongRows(s)
+		}
+	}
+	down, across := (p.K+deep-1)/deep, (at.j1-at.j0+width-1)/width
+	for i := range down * across {
+		if p.B.Transposed {
+			part(i%down*deep, at.j0+i/down*width)
+		} else {
+			part(i/across*deep, at.j0+i%across*width)
+		}
+	}
+	epilogue{p.Bias, p.ReLU}.columns(at.j0, at.j1).apply(c[at.j0:at.j1], at.j1-at.j0)
+}
+
+// ofHalf returns the list for a part of a factor with 16-bit values, which may lie beyond its end.
+func (w *prefetchLists) ofHalf(v *variant, f *Factor, p patch) *uintptr {
+	if !v.packs {
+		return nil
+	}
+	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
+	at, step := uintptr(unsafe.Pointer(&f.Half.Bits[0]))+2*uintptr(f.at(p.i0, p.j0)), 2*v.cols
+	list := w.column[:]
+	for i := range rows {
+		list = progression(list, (cols+step-1)/step, at+2*uintptr(i*f.Stride), 2*uintptr(step))
+	}
+	list[0] = 0
+	return &w.column[0]
+}
