@@ -12,8 +12,8 @@ type blockedLoss struct {
 	*head
 	time          timeAxis
 	in            int
-	kernel, bias  Tensor // bias has Len 0 if there is none
-	table         int    // of a tied embedding, whose kernel is transposed, in Workspace.written; -1: none
+	logit         linear
+	table         int // of a tied embedding, whose kernel is transposed, in Workspace.written; -1: none
 	inner, frozen bool
 	tokens        tokenAdapter
 
@@ -29,7 +29,7 @@ type countedStep struct {
 	share       float32   // of its sample's loss
 }
 
-// lossRows is the number of timesteps in a block: enough to pay for reading the weights.
+// lossRows is the number of timesteps in a block: enough to pay for reading the weights. It is a multiple of kernel.Int8Block.
 const lossRows = 256
 
 // blockedOps is the number of operations at the end of the last stage that a blockedLoss replaces.
@@ -52,9 +52,9 @@ func blockedLossOf(m *Model) *blockedLoss {
 		if p.relu || p.adapter.rank > 0 {
 			return nil
 		}
-		l.in, l.kernel, l.bias, l.inner, l.frozen, l.tokens = p.in, p.kernel, p.bias, p.inner, p.frozen, p.tokens
+		l.in, l.logit, l.inner, l.frozen, l.tokens = p.in, p.linear, p.inner, p.frozen, p.tokens
 	case tiedProjection:
-		l.in, l.kernel, l.table, l.inner, l.frozen, l.tokens = p.d, p.table, p.slot, p.inner, p.frozen, p.tokens
+		l.in, l.logit, l.table, l.inner, l.frozen, l.tokens = p.in, p.linear, p.slot, p.inner, p.frozen, p.tokens
 	default:
 		return nil
 	}
@@ -108,7 +108,7 @@ func (l *blockedLoss) run(w *Workspace, x []float32, learn bool) (dx []float32) 
 	l.endSample(w)
 	l.average(w)
 	if learn && !l.frozen && l.table < 0 && !w.aborted {
-		w.final(l.kernel)
+		w.final(l.logit.kernel)
 	}
 	return dx
 }
@@ -119,11 +119,7 @@ func (l *blockedLoss) forward(w *Workspace, x []float32) {
 	for k, c := range l.counted {
 		copy(row(l.block, k, l.in), row(x, c.row, l.in))
 	}
-	if l.table < 0 {
-		kernel.Affine(&w.scratch, rows, l.units, l.in, l.block, l.kernel.of(w.params), l.bias.orNil(w.params), l.logits, false)
-	} else {
-		kernel.GemmNT(&w.scratch, rows, l.units, l.in, l.block, l.kernel.of(w.params), l.logits, false)
-	}
+	l.logit.output(w, rows, l.block, l.logits, l.units, false)
 	l.tokens.project(w, l.block[:rows*l.in], l.logits, l.units)
 	if rows > 0 {
 		l.loss.end.forward(w, l.logits[:rows*l.units])
@@ -192,22 +188,18 @@ func (l *blockedLoss) backward(w *Workspace, dx []float32, more bool) {
 	case l.frozen:
 		l.tokens.weightGradient(w, l.block, d, l.units)
 	case l.table >= 0:
-		kernel.GemmTN(&w.scratch, l.units, l.in, rows, d, l.block, l.kernel.of(w.grads), w.written[l.table])
+		l.logit.weightGradient(w, rows, l.block, d, l.units, w.written[l.table])
 		w.written[l.table] = true
 	default:
-		kernel.GemmTN(&w.scratch, l.in, l.units, rows, l.block, d, l.kernel.of(w.grads), more)
-		if l.bias.Len > 0 {
-			w.scratch.SumRows(l.bias.of(w.grads), d, more)
+		l.logit.weightGradient(w, rows, l.block, d, l.units, more)
+		if bias := l.logit.bias; bias.Len > 0 {
+			w.scratch.SumRows(bias.of(w.grads), d, more)
 		}
 	}
 	if dx == nil {
 		return
 	}
-	if l.table < 0 {
-		kernel.GemmNT(&w.scratch, rows, l.in, l.units, d, l.kernel.of(w.params), l.block, false)
-	} else {
-		kernel.GemmNN(&w.scratch, rows, l.in, l.units, d, l.kernel.of(w.params), l.block, false)
-	}
+	l.logit.inputGradient(w, rows, d, l.units, l.block, false)
 	l.tokens.inputGradient(w, l.block, d, l.units)
 	for k, c := range l.counted {
 		copy(row(dx, c.row, l.in), row(l.block, k, l.in))

@@ -28,6 +28,7 @@ type builder struct {
 	lora     *Lora  // likewise
 	holds    bool   // Spec.HoldFrozen
 	heldBy   *Model // Spec.HeldBy
+	int8     bool   // Spec.Precision is int8
 	ragged   bool   // Spec.Padded
 	unfused  bool   // every primitive layer is added on its own, for Spec.Graph
 
@@ -106,7 +107,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 // newBuilder returns a builder with the settings of a spec, and without layers.
 func newBuilder(spec Spec) *builder {
 	b := &builder{
-		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded,
+		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
 		m: &Model{recompute: spec.Recompute}, scope: newScope(nil), deterministic: true,
 	}
 	for _, o := range spec.Outputs {
@@ -272,10 +273,13 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 	if b.reused != nil {
 		return b.sameTensor(b.name+"/"+what, shape)
 	}
-	n := 1
+	n, limit, used := 1, maxParams, b.m.params-b.m.frozen
+	if b.frozen {
+		limit, used = maxFrozen, b.m.frozen
+	}
 	for _, d := range shape {
-		if d > (maxParams-b.m.params)/n {
-			return Tensor{}, fmt.Errorf("%s of shape %s makes the model exceed the limit of %d parameters", what, shapeString(shape), maxParams)
+		if d > (limit-used)/n {
+			return Tensor{}, fmt.Errorf("%s of shape %s makes the model exceed the limit of %d parameters", what, shapeString(shape), limit)
 		}
 		n *= d
 	}
@@ -283,10 +287,11 @@ func (b *builder) tensor(what, initializer string, shape ...int) (Tensor, error)
 	if b.frozen {
 		t.Use = Frozen
 		if b.holds {
-			t.held = b.heldBy.valuesOf(t)
+			t.held = b.heldBy.memoryOf(t)
 			b.m.held = append(b.m.held, t)
 			return t, nil
 		}
+		b.m.frozen += n
 	} else {
 		b.chain.learn()
 		b.deterministic = false

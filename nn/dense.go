@@ -47,12 +47,12 @@ func (d *Dense) Validate() error {
 
 func (d *Dense) add(b *builder) error {
 	last := len(b.shape) - 1
-	a := affine{in: b.shape[last], units: d.Units, rows: b.width / b.shape[last], inner: b.inner(), frozen: b.frozen}
-	var err error
-	a.kernel, a.bias, err = b.kernelAndBias(d.KernelInitializer, d.KernelRegularizer, d.UseBias, d.BiasInitializer, a.in, d.Units)
+	a := affine{rows: b.width / b.shape[last], inner: b.inner(), frozen: b.frozen}
+	weights, bias, err := b.kernelAndBias(d.KernelInitializer, d.KernelRegularizer, d.UseBias, d.BiasInitializer, b.shape[last], d.Units)
 	if err != nil {
 		return err
 	}
+	a.linear = b.linear(weights, bias, b.shape[last], false)
 	if a.adapter, err = b.adapt(d.Adapted, a.kernel, a.in); err != nil {
 		return err
 	}
@@ -75,15 +75,13 @@ func (d *Dense) add(b *builder) error {
 //
 //	x [n·rows, in]   W [in, units]   b [units]   y [n·rows, units]
 type affine struct {
-	in, units int
-	rows      int // of a sample
-	kernel    Tensor
-	bias      Tensor // Len 0: there is none
-	relu      bool
-	inner     bool // see builder.inner
-	frozen    bool
-	adapter   adapter
-	tokens    tokenAdapter
+	linear
+	rows    int // of a sample
+	relu    bool
+	inner   bool // see builder.inner
+	frozen  bool
+	adapter adapter
+	tokens  tokenAdapter
 
 	band int // elements of dW that are computed at a time, if the workspace takes bands; 0: all
 	x, y []float32
@@ -100,7 +98,7 @@ func (a *affine) forward(w *Workspace, x []float32) []float32 {
 	a.x = x
 	rows := len(x) / a.in
 	a.y = w.output(rows * a.units)
-	kernel.Affine(&w.scratch, rows, a.units, a.in, x, a.kernel.of(w.params), a.bias.orNil(w.params), a.y, a.relu)
+	a.output(w, rows, x, a.y, a.units, a.relu)
 	a.adapter.forward(w, rows, x, a.y, a.units)
 	a.tokens.project(w, x, a.y, a.units)
 	return a.y
@@ -119,7 +117,7 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		if w.ready.bands && a.band > 0 {
 			a.inBands(w, rows, dy)
 		} else {
-			kernel.GemmTN(&w.scratch, a.in, a.units, rows, a.x, dy, a.kernel.of(w.grads), false)
+			a.weightGradient(w, rows, a.x, dy, a.units, false)
 			w.final(a.kernel)
 		}
 	}
@@ -127,7 +125,7 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 	var dx []float32
 	if a.inner {
 		dx = w.otherGrad(rows * a.in)
-		kernel.GemmNT(&w.scratch, rows, a.in, a.units, dy, a.kernel.of(w.params), dx, false)
+		a.inputGradient(w, rows, dy, a.units, dx, false)
 		a.tokens.inputGradient(w, dx, dy, a.units)
 	}
 	if a.adapter.rank > 0 {
@@ -138,13 +136,13 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 }
 
 // bandLen returns the number of elements in a band of dW for the given rows of dy. It returns 0 if bands don't help: if dW fits
-// the L2 cache anyway, or if dy, which each band reads, doesn't.
+// the L2 cache anyway, or if dy, which each band reads, doesn't, or would be quantized again for each band.
 func (a *affine) bandLen(rows int) int {
 	const (
 		minBlockRows = 48 // four tiles of a product
 		cached       = 1 << 17
 	)
-	if a.frozen || a.adapter.rank > 0 || a.kernel.Len <= cached || rows*a.units > cached {
+	if a.frozen || a.int8 || a.adapter.rank > 0 || a.kernel.Len <= cached || rows*a.units > cached {
 		return 0
 	}
 	return (max(6*BandUnit, minBlockRows*a.units) + BandUnit - 1) / BandUnit * BandUnit

@@ -60,6 +60,7 @@ func (e *Embedding) add(b *builder) error {
 	if err != nil {
 		return err
 	}
+	t.mayStayHalf()
 	p := embedding{timeAxis: timeAxis{-1, b.width}, size: e.InputDim, d: e.OutputDim, table: t, place: b.m.tableSlot(t), frozen: b.frozen, padding: float32(e.PaddingID)}
 	if p.tokens, err = b.adaptTokens(t, false); err != nil {
 		return err
@@ -119,11 +120,11 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 	e.x = x
 	y := w.output(len(x) * e.d)
 	pass(w, len(x), e, y, nil, func(e *embedding, p part) {
-		table := e.table.of(p.w.params)
+		table := e.table.values(p.w.params)
 		for i := p.lo; i < p.hi; i++ {
-			e.prefetch(table, i, 0, e.d)
+			e.prefetch(table.Float32, i, 0, e.d)
 			if r, ok := e.index(e.x[i]); ok {
-				copy(row(p.dst, i, e.d), row(table, r, e.d))
+				table.Copy(row(p.dst, i, e.d), r*e.d)
 			} else if e.x[i] == padding && e.padding == padding {
 				clear(row(p.dst, i, e.d))
 			} else {
@@ -138,7 +139,7 @@ func (e *embedding) forward(w *Workspace, x []float32) []float32 {
 // prefetch prefetches columns lo to hi of the row of table [input_dim, output_dim] for the value that comes eight places after x[i].
 func (e *embedding) prefetch(table []float32, i, lo, hi int) {
 	const places = 8
-	if i+places >= len(e.x) {
+	if i+places >= len(e.x) || table == nil {
 		return
 	}
 	if r, ok := e.index(e.x[i+places]); ok {

@@ -195,19 +195,36 @@ func (m *Model) HasAdapters() bool { return len(m.adapted) > 0 }
 // MergeAdapters merges the adapters into their kernels and zeroes them. The model's output is unchanged, up to rounding.
 func (m *Model) MergeAdapters(params []float32) {
 	for _, t := range m.adapted {
-		t.tokens.merge(params, t.kernel.of(params), t.transposed)
-		a, b, w := t.a.of(params), t.b.of(params), t.kernel.of(params)
-		for i := range t.in {
-			for j := range t.units {
-				sum := 0.0
-				for k, x := range a[i*t.rank:][:t.rank] {
-					sum += float64(float64(x) * float64(b[k*t.units+j]))
-				}
-				at := i*t.units + j
-				w[at] = float32(float64(w[at]) + float64(float64(t.scale)*sum))
-			}
+		if t.kernel.held != nil {
+			t.kernel.held.widen(t.kernel.Len)
 		}
-		clear(b)
+		t.merge(params, t.kernel.of(params))
+		clear(t.b.of(params))
+		clear(t.tokens.delta.of(params))
+	}
+}
+
+// MergeAdapter adds the adapters of the named tensor, if it has any, to values, a copy of that tensor.
+func (m *Model) MergeAdapter(name string, params, values []float32) {
+	for _, t := range m.adapted {
+		if t.kernel.Name == name {
+			t.merge(params, values)
+		}
+	}
+}
+
+func (t *adapted) merge(params, w []float32) {
+	t.tokens.merge(params, w, t.transposed)
+	a, b := t.a.of(params), t.b.of(params)
+	for i := range t.in {
+		for j := range t.units {
+			sum := 0.0
+			for k, x := range a[i*t.rank:][:t.rank] {
+				sum += float64(float64(x) * float64(b[k*t.units+j]))
+			}
+			at := i*t.units + j
+			w[at] = float32(float64(w[at]) + float64(float64(t.scale)*sum))
+		}
 	}
 }
 

@@ -130,7 +130,7 @@ func addMultiple(dst []float32, factor float32, src []float32) {
 	}
 }
 
-// merge adds the deltas to their table, and zeroes them.
+// merge adds the deltas to their table.
 func (a *tokenAdapter) merge(params, table []float32, transposed bool) {
 	for j, id := range a.ids {
 		at, stride := id*a.d, 1
@@ -140,6 +140,5 @@ func (a *tokenAdapter) merge(params, table []float32, transposed bool) {
 		for k, v := range a.of(params, j) {
 			table[at+k*stride] += v
 		}
-		clear(a.of(params, j))
 	}
 }

@@ -28,6 +28,7 @@ type Model struct {
 	starts       []string // initializer of each tensor
 	rows         []Row
 	params       int
+	frozen       int      // how many of the params are
 	held         []Tensor // tensors outside the parameter vector: see Spec.HoldFrozen
 	adapted      []adapted
 }
@@ -44,7 +45,7 @@ type Tensor struct {
 	Momentum    float64 // momentum of a Statistic's moving average, in [0, 1)
 	Regularizer Regularizer
 
-	held []float32 // its values, if it is outside the parameter vector
+	held *heldTensor // nil if it is in the parameter vector
 }
 
 // Use says how a tensor is updated.
@@ -71,12 +72,13 @@ type Row struct {
 	Inputs []string // names of its input layers; nil means the previous layer
 }
 
-// Limits on values of one sample and on parameters of one flat vector (8 GiB). A sequence inside a model may be larger, since the logits of
+// Limits on values of one sample, on trainable parameters (8 GiB) and on all parameters. A sequence inside a model may be larger, since the logits of
 // a language model are never all in memory.
 const (
 	maxInput    = 1 << 30
 	maxSequence = 1 << 40
 	maxParams   = math.MaxInt32
+	maxFrozen   = 1 << 38
 )
 
 // Build checks a spec against the shapes of one sample and its label, and returns the model. An error in a layer is a
@@ -136,26 +138,6 @@ func Outputs(layers []LayerSpec, input []int) (int, error) {
 // Tensors returns the tensors of the parameter vector. The caller must not modify the result.
 func (m *Model) Tensors() []Tensor { return m.tensors }
 
-// valuesOf returns the values of the held tensor that has the name and the length of t, or else new memory. m may be nil.
-func (m *Model) valuesOf(t Tensor) []float32 {
-	for i := 0; m != nil && i < len(m.held); i++ {
-		if h := m.held[i]; h.Name == t.Name && h.Len == t.Len {
-			return h.held
-		}
-	}
-	return make([]float32, t.Len)
-}
-
-// Held returns the frozen tensors that the model stores outside the parameter vector, with their values. The caller must fill
-// these before the first forward pass. See [Spec.HoldFrozen].
-func (m *Model) Held() ([]Tensor, [][]float32) {
-	values := make([][]float32, len(m.held))
-	for i, t := range m.held {
-		values[i] = t.held
-	}
-	return m.held, values
-}
-
 // NumParams returns the length of the parameter vector.
 func (m *Model) NumParams() int { return m.params }
 
@@ -211,7 +193,7 @@ func shapeString(shape []int) string {
 // of returns the tensor's part of a flat vector.
 func (t Tensor) of(flat []float32) []float32 {
 	if t.held != nil {
-		return t.held
+		return t.held.Float32
 	}
 	return flat[t.Off : t.Off+t.Len : t.Off+t.Len]
 }

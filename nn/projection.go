@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -90,7 +89,7 @@ func (p *Projection) columns(b *builder, in int) (c columns, err error) {
 			return c, err
 		}
 	}
-	c.units = c.kernel.Len / in
+	c.linear = b.linear(c.kernel, c.bias, in, false)
 	c.adapter, err = b.adapt(p.Adapted, c.kernel, in)
 	return c, err
 }
@@ -107,9 +106,9 @@ type projections struct {
 }
 
 type columns struct {
-	at, units    int
-	kernel, bias Tensor // bias has Len 0 if there is none
-	adapter      adapter
+	linear
+	at      int
+	adapter adapter
 }
 
 func (p projections) bind(mem *arena, maxBatch int) op {
@@ -127,7 +126,7 @@ func (p *projections) forward(w *Workspace, x []float32) []float32 {
 	rows := len(x) / p.in
 	y := w.output(rows * p.width)
 	for _, c := range p.parts {
-		kernel.AffineColumns(&w.scratch, rows, c.units, p.in, x, c.kernel.of(w.params), c.bias.orNil(w.params), y[c.at:], p.width)
+		c.output(w, rows, x, y[c.at:], p.width, false)
 		c.adapter.forward(w, rows, x, y[c.at:], p.width)
 	}
 	return y
@@ -143,7 +142,7 @@ func (p *projections) backward(w *Workspace, dy []float32) []float32 {
 		}
 		for i := len(p.parts) - 1; i >= 0; i-- {
 			c := p.parts[i]
-			kernel.Gemm(&w.scratch, true, false, p.in, c.units, rows, p.x, p.in, dy[c.at:], p.width, c.kernel.of(w.grads), c.units, false)
+			c.weightGradient(w, rows, p.x, dy[c.at:], p.width, false)
 			copy(c.bias.of(w.grads), sums[c.at:])
 		}
 		w.final(p.parts[0].kernel)
@@ -154,7 +153,7 @@ func (p *projections) backward(w *Workspace, dy []float32) []float32 {
 	}
 	for i, c := range p.parts {
 		if p.inner {
-			kernel.Gemm(&w.scratch, false, true, rows, p.in, c.units, dy[c.at:], p.width, c.kernel.of(w.params), c.units, dx, p.in, i > 0)
+			c.inputGradient(w, rows, dy[c.at:], p.width, dx, i > 0)
 		}
 		c.adapter.backward(w, rows, p.x, dy[c.at:], p.width, dx)
 	}

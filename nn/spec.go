@@ -49,6 +49,8 @@ type Spec struct {
 	// Recompute makes Backward recompute the activations inside residual blocks, so that Forward need not store them (gradient
 	// checkpointing). It does not affect results.
 	Recompute bool
+	// Precision is the arithmetic of matrix products in training: [Int8], or else float32.
+	Precision string
 
 	// Numerics is the numerics version of the layers, as in a job. 0 means the newest.
 	Numerics int

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
 // reverse appends an output projection that is tied to an embedding (Press and Wolf 2017): the input is multiplied by the
@@ -19,7 +17,7 @@ func (b *builder) reverse(l namedLayer) error {
 	if b.shape[last] != t.Shape[1] {
 		return fmt.Errorf("got input shape %s, but the last axis must be %d, the embedding dimension of %s", shapeString(b.shape), t.Shape[1], l.name)
 	}
-	p := tiedProjection{rows: b.width / t.Shape[1], d: t.Shape[1], units: rows, table: t, slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
+	p := tiedProjection{linear: b.linear(t, Tensor{}, t.Shape[1], true), rows: b.width / t.Shape[1], slot: b.m.tableSlot(t), inner: b.inner(), frozen: l.frozen}
 	if p.tokens = b.m.tokensOf(t); !l.frozen || p.tokens.ids != nil {
 		b.chain.learn()
 	}
@@ -68,7 +66,7 @@ func (c *chain) sizedBy() string {
 	if !ok {
 		return ""
 	}
-	layer, size := strings.TrimSuffix(r.table.Name, "/embeddings"), "input_dim"
+	layer, size := strings.TrimSuffix(r.kernel.Name, "/embeddings"), "input_dim"
 	if whole, ok := strings.CutSuffix(layer, "/token_embedding"); ok {
 		layer, size = whole, "vocabulary_size"
 	}
@@ -77,13 +75,13 @@ func (c *chain) sizedBy() string {
 
 // tiedProjection is y = x·tableᵀ.
 //
-//	x [n·rows, d]   table [units, d]   y [n·rows, units]
+//	x [n·rows, in]   table [units, in]   y [n·rows, units]
 type tiedProjection struct {
-	rows, d, units int
-	table          Tensor
-	slot           int // in Workspace.written
-	inner, frozen  bool
-	tokens         tokenAdapter
+	linear
+	rows          int
+	slot          int // in Workspace.written
+	inner, frozen bool
+	tokens        tokenAdapter
 
 	x []float32
 }
@@ -95,9 +93,9 @@ func (r tiedProjection) bind(mem *arena, maxBatch int) op {
 
 func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 	r.x = x
-	rows := len(x) / r.d
+	rows := len(x) / r.in
 	y := w.output(rows * r.units)
-	kernel.GemmNT(&w.scratch, rows, r.units, r.d, x, r.table.of(w.params), y, false)
+	r.output(w, rows, x, y, r.units, false)
 	r.tokens.project(w, x, y, r.units)
 	return y
 }
@@ -107,15 +105,15 @@ func (r *tiedProjection) forward(w *Workspace, x []float32) []float32 {
 func (r *tiedProjection) backward(w *Workspace, dy []float32) []float32 {
 	rows := len(dy) / r.units
 	if !r.frozen {
-		kernel.GemmTN(&w.scratch, r.units, r.d, rows, dy, r.x, r.table.of(w.grads), w.written[r.slot])
+		r.weightGradient(w, rows, r.x, dy, r.units, w.written[r.slot])
 		w.written[r.slot] = true
 	}
 	r.tokens.weightGradient(w, r.x, dy, r.units)
 	if !r.inner {
 		return nil
 	}
-	dx := w.otherGrad(rows * r.d)
-	kernel.GemmNN(&w.scratch, rows, r.d, r.units, dy, r.table.of(w.params), dx, false)
+	dx := w.otherGrad(rows * r.in)
+	r.inputGradient(w, rows, dy, r.units, dx, false)
 	r.tokens.inputGradient(w, dx, dy, r.units)
 	return dx
 }

@@ -1,0 +1,76 @@
+package nn
+
+import "github.com/dlnode/dlnode/internal/compute/kernel"
+
+// HeldValues are the values of a held tensor: either float32, or 16-bit numbers, which take half the memory and give the same results.
+type HeldValues = kernel.Values
+
+// heldTensor is the memory of a frozen tensor outside the parameter vector. It has none until Model.Hold or Model.Held is called.
+type heldTensor struct {
+	HeldValues
+	readsHalf bool // its operations accept 16-bit values
+}
+
+// widen makes sure that the tensor has n float32 values.
+func (h *heldTensor) widen(n int) {
+	if h.Float32 == nil {
+		x := make([]float32, n)
+		h.Half.Widen(x[:len(h.Half.Bits)], 0)
+		h.HeldValues = HeldValues{Float32: x}
+	}
+}
+
+// mayStayHalf declares that the operations of a tensor read it through Tensor.values.
+func (t Tensor) mayStayHalf() {
+	if t.held != nil && !t.held.readsHalf { // other models may be reading it: see Spec.HeldBy
+		t.held.readsHalf = true
+	}
+}
+
+// values is like of, for a tensor that may have 16-bit values.
+func (t *Tensor) values(flat []float32) kernel.Values {
+	if t.held != nil {
+		return t.held.HeldValues
+	}
+	return kernel.Values{Float32: flat[t.Off : t.Off+t.Len]}
+}
+
+// memoryOf returns the memory of the held tensor that has the name and the length of t, or else a new one. m may be nil.
+func (m *Model) memoryOf(t Tensor) *heldTensor {
+	for i := 0; m != nil && i < len(m.held); i++ {
+		if h := m.held[i]; h.Name == t.Name && h.Len == t.Len {
+			return h.held
+		}
+	}
+	return new(heldTensor)
+}
+
+// HeldTensors returns the frozen tensors that the model stores outside the parameter vector (see [Spec.HoldFrozen]). Each needs its
+// values before the first forward pass, from [Model.Hold] or [Model.Held]. The caller must not modify the result.
+func (m *Model) HeldTensors() []Tensor { return m.held }
+
+// Hold makes v the values of held tensor i, without copying them. Only the kernels of dense layers and projections and the tables of
+// embeddings stay 16-bit; other tensors are converted. Hold must not be called while the model is in use.
+func (m *Model) Hold(i int, v HeldValues) {
+	t := m.held[i]
+	if v.Len() != t.Len {
+		panic("nn: Hold: wrong number of values for " + t.Name)
+	}
+	if t.held.HeldValues = v; !t.held.readsHalf {
+		t.held.widen(t.Len)
+	}
+}
+
+// HeldValues returns the values of held tensor i. It has none before [Model.Hold] or [Model.Held].
+func (m *Model) HeldValues(i int) HeldValues { return m.held[i].held.HeldValues }
+
+// Held returns [Model.HeldTensors] and their values, for the caller to fill or to read. It allocates those that have none and converts
+// 16-bit values to float32, so its first call must not overlap with other uses of the model.
+func (m *Model) Held() ([]Tensor, [][]float32) {
+	values := make([][]float32, len(m.held))
+	for i, t := range m.held {
+		t.held.widen(t.Len)
+		values[i] = t.held.Float32
+	}
+	return m.held, values
+}

@@ -1,0 +1,64 @@
+package nn
+
+import "github.com/dlnode/dlnode/internal/compute/kernel"
+
+// Int8 is the value of [Spec.Precision] for 8-bit products. In training, the three matrix products of each dense layer, projection and
+// tied output projection then quantize both factors to blocks of 8-bit integers, if the kernel has at least 64 rows and columns. The
+// weights, the adapters, all other operations and all of inference stay float32. Results are bit-identical on every CPU.
+const Int8 = "int8"
+
+// linear is y = x·W + b: the products that dense layers, projections and the ends of language models have in common.
+//
+//	x [rows, in]   W [in, units], or its transpose   y [rows, units], a part of rows that are stride apart
+type linear struct {
+	in, units    int
+	kernel, bias Tensor // bias has Len 0 if there is none
+	transposed   bool
+	int8         bool
+}
+
+func (b *builder) linear(weights, bias Tensor, in int, transposed bool) linear {
+	weights.mayStayHalf()
+	units := weights.Len / in
+	return linear{in, units, weights, bias, transposed, b.int8 && min(in, units) >= kernel.Int8Block}
+}
+
+// factor returns W, or its transpose.
+func (l *linear) factor(w *Workspace, transpose bool) kernel.Factor {
+	if l.transposed {
+		return kernel.Factor{Values: l.kernel.values(w.params), Stride: l.in, Transposed: !transpose}
+	}
+	return kernel.Factor{Values: l.kernel.values(w.params), Stride: l.units, Transposed: transpose}
+}
+
+func factorOf(x []float32, stride int, transposed bool) kernel.Factor {
+	return kernel.Factor{Values: kernel.Values{Float32: x}, Stride: stride, Transposed: transposed}
+}
+
+// output computes y, optionally with relu.
+func (l *linear) output(w *Workspace, rows int, x, y []float32, stride int, relu bool) {
+	w.scratch.Multiply(&kernel.Product{
+		M: rows, N: l.units, K: l.in, A: factorOf(x, l.in, false), B: l.factor(w, false), C: y, Stride: stride,
+		Bias: l.bias.orNil(w.params), ReLU: relu, Int8: l.int8 && w.train,
+	})
+}
+
+// inputGradient computes dx = dy·Wᵀ, or adds that.
+func (l *linear) inputGradient(w *Workspace, rows int, dy []float32, stride int, dx []float32, add bool) {
+	w.scratch.Multiply(&kernel.Product{
+		M: rows, N: l.in, K: l.units, A: factorOf(dy, stride, false), B: l.factor(w, true), C: dx, Stride: l.in,
+		Accumulate: add, Int8: l.int8 && w.train,
+	})
+}
+
+// weightGradient computes dW = xᵀ·dy, or adds that. With int8, its blocks are made of the rows as they are stored: see packing.go.
+func (l *linear) weightGradient(w *Workspace, rows int, x, dy []float32, stride int, add bool) {
+	p := kernel.Product{
+		M: l.in, N: l.units, K: rows, A: factorOf(x, l.in, true), B: factorOf(dy, stride, false), C: l.kernel.of(w.grads), Stride: l.units,
+		Accumulate: add, Int8: l.int8 && w.train,
+	}
+	if l.transposed {
+		p.M, p.N, p.A, p.B, p.Stride = l.units, l.in, factorOf(dy, stride, true), factorOf(x, l.in, false), l.in
+	}
+	w.scratch.Multiply(&p)
+}
