@@ -29,7 +29,7 @@ type countedStep struct {
 	share       float32   // of its sample's loss
 }
 
-// lossRows is the number of timesteps in a block: enough to pay for reading the weights. It is a multiple of kernel.Int8Block.
+// lossRows is the number of timesteps in a block: enough to pay for reading the weights. With little memory it is rowUnit.
 const lossRows = 256
 
 // blockedOps is the number of operations at the end of the last stage that a blockedLoss replaces.
@@ -62,7 +62,7 @@ func blockedLossOf(m *Model) *blockedLoss {
 }
 
 func (l *blockedLoss) bind(mem *arena, maxBatch int) {
-	rows := min(lossRows, maxBatch*l.steps)
+	rows := min(mem.lossRows, mem.fill.of(maxBatch*l.steps))
 	l.block, l.logits, l.counted = mem.take(rows*l.in), mem.take(rows*l.units), make([]countedStep, 0, rows)
 	l.loss = sparseCrossEntropy{softmax{rows: rows, width: l.units}.bind(mem, 1).(*softmax), l.smoothing}
 }

@@ -239,6 +239,7 @@ func (a *adapter) flops(rows int) int64 { return 2 * int64(rows) * int64(a.rank)
 
 // bind allocates buffers for up to the given number of rows.
 func (a *adapter) bind(mem *arena, rows int) {
+	rows = mem.fill.of(rows)
 	a.low = mem.take(rows * a.rank)
 	mem.share(rows * a.rank)
 }
