@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"math"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
@@ -51,25 +52,37 @@ func smallWeights(x []float32) []float32 {
 	return x
 }
 
-// BenchmarkAdapters is forward and backward of a microbatch of two chats, with adapters for all attention projections.
+// BenchmarkAdapters is forward and backward of a microbatch of two chats, with bfloat16 weights and adapters for all projections.
 func BenchmarkAdapters(b *testing.B) {
 	const steps = 1024
-	spec := smolLM2()
-	spec.Lora, spec.HoldFrozen = &Lora{Rank: 8, Layers: []string{"query", "key", "value", "attention_output"}}, true
-	m, err := Build(spec, []int{steps}, Target{Len: steps, Classes: smolVocabulary, Sequence: true})
-	if err != nil {
-		b.Fatal(err)
+	for _, precision := range []string{"float32", Int8} {
+		spec := smolLM2()
+		spec.Lora, spec.HoldFrozen, spec.Precision = &Lora{Rank: 8, Layers: []string{"*"}}, true, precision
+		m, err := Build(spec, []int{steps}, Target{Len: steps, Classes: smolVocabulary, Sequence: true})
+		if err != nil {
+			b.Fatal(err)
+		}
+		for i, t := range m.HeldTensors() {
+			m.Hold(i, truncated(smallWeights(make([]float32, t.Len))))
+		}
+		params, grads := smallWeights(make([]float32, m.NumParams())), make([]float32, m.NumParams())
+		w, batch := m.NewLossWorkspace(2), unevenBatch(smolVocabulary, steps, 120, 240)
+		b.Run(precision, func(b *testing.B) {
+			for b.Loop() {
+				w.Forward(params, batch, Key{}, true)
+				w.Backward(params, grads, nil)
+			}
+		})
 	}
-	_, held := m.Held()
-	for _, x := range held {
-		smallWeights(x)
+}
+
+// truncated returns x in bfloat16.
+func truncated(x []float32) (v HeldValues) {
+	v.Half.Bits = make([]uint16, len(x))
+	for i := range x {
+		v.Half.Bits[i] = uint16(math.Float32bits(x[i]) >> 16)
 	}
-	params, grads := smallWeights(make([]float32, m.NumParams())), make([]float32, m.NumParams())
-	w, batch := m.NewLossWorkspace(2), unevenBatch(smolVocabulary, steps, 60, 120)
-	for b.Loop() {
-		w.Forward(params, batch, Key{}, true)
-		w.Backward(params, grads, nil)
-	}
+	return v
 }
 
 // BenchmarkDecoder generates one token. Its speed is that of reading the weights.
