@@ -23,6 +23,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -92,7 +93,7 @@ func downloadToy(ctx context.Context, dir string, stall time.Duration, mirrors .
 }
 
 // wantCache checks that dir holds these files of the toy dataset, unspoilt, and
-// nothing besides.
+// nothing besides. After a failure, which leaves none, a part may remain.
 func wantCache(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	var got []string
@@ -101,6 +102,9 @@ func wantCache(t *testing.T, dir string, names ...string) {
 		t.Fatal(err)
 	}
 	for _, f := range files {
+		if strings.HasSuffix(f.Name(), ".lock") || names == nil && f.Name() == ".big.gz.partial" {
+			continue
+		}
 		got = append(got, f.Name())
 		b, err := os.ReadFile(filepath.Join(dir, "toy", f.Name()))
 		if err != nil || !bytes.Equal(b, content[f.Name()]) {
@@ -256,34 +260,6 @@ func TestSeveralProcessesCanDownloadAtOnce(t *testing.T) {
 	}
 	wg.Wait()
 	wantCache(t, dir, "big.gz", "small.gz")
-}
-
-func TestOldTemporaryFilesAreRemovedAndNewOnesKept(t *testing.T) {
-	dir := t.TempDir()
-	toy := filepath.Join(dir, "toy")
-	if err := os.Mkdir(toy, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	old, fresh := filepath.Join(toy, ".big.gz.1.part"), filepath.Join(toy, ".big.gz.2.part")
-	for _, path := range []string{old, fresh} {
-		if err := os.WriteFile(path, nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	past := time.Now().Add(-48 * time.Hour)
-	if err := os.Chtimes(old, past, past); err != nil {
-		t.Fatal(err)
-	}
-	url, _ := mirror(t, nil)
-	if err := downloadToy(t.Context(), dir, time.Minute, url); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(old); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the file that was left behind is still there (%v)", err)
-	}
-	if _, err := os.Stat(fresh); err != nil {
-		t.Errorf("the file of a running download is gone: %v", err)
-	}
 }
 
 func TestTheErrorListsEverySource(t *testing.T) {
@@ -451,9 +427,7 @@ func TestAnInterruptedDownloadResumes(t *testing.T) {
 			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 		})
 		get := func() error {
-			f := toyDownloader(filepath.Join(dir, "toy"), newMirrorSource(url, time.Minute))
-			f.keep = 100_000
-			return f.run(t.Context(), toyFiles())
+			return downloadToy(t.Context(), dir, time.Minute, url)
 		}
 		if err := get(); err == nil || !strings.Contains(err.Error(), "after 400000 of 640000 bytes") {
 			t.Fatalf("%s: the first attempt: %v", name, err)
@@ -478,9 +452,8 @@ func TestAnInterruptedDownloadResumes(t *testing.T) {
 }
 
 func TestADownloadInterruptedAtAnyByteResumes(t *testing.T) {
-	const keep = 100_000
 	big := content["big.gz"]
-	for _, at := range []int{0, 1, keep - 1, keep, 256 << 10, 256<<10 + 1, len(big) - 1} {
+	for _, at := range []int{0, 1, 256 << 10, 256<<10 + 1, len(big) - 1} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
@@ -500,7 +473,7 @@ func TestADownloadInterruptedAtAnyByteResumes(t *testing.T) {
 			var reported []int64 // where the second attempt begins
 			get := func() error {
 				f := toyDownloader(filepath.Join(dir, "toy"), newMirrorSource(url, time.Minute))
-				f.keep, reported = keep, nil
+				reported = nil
 				f.Progress = func(_ string, _ File, done int64) { reported = append(reported, done) }
 				return f.run(t.Context(), toyFiles())
 			}
@@ -508,7 +481,7 @@ func TestADownloadInterruptedAtAnyByteResumes(t *testing.T) {
 				t.Fatal("half a file is a file")
 			}
 			want := ""
-			if at >= keep {
+			if at > 0 {
 				want = fmt.Sprintf("bytes=%d-", at)
 				if info, err := os.Stat(filepath.Join(dir, "toy", ".big.gz.partial")); err != nil || info.Size() != int64(at) {
 					t.Fatalf("kept: %v, %v", info, err)
@@ -558,54 +531,19 @@ func TestADownloadRestartsIfRangesAreRejected(t *testing.T) {
 	}
 }
 
-// A process that is killed leaves a temporary file, which the next one takes if it is
-// still.
-func TestTheDownloadOfAKilledProcessResumes(t *testing.T) {
-	big := content["big.gz"]
-	for name, c := range map[string]struct {
-		age  time.Duration
-		left []byte
-		want string
-	}{
-		"long still":    {time.Hour, big[:300_000], "bytes=300000-"},
-		"being written": {0, big[:300_000], ""},
-		"just killed":   {0, big[:300_000], "bytes=300000-"},
-		"too little":    {time.Hour, big[:1000], ""},
-		"rotten":        {time.Hour, bytes.Repeat([]byte("x"), 300_000), "bytes=300000-, "},
-		"all of it":     {time.Hour, append(bytes.Clone(big), 1), ""},
-	} {
-		dir := tempTree(t, map[string][]byte{"toy/.big.gz.123.part": c.left, "toy/.other.gz.9.part": nil})
-		part := filepath.Join(dir, "toy", ".big.gz.123.part")
-		if name == "just killed" {
-			if err := os.WriteFile(part+".lock", nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		then := time.Now().Add(-c.age)
-		if err := os.Chtimes(part, then, then); err != nil {
-			t.Fatal(err)
-		}
-		var asked []string
-		url, _ := mirror(t, func(w http.ResponseWriter, r *http.Request) {
-			if filepath.Base(r.URL.Path) == "big.gz" {
-				asked = append(asked, r.Header.Get("Range"))
-			}
-			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content[filepath.Base(r.URL.Path)]))
-		})
-		f := toyDownloader(filepath.Join(dir, "toy"), newMirrorSource(url, time.Minute))
-		f.keep = 100_000
-		if err := f.run(t.Context(), toyFiles()); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-		if got := strings.Join(asked, ", "); got != c.want {
-			t.Errorf("%s: asked for %q, want %q", name, got, c.want)
-		}
-		for _, name := range []string{"big.gz", "small.gz"} {
-			if b, err := os.ReadFile(filepath.Join(dir, "toy", name)); err != nil || !bytes.Equal(b, content[name]) {
-				t.Errorf("%s: %v", name, err)
-			}
-		}
+func TestAProcessThatHangsDoesNotBlockADownload(t *testing.T) {
+	dir := tempTree(t, map[string][]byte{"toy/.big.gz.partial": []byte("of the other process")})
+	lock, err := files.Lock(filepath.Join(dir, "toy", ".big.gz.lock"), os.O_CREATE)
+	if err != nil {
+		t.Skip(err)
 	}
+	defer lock.Close()
+	f := toyDownloader(filepath.Join(dir, "toy"), localSource(tempTree(t, content)))
+	f.patience = 0
+	if err := errors.Join(f.run(t.Context(), toyFiles()), os.Remove(filepath.Join(dir, "toy", ".big.gz.partial"))); err != nil {
+		t.Fatal(err)
+	}
+	wantCache(t, dir, "big.gz", "small.gz")
 }
 
 // FuzzResume continues any broken download from a source with any answers. The result is the
@@ -621,16 +559,13 @@ func FuzzResume(f *testing.F) {
 		dir := t.TempDir()
 		sum := sha256.Sum256(whole)
 		file := File{"f", int64(len(whole)), hex.EncodeToString(sum[:])}
-		name := ".f.partial"
-		if !kept { // what a killed process left
-			name = ".f.123.part"
+		if !kept {
+			left = nil
 		}
-		if err := os.WriteFile(filepath.Join(dir, name), left, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, ".f.partial"), left, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		fetch := toyDownloader(dir, &sourceOf{comes, at})
-		fetch.keep, fetch.idle = 10, -1
-		err := fetch.run(t.Context(), []File{file})
+		err := toyDownloader(dir, &sourceOf{comes, at}).run(t.Context(), []File{file})
 		got, there := os.ReadFile(filepath.Join(dir, "f"))
 		if (err == nil) != (there == nil) || err == nil && !bytes.Equal(got, whole) {
 			t.Fatalf("%v, and the file: %v, %q", err, there, got)

@@ -167,8 +167,7 @@ func (r *repository) fetch(ctx context.Context, name string) error {
 		return fmt.Errorf("invalid file name %q in the repository", name)
 	}
 	f, listed := r.files[name]
-	link := r.snapshot(name)
-	switch info, err := os.Stat(link); {
+	switch info, err := os.Stat(r.snapshot(name)); {
 	case err == nil && (!listed || info.Size() == f.Size):
 		return nil
 	case !listed:
@@ -180,27 +179,10 @@ func (r *repository) fetch(ctx context.Context, name string) error {
 		}
 		return errors.Join(fmt.Errorf("%s has the invalid checksum %q", name, f.checksum()), resp.Body.Close())
 	}
-	blob := filepath.Join(r.dir, "blobs", f.checksum())
-	lockFile := filepath.Join(r.cache, ".locks", filepath.Base(r.dir), f.checksum()+".lock")
-	for _, path := range []string{link, blob, lockFile} {
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			return fmt.Errorf("cannot write to the Hugging Face cache (set HF_HOME to a writable directory): %w", err)
-		}
+	if err := r.download(ctx, name, f); err != nil {
+		return fmt.Errorf("downloading %s: %w", name, err)
 	}
-	lock, err := r.lock(ctx, lockFile, name)
-	if err != nil {
-		return err
-	}
-	defer lock.Close() // the lock file is empty
-	if hasSize(link, f.Size) {
-		return nil // another process has downloaded it
-	}
-	if !hasSize(blob, f.Size) {
-		if err := r.download(ctx, name, f, blob); err != nil {
-			return fmt.Errorf("downloading %s: %w", name, err)
-		}
-	}
-	return linkTo(blob, link)
+	return nil
 }
 
 func hasSize(path string, size int64) bool {

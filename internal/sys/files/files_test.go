@@ -50,9 +50,6 @@ func TestOnlyAbandonedTemporaryFilesAreRemoved(t *testing.T) {
 	if err := errors.Join(err, os.Chtimes(in(".a.4.part"), old, old), os.Chtimes(live, old, old)); err != nil {
 		t.Fatal(err)
 	}
-	if Abandoned(live) || !Abandoned(in(".a.1.part")) {
-		t.Error("Abandoned does not tell a running process from a killed one")
-	}
 	expect := func(err error, want ...string) {
 		t.Helper()
 		left, _ := fs.Glob(os.DirFS(dir), "*")

@@ -79,12 +79,6 @@ func sweep(dir string, match func(of string) bool) error {
 	return err
 }
 
-// Abandoned reports whether the process that got a name from Temp has ended.
-func Abandoned(name string) bool {
-	lock, abandoned := claim(name)
-	return lock.Close() == nil && abandoned
-}
-
 // claim tries to take the lock of a temporary name, and reports whether the name is abandoned. The caller closes the lock.
 func claim(name string) (lock io.Closer, abandoned bool) {
 	lock, err := LockTemp(name + lockSuffix)
