@@ -134,7 +134,7 @@ func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
-		if left, err := os.ReadDir(filepath.Join(env.CacheDir, "cifar10")); err == nil && len(left) > 0 {
+		if left, err := os.ReadDir(filepath.Join(env.CacheDir, "cifar10")); err == nil && len(left) > 1 { // the lock file
 			t.Errorf("%v is left", left)
 		}
 	}
