@@ -407,7 +407,15 @@ func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
 		mustRun(t, standbyOptions(seed, standbyWorkload(t), 2+int(seed%2)), func(c *Cluster) {
 			p := c.beginAlone()
 			c.run(c.between(2*time.Second, 10*time.Second))
+			if seed%3 == 0 {
+				c.opt.Compute = 15 * time.Second
+				slow := p.version + 2
+				c.await(2*time.Minute, "a slow step", func() bool { return p.version >= slow })
+			}
 			had := p.version
+			if seed%3 == 0 && c.anyRunning(func(o *process) bool { return o != p && (o.version >= had || !o.onStandby()) }) {
+				c.failf("there is nothing to hand over: %s", c.status())
+			}
 			p.leave()
 			c.await(10*time.Second, "its exit", func() bool { return !p.alive })
 			if !c.anyRunning(func(o *process) bool { return o.version >= had }) {

@@ -270,7 +270,7 @@ func (m *Machine) Progress(version uint64) {
 	m.peers.relaxTimeouts()
 }
 
-// Moved reports a new state version of a node that is in no view and has accepted none.
+// Moved reports that the node has copied a newer state. It must not be Bound.
 func (m *Machine) Moved(s StateVersion) { m.member.setState(s) }
 
 // Caught ends the learner phase: either this node has caught up with the members, or it cannot and they have to wait for it.

@@ -200,6 +200,23 @@ func (l *learner) addDonors() {
 	}
 }
 
+// Copied returns the fraction of another node's state that has arrived, and whether this node is copying one.
+func (n *Node) Copied() (part float64, copying bool) {
+	if n.learner == nil || len(n.learner.transfers) == 0 || !n.learner.transfers[0].isState {
+		return 0, false
+	}
+	return n.learner.transfers[0].part(), true
+}
+
+// part returns the fraction of the elements that have arrived.
+func (t *transfer) part() float64 {
+	if t.head == nil {
+		return 0
+	}
+	all := float64(catchup.Elements(t.body))
+	return (all - float64(t.remaining)) / all
+}
+
 func (l *learner) hasState() bool { return !l.copiedAt.IsZero() }
 
 // fallsBehind reports whether the learner will not catch up with the members.
@@ -222,8 +239,7 @@ func (l *learner) willOverflowLog() bool {
 	if t.head == nil || l.recent || l.newest <= l.atHead {
 		return false
 	}
-	all := float64(catchup.Elements(t.body))
-	part := (all - float64(t.remaining)) / all
+	part := t.part()
 	logged := float64(l.newest-l.atHead-1) * 4 * float64(step.SumLen(l.node.task)) // by steps that began and ended during the copy
 	limit := float64(l.node.donor.limits.EntryBytes) * 2 / 3                       // logged lags behind, and omits the heads of the entries
 	return max(part, logged/limit) >= 0.25 && logged > part*limit
@@ -338,10 +354,13 @@ func (n *Node) copyInView(now time.Time) {
 func (n *Node) arrive(now time.Time) {
 	if n.state.Transition < n.gen.start.Transition {
 		return
-	} else if n.digest() != n.gen.start.Digest {
+	}
+	v := n.stateVersion()
+	if v.Digest != n.gen.start.Digest {
 		n.learningFailed(now, errors.New("the state copied from a peer does not match the cluster's expected starting state"))
 		return
 	}
+	n.views.Moved(v)
 	n.stopLearning()
 	n.enter(now)
 }

@@ -19,10 +19,10 @@ const (
 	callAgain     = time.Second
 )
 
-// handover lets the last member leave while standby nodes have an older state. It calls one of them, announces its exit once their view has
-// started, and leaves after the first step of that view, by which time the other node has copied the state. Slow steps leave no time for that.
+// handover lets the last member leave while standby nodes have an older state. It calls one of them, and announces its exit once their view
+// has started. It leaves after the first step of that view or, if steps are slow, as soon as the other node has copied the state.
 type handover struct {
-	until    time.Time // deadline for leaving; zero without a handover
+	began    time.Time // zero without a handover
 	nextCall time.Time
 }
 
@@ -30,11 +30,11 @@ func (n *Node) hasSlowSteps() bool { return n.health.stepTime > leaveWait }
 
 // Leave starts an orderly exit, with a checkpoint of the last completed step.
 func (n *Node) Leave(now time.Time) {
-	if n.leaving || n.over || !n.handover.until.IsZero() {
+	if n.leaving || n.over || !n.handover.began.IsZero() {
 		return
 	}
-	if n.isLastMember() && len(n.views.Standbys()) > 0 && !n.hasSlowSteps() {
-		n.handover.until = now.Add(handoverLimit)
+	if n.isLastMember() && len(n.views.Standbys()) > 0 {
+		n.handover.began = now
 	} else {
 		n.announceLeave(now)
 	}
@@ -42,31 +42,37 @@ func (n *Node) Leave(now time.Time) {
 }
 
 func (n *Node) announceLeave(now time.Time) {
-	n.leaving, n.leaveBy = true, now.Add(max(leaveWait, n.handover.until.Sub(now)))
+	n.leaving, n.leaveBy = true, now.Add(leaveWait)
 	n.views.Leave(now)
 }
 
-// tryLeave saves the state of a leaving node, once that is in no view or has waited long enough. A checkpoint counts as proved after
-// a restart, and would outlive a rollback of the members that continue. So a state that the closing all-reduce has not audited is saved
-// only if all members leave, and it is not under suspicion.
+// tryLeave ends a leaving node, once that is in no view or has waited long enough.
 func (n *Node) tryLeave(now time.Time) {
 	g, audited := n.gen, n.proof.sound == n.state.Transition
 	switch {
 	case !n.leaving, n.exiting != nil:
 		return
-	case (g != nil || n.views.Bound()) && now.Before(n.leaveBy):
+	case (g != nil || n.views.Bound()) && now.Before(n.leaveBy), g != nil && n.successorCopies(now):
 		return
 	case n.previous != nil && !audited && !n.isLastMember() && now.Before(n.leaveBy): // the others may be about to announce their exit
 		return
 	case g != nil && g.paused != nil && !g.closing: // a completed step waits for the disk
 		return
 	}
+	n.abandonStep(now)
+	n.exitOnceSaved(Exit{Reason: "left"})
+}
+
+// abandonStep closes the group, if there is one, and makes a checkpoint due. A checkpoint counts as proved after a restart, and would
+// outlive a rollback of the members that continue. So a state that the closing all-reduce has not audited is saved only if all members
+// leave, and it is not under suspicion.
+func (n *Node) abandonStep(now time.Time) {
+	g, audited := n.gen, n.proof.sound == n.state.Transition
 	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
 	if n.state.Transition > 0 && (audited || n.isLastMember()) && (g == nil || g.faults == nil && !g.rollback) {
 		n.assumeSound()
 		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
 	}
-	n.exitOnceSaved(Exit{Reason: "left"})
 }
 
 // isLastMember reports whether this node trains, and all other members leave.
@@ -83,15 +89,25 @@ func (n *Node) isLastMember() bool {
 
 // handOver advances a handover.
 func (n *Node) handOver(now time.Time) {
-	h := &n.handover
-	if h.until.IsZero() || n.leaving || n.over {
+	h, g := &n.handover, n.gen
+	if h.began.IsZero() || n.leaving || n.over {
 		return
 	}
-	switch standbys := n.views.Standbys(); {
-	case !now.Before(h.until), !n.isLastMember(), len(standbys) == 0 && !n.views.Joining():
+	switch standbys, waited := n.views.Standbys(), now.Sub(h.began); {
+	case waited >= handoverLimit, !n.isLastMember(), len(standbys) == 0 && !n.views.Joining():
 		n.announceLeave(now)
+	case waited >= leaveWait && g != nil && g.stop && !g.closing && g.paused == nil: // the next view waits for this step
+		n.abandonStep(now)
+		n.trySave()
 	case !n.views.Joining() && !now.Before(h.nextCall):
 		h.nextCall = now.Add(callAgain)
 		n.views.CallAtOnce(standbys[0], "the last training node is about to leave")
 	}
+}
+
+// successorCopies reports whether a handover waits for a member that doesn't have the state of the running view yet.
+func (n *Node) successorCopies(now time.Time) bool {
+	return now.Before(n.handover.began.Add(handoverLimit)) && n.views.PeersThat(func(f *view.Fact) bool {
+		return n.gen.view.Rank(f.Node()) >= 0 && !f.Leaving && f.Transition < n.gen.start.Transition
+	}) != nil
 }
