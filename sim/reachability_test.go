@@ -3,26 +3,40 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // The members neither pause nor serve the node, probe it less and less often, and admit it when the firewall is gone.
 func TestAnUnreachableNodeDoesNotDisturbTheRun(t *testing.T) {
-	for name, w := range map[string]firewall{"drop": {}, "reject": {reject: true}, "some members": {spared: []string{"node-1", "node-2"}}} {
+	for name, w := range map[string]struct{ late, member *firewall }{
+		"drop, or NAT":            {late: &firewall{}},
+		"reject":                  {late: &firewall{reject: true}},
+		"a member cannot call it": {late: &firewall{spared: []string{"node-1", "node-2"}}},
+		"it cannot call a member": {member: &firewall{spared: []string{"node-1", "node-2"}}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := quietOptions(1, mediumWorkload(t), 3)
-			o.Compute = time.Second
+			o := quietOptions(1, longWorkload(t), 3)
+			o.Compute = 200 * time.Millisecond
 			mustRun(t, o, func(c *Cluster) {
 				c.begin(2)
 				before, s, probes := c.generation(), c.countServed(), 0
-				c.observe(func(_ *process, e any) {
+				stepped := c.now
+				c.observe(func(p *process, e any) {
 					if m, ok := e.(sentMessage); ok && m.Probe != nil {
 						probes++
+					} else if _, ok := e.(replica.Committed); ok && p.id == "node-1" {
+						stepped = c.now
 					}
 				})
-				c.firewalls["late"] = &w
+				c.firewalls["late"], c.firewalls["node-3"] = w.late, w.member
 				c.startLate("late")
-				c.run(30 * time.Second)
+				for end := c.now + 30*time.Second; c.now < end; c.run(10 * time.Millisecond) {
+					if c.now-stepped >= 500*time.Millisecond {
+						c.failf("the members have completed no step for %s", c.now-stepped)
+					}
+				}
 				if c.generation() != before || s.pieces > 0 || probes > 25 || count(c.trace.lines, "late is not admitted") != 1 {
 					c.failf("generation %d after %d, %d pieces served, %d probes", c.generation(), before, s.pieces, probes)
 				}
