@@ -193,13 +193,16 @@ func grown(before, after []Usage) (bad []string) {
 		return nil
 	}
 	b, a := largest(before), largest(after)
+	// Connections for calls are opened on demand and then pooled: two to each peer, and two from it. gRPC runs five goroutines at the
+	// client's end and three at the server's. Nodes that have taken turns on standby have all of them.
+	pooled := 2 * (len(after) - 1)
 	for _, g := range []struct {
 		what                  string
 		before, after, growth int
 	}{
 		{"MB of memory", int(b.RSS / 1e6), int(a.RSS / 1e6), int(b.RSS/2e6) + donated>>20},
-		{"files", b.Files, a.Files, 8},
-		{"goroutines", b.Goroutines, a.Goroutines, b.Goroutines / 2},
+		{"files", b.Files, a.Files, max(8, 2*pooled)},
+		{"goroutines", b.Goroutines, a.Goroutines, max(b.Goroutines/2, (5+3)*pooled)},
 		{"threads", b.Threads, a.Threads, 8},
 	} {
 		if g.after > g.before+g.growth {
