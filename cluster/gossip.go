@@ -174,8 +174,8 @@ func (g *Gossip) settings(at netip.AddrPort) *memberlist.Config {
 	c.GossipInterval, c.GossipToTheDeadTime = g.cfg.GossipInterval, g.cfg.GhostFor
 	c.DeadNodeReclaimTime = time.Nanosecond // a failed node may return at another address
 	c.TCPTimeout = g.cfg.StreamTimeout
-	c.PushPullInterval = 15 * time.Second
-	c.EnableCompression = false // a fact is mostly a hash
+	c.PushPullInterval = min(30*g.cfg.ProbeInterval, 15*time.Second) // repairs announcements that were lost
+	c.EnableCompression = false                                      // a fact is mostly a hash
 	c.Logger = g.log.logger()
 	c.Delegate, c.Events = delegate{g}, delegate{g}
 	return c

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -10,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// Unauthenticated peers at another address open 3000 connections a second, if the machine is fast enough.
+// Unauthenticated peers at another address open connections as fast as the server rejects them.
 func TestMembersGetThroughAFlood(t *testing.T) {
 	longtest.OnlyOrRaced(t)
 	pings := 0
@@ -20,30 +21,27 @@ func TestMembersGetThroughAFlood(t *testing.T) {
 	defer clients.Wait()
 	var opened atomic.Int64
 	var over atomic.Bool
+	flooded := make(chan struct{})
 	defer over.Store(true)
-	for range 16 {
+	for range 128 { // each waits for the server, or a slow machine would only test whether the kernel's backlog overflows
 		clients.Go(func() {
-			d := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-			for ; !over.Load(); time.Sleep(3 * time.Millisecond) {
+			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+			for !over.Load() {
 				if c, err := d.Dial("tcp", s.Addr()); err == nil {
 					c.Write([]byte("garbage")) // an error means that the server has closed it
-					opened.Add(1)
-					time.AfterFunc(time.Second, func() { c.Close() })
+					io.Copy(io.Discard, c)
+					c.Close()
+				}
+				if opened.Add(1) == 2000 {
+					close(flooded)
 				}
 			}
 		})
 	}
-	for start := time.Now(); opened.Load() < 6000 && time.Since(start) < 5*time.Second; {
-		time.Sleep(time.Millisecond)
+	<-flooded
+	c := NewClient(ClientConfig{TLS: withSecret(t, "a"), CallTimeout: time.Minute, DialTimeout: time.Minute})
+	defer c.Close()
+	if _, err := c.Ping(t.Context(), s.Addr(), 0); err != nil {
+		t.Errorf("no member gets through: %v", err)
 	}
-	var err error
-	for range 5 { // a busy machine may be late once
-		c := NewClient(ClientConfig{TLS: withSecret(t, "a"), DialTimeout: 5 * time.Second})
-		_, err = c.Ping(t.Context(), s.Addr(), 0)
-		c.Close()
-		if err == nil {
-			return
-		}
-	}
-	t.Errorf("no member gets through: %v", err)
 }
