@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -115,7 +116,7 @@ func (e Env) keep(s *manifest) (func(manifestPart) pack.Keep, error) {
 		train -= test
 		names = append(names, keptName(*s.Test))
 	}
-	if err := keepOnly(e.KeepDir, names); err != nil {
+	if err := cmp.Or(os.MkdirAll(e.KeepDir, 0o700), keepOnly(e.KeepDir, names)); err != nil {
 		return nil, err
 	}
 	return func(p manifestPart) pack.Keep {
@@ -133,11 +134,11 @@ func keptName(p manifestPart) string { return "pack-" + p.Index.String()[:24] }
 // keepOnly removes the directories of all other splits.
 func keepOnly(dir string, names []string) error {
 	all, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return err
 	}
 	for _, e := range all {
-		if !strings.HasPrefix(e.Name(), "pack-") || slices.Contains(names, e.Name()) {
+		if !strings.HasPrefix(e.Name(), "pack-") || len(e.Name()) != len(names[0]) || slices.Contains(names, e.Name()) {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {

@@ -118,12 +118,6 @@ func fromPeers(ctx context.Context, spec Spec, env Env) (train, test Dataset, er
 	if env.KeepDir == "" || env.KeepBytes == 0 {
 		return nil, nil, errors.New("reading data from peers requires KeepDir and KeepBytes")
 	}
-	if err := os.MkdirAll(env.KeepDir, 0o755); err != nil {
-		return nil, nil, err
-	}
-	if err := os.Chmod(env.KeepDir, 0o700); err != nil { // as on a file system without permissions
-		env.log().Warn("other users of this machine may be able to read the copy of the data", "error", err)
-	}
 	path := filepath.Join(env.KeepDir, manifestName)
 	ours := func(text []byte) error { return describes(text, spec) }
 	text, err := os.ReadFile(path)

@@ -38,7 +38,7 @@ func (o office) command(machine int, secret string, args ...string) (int, string
 
 // copies returns the directories in which a joined node has data.
 func (o office) copies(id string) []string {
-	dirs, _ := filepath.Glob(filepath.Join(o.dir, id, "*", "*", "data")) // the pattern is valid
+	dirs, _ := filepath.Glob(filepath.Join(o.dir, id, "*", "*", "cached-blocks")) // the pattern is valid
 	return dirs
 }
 
@@ -94,5 +94,20 @@ func TestAFailedRunLeavesNoCopyOfTheData(t *testing.T) {
 	o.node(0, "a", nil, "run", "--listen", "--min-nodes=2", o.job.file)
 	if code := o.node(1, "b", nil, "join", o.IP(0)).exit(); code != 5 || len(o.copies("b")) > 0 {
 		t.Errorf("exit code %d, data in %q", code, o.copies("b"))
+	}
+}
+
+func TestANodeThatSwitchesRunsDeletesTheDataOfTheFirst(t *testing.T) {
+	inParallel(t)
+	o := office{newRun(t, brief()), newNetwork(t, 2)}
+	o.brake()
+	o.node(1, "b", nil, "join", "--stay", o.IP(0))
+	a := o.node(0, "a", nil, "run", "--listen", o.job.file)
+	a.awaitWorld(2)
+	first := o.copies("b")
+	a.kill()
+	o.node(0, "other", nil, "run", "--listen", writeFile(t, o.dir, "other.yaml", o.job.yaml+"clip_norm: 9\n")).awaitWorld(2)
+	if second := o.copies("b"); len(first) != 1 || len(second) != 1 || first[0] == second[0] {
+		t.Errorf("the node has data in %q, and had them in %q", second, first)
 	}
 }

@@ -130,6 +130,11 @@ func (j *joiner) serve(ctx context.Context) error {
 		if run == nil {
 			return err
 		}
+		if last != nil && last.Run != run.Run && last.Dir != "" {
+			if err := startup.RemoveCopiedData(last.Dir); err != nil {
+				j.log.Warn("cannot remove the data of the previous run", "error", err)
+			}
+		}
 		err = j.train(ctx, run)
 		last, pause = run, askInterval
 		switch {
@@ -162,9 +167,9 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 		case ctx.Err() != nil:
 			continue
 		case wire.KindOf(err) == wire.Refused:
-			return nil, exit(codeForeign, fmt.Errorf("cannot join %s: %s\n%s", j.addr, reasonOf(err), j.secret.remedy()))
+			return nil, exit(codeForeign, fmt.Errorf("cannot join %s: %s\n%s", j.addr, wire.Reason(err), j.secret.remedy()))
 		case err != nil && last != nil && !last.over && !(last.Stopped && j.stay):
-			j.log.Info(fmt.Sprintf("no node responds at %s (%s); resuming the last run with the other nodes", j.addr, reasonOf(err)))
+			j.log.Info(fmt.Sprintf("no node responds at %s (%s); resuming the last run with the other nodes", j.addr, wire.Reason(err)))
 			last.resumed, last.Stopped = true, false
 			return last, nil
 		case err == nil && !(inv.Finished && last != nil && last.over && inv.Run == last.Run):
@@ -173,7 +178,7 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 		case err == nil:
 			err = errors.New("the run there is finished")
 		}
-		if text := fmt.Sprintf("a run at %s (%s)", j.addr, reasonOf(err)); waiting.Swap(text) != text {
+		if text := fmt.Sprintf("a run at %s (%s)", j.addr, wire.Reason(err)); waiting.Swap(text) != text {
 			j.log.Info("waiting for " + text + "; start one there with: dlnode run --listen JOB")
 		}
 	}
@@ -222,6 +227,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 	n.parent = filepath.Join(j.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
 	n.join, n.label, n.data.source = run.Seeds, run.Label, fromPeers
 	n.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
+		run.Dir = n.cfg.Dir
 		run.met(addrs)
 		if err := j.record.write(run); err != nil {
 			j.log.Warn("cannot record the addresses of the other nodes", "error", err)
@@ -241,6 +247,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		watcher.Go(func() { j.awaitOtherRun(ctx, n.joined.Run); leave() })
 	}
 	err = n.train(ctx)
+	run.Dir = n.cfg.Dir
 	run.over = err == nil && n.result.Finished || is[*train.FatalError](err)
 	if run.over {
 		return errors.Join(err, j.record.remove())
@@ -269,22 +276,8 @@ func invitedRun(inv *agent.Invitation, host string, earlier *joinedRun) (*joined
 	}
 	run := &joinedRun{Invitation: *inv, Seeds: []string{net.JoinHostPort(host, port)}}
 	if earlier != nil && earlier.Run == inv.Run {
+		run.Dir = earlier.Dir
 		run.met(earlier.Seeds)
 	}
 	return run, nil
-}
-
-// reasonOf returns why a call failed, without the name and the address of the call.
-func reasonOf(err error) string {
-	call, ok := errors.AsType[*wire.Error](err)
-	switch {
-	case !ok:
-		return err.Error()
-	case call.Kind == wire.Timeout:
-		return call.Kind.String()
-	case call.Kind == wire.Unreachable: // as in "dial tcp 10.0.0.1:7947: connect: connection refused"
-		parts := strings.Split(call.Message, ": ")
-		return strings.TrimSuffix(parts[len(parts)-1], `"`) // gRPC quotes some causes
-	}
-	return call.Message
 }

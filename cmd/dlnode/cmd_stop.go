@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 )
 
@@ -77,7 +78,7 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		if failures[i] == nil {
 			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
 		} else {
-			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, reasonOf(failures[i]))))
+			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))
 		}
 	}
 	return errors.Join(failures...)

@@ -16,6 +16,7 @@ import (
 type joinedRun struct {
 	agent.Invitation
 	Seeds []string // gossip addresses: that of the inviting node, then others, the most recently seen first
+	Dir   string   `json:",omitempty"` // the run directory of this node, once it has started
 
 	Stopped bool `json:",omitempty"` // by dlnode stop, so a node with --stay doesn't resume it by itself
 

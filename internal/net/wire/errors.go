@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Kind classifies the failure of a call.
@@ -50,4 +51,19 @@ func KindOf(err error) Kind {
 		return e.Kind
 	}
 	return 0
+}
+
+// Reason returns why a call failed, without the name and the address of the call.
+func Reason(err error) string {
+	call, ok := errors.AsType[*Error](err)
+	switch {
+	case !ok:
+		return err.Error()
+	case call.Kind == Timeout:
+		return call.Kind.String()
+	case call.Kind == Unreachable: // as in "dial tcp 10.0.0.1:7947: connect: connection refused"
+		parts := strings.Split(call.Message, ": ")
+		return strings.TrimSuffix(parts[len(parts)-1], `"`) // gRPC quotes some causes
+	}
+	return call.Message
 }

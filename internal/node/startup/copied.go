@@ -1,52 +1,67 @@
 package startup
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/node/rundir"
 )
 
-// cachedSplit matches the directories in which package dataset caches the blocks of a split.
-var cachedSplit = regexp.MustCompile(`^pack-[0-9a-f]{24}$`)
+const (
+	// copyDir is the part of a run directory that caches remote data. A run directory may also hold files of the user, as with "--dir .",
+	// so it has a name that these are unlikely to have.
+	copyDir = "cached-blocks"
 
-// removeCopiedData deletes the node's copy of the data of a run that is over. A directory that the caller has chosen is not touched.
-func (n *node) removeCopiedData() {
-	spec, ok := n.Job.Data.(dataset.Spec)
-	if !ok {
-		return
+	peersCache = 16 << 30 // the default limit, in bytes, of the data from other nodes that a node caches
+)
+
+// DataEnv returns env with the defaults of a node that has the given run directory.
+func DataEnv(env dataset.Env, run string, fromPeers bool) dataset.Env {
+	env.KeepDir = cmp.Or(env.KeepDir, filepath.Join(run, copyDir))
+	if fromPeers {
+		env.KeepBytes = cmp.Or(env.KeepBytes, peersCache)
 	}
-	if err := removeCopy(DataEnv(dataset.Env{}, n.Dir, true).KeepDir, spec); err != nil {
-		n.Log.Warn("cannot remove the copy of the data", "error", err)
-	}
+	return env
 }
 
-// removeCopy deletes the cached blocks in dir, which may also hold files of the user, as with "--dir .". The manifest and dir itself are
-// deleted only if nothing else is left: a manifest among other files may be that of the user's own packed dataset.
-func removeCopy(dir string, spec dataset.Spec) error {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	left := len(entries)
-	for _, e := range entries {
-		if e.IsDir() && cachedSplit.MatchString(e.Name()) {
-			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
-				return err
-			}
-			left--
-		}
-	}
-	if left != 1 || !dataset.KeptFromPeers(dir, spec) {
+// cachedFile matches the names that package dataset creates in Env.KeepDir.
+var cachedFile = regexp.MustCompile(`^(pack-[0-9a-f]{24}|dataset\.json)$`)
+
+// adoptOldCopy renames the directory "data", in which earlier releases cached, to keep, if it has cached blocks and nothing else.
+func adoptOldCopy(run, keep string) error {
+	old := filepath.Join(run, "data")
+	entries, _ := os.ReadDir(old) // what can't be read is not adopted
+	foreign := func(e fs.DirEntry) bool { return !cachedFile.MatchString(e.Name()) }
+	if keep != filepath.Join(run, copyDir) || !slices.ContainsFunc(entries, fs.DirEntry.IsDir) || slices.ContainsFunc(entries, foreign) {
 		return nil
 	}
-	if err := dataset.ForgetPeers(dir); err != nil {
+	return errors.Join(os.Chmod(old, 0o700), os.Rename(old, keep))
+}
+
+// RemoveCopiedData deletes the copy of the data in a run directory, unless a node runs there.
+func RemoveCopiedData(run string) error {
+	if _, err := os.Stat(filepath.Join(run, copyDir)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	lock, err := rundir.Acquire(run, "cleanup")
+	if err != nil {
 		return err
 	}
-	return os.Remove(dir)
+	return errors.Join(os.RemoveAll(filepath.Join(run, copyDir)), lock.Release())
+}
+
+// removeSamples deletes the cached samples, but not their index, with which the node can open its finished run when no peer is left.
+func removeSamples(run string) error {
+	dir := filepath.Join(run, copyDir)
+	names, err := fs.Glob(os.DirFS(dir), "*/blocks")
+	for _, name := range names {
+		err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+	}
+	return err
 }

@@ -5,27 +5,32 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
-
-	"github.com/dlnode/dlnode/dataset"
 )
 
+// The copy of an earlier release is adopted and deleted. A directory "data" that has a file of the user is not touched.
 func TestRemovingTheCopyKeepsTheFilesOfTheUser(t *testing.T) {
-	w := newWorkspace(t, nil)
-	spec := w.job("data: {csv: {path: a.csv, target: y}}", "model: [{dense: {units: 1}}]", "loss: mean_squared_error").Data.(dataset.Spec)
-	const cached = "pack-0123456789abcdef01234567"
-	for _, own := range []string{"train.csv", "dataset.json", "pack-1/a.png"} {
-		dir := t.TempDir()
-		for _, name := range []string{own, cached + "/index.json"} {
-			path := filepath.Join(dir, name)
-			w.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("{}"), 0o644)))
+	const blocks = "pack-0123456789abcdef01234567/blocks"
+	old := []string{"dataset.json", blocks}
+	for _, names := range [][]string{old, {"dataset.json"}, {"train.csv", blocks}, {"pack-1/a.png"}} {
+		run := t.TempDir()
+		for _, name := range names {
+			path := filepath.Join(run, "data", name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)); err != nil {
+				t.Fatal(err)
+			}
 		}
-		w.must(removeCopy(dir, spec))
-		if _, err := os.Stat(filepath.Join(dir, own)); err != nil {
-			t.Errorf("the user's file: %v", err)
+		if err := errors.Join(adoptOldCopy(run, filepath.Join(run, copyDir)), RemoveCopiedData(run)); err != nil {
+			t.Fatal(err)
 		}
-		if _, err := os.Stat(filepath.Join(dir, cached)); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("the cached blocks are still there next to %s: %v", own, err)
+		for _, name := range names {
+			if _, err := os.Stat(filepath.Join(run, "data", name)); errors.Is(err, fs.ErrNotExist) != slices.Equal(names, old) {
+				t.Errorf("%s of %q: %v", name, names, err)
+			}
+		}
+		if _, err := os.Stat(filepath.Join(run, copyDir)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the copy next to %q: %v", names, err)
 		}
 	}
 }

@@ -3,7 +3,6 @@
 package startup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -153,16 +152,4 @@ func CheckpointDir(j *job.Job, run string) (dir, url string) {
 		dir = filepath.Join(run, dir)
 	}
 	return dir, url
-}
-
-// peersCache is the default limit, in bytes, of the data from other nodes that a node caches.
-const peersCache = 16 << 30
-
-// DataEnv returns env with the defaults of a node that has the given run directory.
-func DataEnv(env dataset.Env, run string, fromPeers bool) dataset.Env {
-	env.KeepDir = cmp.Or(env.KeepDir, filepath.Join(run, "data"))
-	if fromPeers {
-		env.KeepBytes = cmp.Or(env.KeepBytes, peersCache)
-	}
-	return env
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 
@@ -57,8 +58,14 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	n := &node{Config: cfg}
 	defer func() {
 		_ = dataset.Close(n.opened...) // they were only read
+		var left error
 		if n.Joined != nil && result.Finished || n.DataFromPeers && isFinal(err) {
-			n.removeCopiedData()
+			left = os.RemoveAll(filepath.Join(n.Dir, copyDir))
+		} else if n.DataFromPeers && result.Finished {
+			left = removeSamples(n.Dir)
+		}
+		if left != nil {
+			n.Log.Warn("cannot remove the copy of the data", "error", left)
 		}
 	}()
 	if err := n.setDefaults(); err != nil {
@@ -126,6 +133,9 @@ func (n *node) setDefaults() error {
 	}
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
+	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
+		n.Log.Warn("cannot use the data that an earlier release has cached", "error", err)
+	}
 	return nil
 }
 
