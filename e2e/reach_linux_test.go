@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
+	"github.com/dlnode/dlnode/train/report"
 )
 
-// Machine c joins a over a second network and leaves. Then b joins over the first, at the gossip port: behind a firewall, without it, and
-// at a new address.
+// Machine c joins a over a second network and leaves. Then b joins over the first, at the gossip port: behind a firewall, without it, with
+// its cached data behind the firewall again, without UDP, and at a new address.
 func TestAMachineJoinsDespiteAFirewallTwoNetworksAndANewAddress(t *testing.T) {
 	inParallel(t)
 	n := newNetwork(t, 3)
@@ -35,14 +36,28 @@ func TestAMachineJoinsDespiteAFirewallTwoNetworksAndANewAddress(t *testing.T) {
 
 	alone := a.progress().Generation
 	b := join(1, "b", n.IP(0)+":7946")
-	b.await("the cause", func(rig.Output) bool {
-		return strings.Contains(b.log(), "at "+n.IP(1)+":7947 (no answer). A firewall")
-	})
+	toldCause := func(o rig.Output) bool {
+		return slices.ContainsFunc(o.Events, func(e report.Event) bool {
+			return strings.Contains(e.Text, "at "+n.IP(1)+":7947 (no answer in time). A firewall")
+		})
+	}
+	b.await("the cause", toldCause)
 	if now := a.progress().Generation; now != alone || strings.Contains(b.log(), "has the data") {
 		t.Errorf("a is in generation %d after %d, or b has begun to copy:\n%s", now, alone, b.log())
 	}
 	check(t, n.Configure(1, "rule del "+firewall))
 	b.awaitWorld(2)
+
+	b.kill()
+	a.awaitWorld(1)
+	check(t, n.Configure(1, "rule add "+firewall))
+	b = join(1, "b", n.IP(0))
+	b.await("the cause, with cached data", toldCause)
+	check(t, n.Configure(1, "rule add pref 11 ipproto udp blackhole", "rule del "+firewall))
+	check(t, n.Configure(0, "rule add pref 11 ipproto udp blackhole"))
+	b.awaitWorld(2)
+	check(t, n.Configure(0, "rule del pref 11"))
+	check(t, n.Configure(1, "rule del pref 11"))
 
 	joined := b.progress().Generation
 	check(t, n.Configure(1, "addr flush dev eth0", "addr add 10.79.0.22/24 dev eth0"))

@@ -15,7 +15,8 @@ type passMeter struct {
 	from    atomic.Uint64    // 1 + the position at which the running pass began; 0 between passes
 	lengths [2]atomic.Uint64 // of the last pass of an update and of an evaluation; 0 before the first
 
-	busy, backbone atomic.Int64 // see Engine.BackboneTime
+	busy, backbone atomic.Int64  // see Engine.BackboneTime
+	head           time.Duration // of the last pass, without the backbone
 }
 
 func (m *passMeter) length(k Kind) *atomic.Uint64 {
@@ -69,10 +70,15 @@ func (w *worker) endPass(k Kind, began, loaded time.Duration) {
 	m := &w.meter
 	m.length(k).Store(w.work.Load() + 1 - m.from.Swap(0))
 	m.done.Add(1)
-	m.busy.Add(int64(w.backboneClock() - began))
 	if w.current.backboneTime() > 0 {
 		m.backbone.Add(int64(loaded - began))
+		m.busy.Add(int64(loaded - began))
+		began = loaded
 	}
+	// A head may take microseconds, and the ETA multiplies that by all samples of all epochs. So a thread that was preempted must not count.
+	took := w.backboneClock() - began
+	m.head = min(took, cmp.Or(4*m.head, took))
+	m.busy.Add(int64(m.head))
 }
 
 // backboneClock returns the time, or 0 if BackboneTime doesn't need it.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -17,19 +18,21 @@ const (
 
 // activity holds what report.Activity is derived from. The loop owns it.
 type activity struct {
-	forecast  *speedup.Forecast // nil before the first report
-	attempt   *step.Attempt     // the latest one that a report has seen
-	since     time.Time         // when it was first seen
-	slow      bool              // the one before it took slowAttempt or longer
-	heartbeat time.Time         // of the last progress record
+	forecast  speedup.Forecast
+	attempt   *step.Attempt // the latest one that a report has seen
+	since     time.Time     // when it was first seen
+	slow      bool          // the one before it took slowAttempt or longer
+	heartbeat time.Time     // of the last progress record
+	share     float64       // this node's fraction of the units of work in the last update
+	measured  time.Time     // when its speed was last announced
 }
 
 // activity updates the forecast, and returns what the node is doing and how long the run will take. world is the size of its view.
 func (a *agent) activity(now time.Time, world int) report.Activity {
 	c, n := &a.report.activity, a.host.Node()
 	s := n.State()
-	if c.forecast == nil {
-		c.forecast, c.heartbeat = newForecast(a.task), now
+	if b := a.task.Backbone; b != nil && c.forecast.Features == 0 {
+		c.forecast.Features, c.forecast.Spill = float64(a.task.Plan.N+a.task.EvalPlan.N), b.Spill()
 	}
 	attempt, part := a.engine.Progress()
 	if attempt != c.attempt {
@@ -39,8 +42,10 @@ func (a *agent) activity(now time.Time, world int) report.Activity {
 	switch {
 	case !running:
 		part = 0
-	case computedTwice(s, s.Next):
+	case computedTwice(a.task, s, s.Next):
 		part = (float64(min(attempt.Retries, 1)) + part) / 2
+	case a.task.Backbone != nil && attempt.Retries > 0:
+		part = 1
 	}
 	p := workLeft(a.task, s, part)
 	if p.At = now; !n.Copying() {
@@ -69,24 +74,17 @@ func (a *agent) activity(now time.Time, world int) report.Activity {
 		r.Doing, r.Part = "validating", part
 	}
 	r.Part, r.Left = math.Round(1000*r.Part)/1000, math.Ceil(10*r.Left)/10
-	if world > 0 && now.Sub(c.heartbeat) >= heartbeatInterval {
+	if c.heartbeat = cmp.Or(c.heartbeat, now); world > 0 && now.Sub(c.heartbeat) >= heartbeatInterval {
 		c.heartbeat = now
 		a.report.journal.Write(journal.Record{T: "progress", Time: now, Transition: s.Transition, Step: s.Step, Activity: new(r)})
 	}
 	return r
 }
 
-func newForecast(t *step.Task) *speedup.Forecast {
-	if t.Backbone == nil {
-		return &speedup.Forecast{}
-	}
-	return &speedup.Forecast{Features: float64(t.Plan.N + t.EvalPlan.N), Spill: t.Backbone.Spill()}
-}
-
 // computedTwice reports whether the next state change of a kind is the first of the run, whose first attempt only finds the scales of the
-// fixed-point sums.
-func computedTwice(s *step.State, k step.Kind) bool {
-	return k == step.Update && s.Step == 0 || k == step.Evaluate && len(step.CompleteEpochs(s)) == 0
+// fixed-point sums. With a backbone the second attempt is left out, since it finds its features in the cache.
+func computedTwice(t *step.Task, s *step.State, k step.Kind) bool {
+	return t.Backbone == nil && (k == step.Update && s.Step == 0 || k == step.Evaluate && len(step.CompleteEpochs(s)) == 0)
 }
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.
@@ -101,7 +99,7 @@ func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 	evaluations := math.Ceil(float64(t.Job.Epochs-len(step.CompleteEpochs(s))) / float64(max(1, steps/perEpoch))) // a round has only one
 	p.Validation = evaluations * float64(t.EvalPlan.N)
 	count := func(k step.Kind, left *float64, samples float64) {
-		if computedTwice(s, k) {
+		if computedTwice(t, s, k) {
 			*left, samples = *left+samples, 2*samples
 		}
 		if s.Next == k {

@@ -185,7 +185,6 @@ type agent struct {
 	epochs     *epochWatcher // nil without Config.Epoch
 	trained    bool          // this incarnation has taken part in a step
 	losses     *losses
-	speed      speed
 	statusAt   time.Time // of the last Status
 	progressAt time.Time // of the last Progress line
 
@@ -327,13 +326,16 @@ func (a *agent) tick(now time.Time) {
 	a.reportEnd(now)
 	if a.statusDue(now) {
 		a.updateStatus(now)
-		a.report.remind(now, a.server.status.Load().Progress)
+		if a.report.remind(now, a.server.status.Load().Progress) {
+			a.diagnoseNetwork()
+		}
 	}
 	if a.trained || a.host.Node().Ended() { // before that, Config.Epoch may have no other node to ask
 		a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	}
-	if a.speed.due() {
-		a.host.Measured(float32(a.speed.ofNode()))
+	if c := &a.report.activity; now.Sub(c.measured) >= time.Second {
+		c.measured = now
+		a.host.Measured(float32(c.share * c.forecast.Rate()))
 	}
 	a.report.flushJournal()
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -25,7 +24,8 @@ import (
 )
 
 // Admission (package view) protects the run from a node that cannot be called, but only once that node has its data. So before a node
-// copies anything, it asks the members to call it back, and tells its user what is in the way.
+// copies anything, it asks the members to call it back, and tells its user what is in the way. A node that has its data does so when
+// it is not admitted.
 
 // callback is the answer to such a request.
 type callback struct {
@@ -38,21 +38,20 @@ type callback struct {
 // callbackTimeout is the time in which a node must answer a callback.
 const callbackTimeout = 2 * time.Second
 
-// callBack connects to the two ports of a node that is starting. request is "GRPC GOSSIP".
+// callBack connects to the two ports of a node. request is "GRPC GOSSIP INCARNATION".
 func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
-	grpc, gossip, ok := strings.Cut(request, " ")
-	if !ok {
-		return nil, errors.New("malformed callback request")
+	var grpc, gossip string
+	var incarnation uint64
+	if _, err := fmt.Sscan(request, &grpc, &gossip, &incarnation); err != nil {
+		return nil, fmt.Errorf("malformed callback request: %w", err)
 	}
 	c := callback{Seen: rpc.CallerIP(ctx)}
 	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
 	defer cancel()
-	if _, err := s.agent.client.Ping(ctx, grpc, 0); err == nil { // it would answer errStarting
-		c.Failed, c.Reason = grpc, "another node has that address"
-	} else if wire.KindOf(err) != wire.Rejected {
-		c.Failed, c.Reason = grpc, connectReason(err)
+	if _, err := s.agent.client.Ping(ctx, grpc, incarnation); err != nil && wire.Reason(err) != errStarting.Error() {
+		c.Failed, c.Reason = grpc, wire.Reason(err)
 	} else if conn, err := new(net.Dialer).DialContext(ctx, "tcp", gossip); err != nil {
-		c.Failed, c.Reason = gossip, connectReason(err)
+		c.Failed, c.Reason = gossip, wire.Reason(&wire.Error{Kind: wire.Unreachable, Message: err.Error()})
 	} else {
 		_ = conn.Close() // nothing was written
 	}
@@ -66,51 +65,51 @@ func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
 	return json.Marshal(c)
 }
 
-// connectReason returns the end of an error such as "dial tcp 10.0.0.1:7947: connect: connection refused".
-func connectReason(err error) string {
-	if wire.KindOf(err) == wire.Timeout || errors.Is(err, context.DeadlineExceeded) {
-		return "no answer"
-	}
-	parts := strings.Split(err.Error(), ": ")
-	return parts[len(parts)-1]
-}
-
 // reachCheck repeats the callbacks of a node that is looking for data, less and less often. The zero value is ready.
 type reachCheck struct {
 	since    time.Time // when the first of the checks began that have failed in a row
 	reported string    // the last obstacle that was reported
 }
 
-// delays reports whether something keeps this node and the members from calling each other, and pauses if so. found is a node of the run
-// that has answered, or nil.
+// delays reports whether something keeps this node and the members from calling each other, and pauses if so.
 func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) bool {
-	if all := a.peers.training(); found == nil && len(all) > 0 {
-		found = &all[0]
-	}
-	obstacle := ""
 	r.since = cmp.Or(r.since, time.Now())
-	if found != nil {
-		obstacle = a.findObstacle(ctx, found.Addr)
-	}
+	obstacle := a.findObstacle(ctx, found)
 	if obstacle == "" || ctx.Err() != nil {
 		*r = reachCheck{}
 		return false
 	}
 	if time.Since(r.since) >= callbackTimeout && obstacle != r.reported { // until then, it may be a member that has just failed
 		r.reported = obstacle
-		a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: "cannot join: " + obstacle + ". This node keeps trying"})
+		a.reportObstacle(obstacle)
 	}
-	a.server.status.Store(&report.Status{
-		Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started,
-		Progress: report.Progress{Node: a.self.ID, Waiting: "admission: " + obstacle},
-	})
+	a.setState("starting", "admission: "+obstacle)
 	notify.Wait(ctx, nil, min(searchInterval+time.Since(r.since)/4, 30*time.Second))
 	return true
 }
 
-// findObstacle requests a callback from the node at addr and from the other members. It describes the first that fails, or returns "".
-func (a *agent) findObstacle(ctx context.Context, addr string) string {
-	members, obstacle := a.requestCallback(ctx, addr)
+// diagnoseNetwork reports what keeps a running node and the members from calling each other.
+func (a *agent) diagnoseNetwork() {
+	a.calls.Go(func() {
+		if obstacle := a.findObstacle(a.ctx, nil); obstacle != "" {
+			a.queue.post(func() { a.reportObstacle(obstacle) })
+		}
+	})
+}
+
+func (a *agent) reportObstacle(obstacle string) {
+	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: "cannot join: " + obstacle + ". This node keeps trying"})
+}
+
+// findObstacle requests a callback from a node of the run, or from any if found is nil, and then from the other members. It describes the
+// first that fails, or returns "".
+func (a *agent) findObstacle(ctx context.Context, found *view.Fact) string {
+	if all := a.peers.training(); found == nil && len(all) == 0 {
+		return ""
+	} else if found == nil {
+		found = &all[0]
+	}
+	members, obstacle := a.requestCallback(ctx, found.Addr)
 	if obstacle != "" {
 		return obstacle
 	}
@@ -127,14 +126,14 @@ func (a *agent) findObstacle(ctx context.Context, addr string) string {
 func (a *agent) requestCallback(ctx context.Context, addr string) (members []string, obstacle string) {
 	grpc, gossip := a.advertisedAddr(), a.gossip.Addr()
 	var c callback
-	answer, err := pull.Callback.Join(grpc+" "+gossip).Get(ctx, a.client, addr, 0, 0)
+	answer, err := pull.Callback.Join(fmt.Sprintf("%s %s %d", grpc, gossip, a.cfg.Gossip.Incarnation)).Get(ctx, a.client, addr, 0, 0)
 	if err == nil {
 		err = json.Unmarshal(answer, &c)
 	}
 	switch kind := wire.KindOf(err); {
 	case kind == wire.Timeout, kind == wire.Unreachable:
 		return nil, fmt.Sprintf("this machine cannot reach the node that is announced at %s (%s). That address is probably on another network, or a firewall "+
-			"blocks it. Open the port there, route between the networks, or start that node with --advertise and an address that all machines reach", addr, connectReason(err))
+			"blocks it. Open the port there, route between the networks, or start that node with --advertise and an address that all machines reach", addr, wire.Reason(err))
 	case err != nil: // it is starting or exiting, so the network is not the cause
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":

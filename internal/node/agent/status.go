@@ -252,31 +252,3 @@ func phaseMeans(t report.PhaseTotals) report.PhaseMillis {
 		Reduce: mean(t.Reduce, t.Steps), Update: mean(t.Update, t.Steps), Stall: mean(t.Stall, t.Copies),
 	}
 }
-
-// speed measures the samples per second of this node, for display.
-type speed struct {
-	computed uint64    // samples that this node has computed
-	askedAt  time.Time // of the last call of ofNode
-
-	measured   uint64 // value of computed when it was last seen to grow
-	measuredAt time.Time
-	rate       float64       // in the interval that ended then
-	interval   time.Duration // its length
-}
-
-// due reports whether a second has passed since the last call of ofNode.
-func (s *speed) due() bool { return time.Since(s.askedAt) >= time.Second }
-
-// ofNode returns the samples per second of this node's last steps, or 0 if the next one is long overdue. All units of work of an update
-// count alike.
-func (s *speed) ofNode() float64 {
-	s.askedAt = time.Now()
-	switch idle := s.askedAt.Sub(s.measuredAt); {
-	case s.computed > s.measured || s.measuredAt.IsZero():
-		s.rate, s.interval = float64(s.computed-s.measured)/idle.Seconds(), idle
-		s.measured, s.measuredAt = s.computed, s.askedAt
-	case idle > 3*s.interval:
-		s.rate = 0
-	}
-	return s.rate
-}

@@ -156,7 +156,7 @@ func (a *agent) Committed(c replica.Committed) {
 	a.report.committed(now, c)
 	if c.Kind == step.Update {
 		a.losses.committed(c.Step-c.Steps, c.Step)
-		a.speed.computed += c.Samples * uint64(c.Range.Len()) / uint64(step.UpdateUnits(a.task, c.Step-c.Steps))
+		a.report.activity.share = float64(c.Range.Len()) / float64(step.UpdateUnits(a.task, c.Step-c.Steps))
 		if f := a.cfg.Flip; f.ActiveIn(a.returns) && !f.InGradients() && c.Step >= f.Step && !a.faultInjected.Swap(true) {
 			f.Apply(a.host.Node().State())
 		}
