@@ -75,7 +75,7 @@ func familyOf[S Section](noun string, kinds func() []string, make func(kind stri
 // Network returns the model specification for nn.Build, without the parts that depend on the dataset; see [Maths.NetworkFor].
 // It fails if a layer does not implement nn.LayerSpec.
 func (m *Maths) Network() (nn.Spec, error) {
-	spec := nn.Spec{Loss: m.Loss, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing, ClassWeights: m.ClassWeight, TrainableFrom: m.TrainableFrom, Lora: m.lora(), Numerics: m.Numerics, Layers: make([]nn.LayerSpec, len(m.Model))}
+	spec := nn.Spec{Loss: m.Loss, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing, ClassWeights: m.ClassWeight, TrainableFrom: m.TrainableFrom, Lora: m.lora(), Precision: m.Precision, Numerics: m.Numerics, Layers: make([]nn.LayerSpec, len(m.Model))}
 	for i, s := range m.Model {
 		layer, ok := s.(nn.LayerSpec)
 		if !ok {

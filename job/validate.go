@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -82,6 +83,7 @@ func (c *checker) job(j *Job) {
 	c.objective(j)
 	c.section("optimizer", j.Optimizer, c.reg.Optimizers)
 	c.check("", field.Check(j.ClipNorm >= 0 && !math.IsInf(j.ClipNorm, 0), "clip_norm", j.ClipNorm, "a number above 0, or 0 for no limit"))
+	c.check("", field.OneOf("precision", cmp.Or(j.Precision, "float32"), "float32", nn.Int8))
 	c.batch(j.Batch)
 	c.sync(j)
 	c.check("", field.AtLeast("epochs", j.Epochs, 1), field.AtLeast("steps_per_epoch", j.StepsPerEpoch, 0))
