@@ -89,7 +89,7 @@ func (tw *batchTwin) moved(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		}
 		return tw.layer(&GlobalAveragePooling2D{}, x, []int{1, shape[0], c})
 	case *TokenPooling:
-		return tw.pooledTokens(l.Mode, x, c), shape[1:]
+		return tw.pooledTokens(l.Mode, x, mask, c), shape[1:]
 	case *GlobalMaxPooling1D:
 		return tw.layer(&GlobalMaxPooling2D{}, x, []int{1, shape[0], c})
 	}
@@ -248,9 +248,7 @@ func drawnSteps(t *rapid.T) (layers []LayerSpec) {
 }
 
 // pooledTokens is [TokenPooling] for sequences of c features.
-func (tw *batchTwin) pooledTokens(mode string, x [][]float64, c int) (y [][]float64) {
-	mask := tw.mask
-	tw.mask = nil
+func (tw *batchTwin) pooledTokens(mode string, x [][]float64, mask [][]bool, c int) (y [][]float64) {
 	for i, v := range x {
 		var steps []float64
 		for t := range len(v) / c {
