@@ -50,7 +50,7 @@ func newInitCommand(m *Main) *cobra.Command {
 			"Hugging Face Hub: an image model on images, a text encoder on labeled texts, or a language model on\n" +
 			"chats or unlabeled text. The model is downloaded, and the job pins its commit.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
-			"network: one virtual worker per machine, and local steps if the run is long enough.",
+			"network, from the model's arithmetic and size and from how much the samples differ in length.",
 		Args: func(c *cobra.Command, args []string) error {
 			if cmd.list {
 				return takes()(c, args)
@@ -180,7 +180,10 @@ func (cmd *initCommand) draftJob(ctx context.Context, data string) (string, erro
 		return "", err
 	}
 	cmd.addNotes(&d, draft.SplitNotes(d))
-	text, err := draftFor(ctx, d, cmd.machines)
+	if cmd.machines > 1 {
+		return cmd.forMachines(ctx, draft.Job(d), d.Samples)
+	}
+	text, err := timedJob(ctx, d)
 	return text, dataError(ctx, err)
 }
 
@@ -211,7 +214,7 @@ func draftFor(ctx context.Context, d draft.Data, machines int) (string, error) {
 	if machines == 1 {
 		return timedJob(ctx, d)
 	}
-	return draft.ForMachines(draft.Job(d), d.Samples, machines)
+	return draft.ForMachines(draft.Job(d), draft.Work{Samples: d.Samples}, machines)
 }
 
 // exampleFor returns the text of an example for a number of machines. Its data is not read.
@@ -226,7 +229,7 @@ func exampleFor(text string, machines int) (string, error) {
 			samples = blank.Len()
 		}
 	}
-	return draft.ForMachines(text, samples, machines)
+	return draft.ForMachines(text, draft.Work{Samples: samples}, machines)
 }
 
 // printReading prints how the files of a dataset were interpreted.

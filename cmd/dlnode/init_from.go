@@ -75,7 +75,7 @@ func (cmd *initCommand) draftFineTuning(ctx context.Context, data string) (strin
 	if err != nil {
 		return "", err
 	}
-	return draft.ForMachines(text, d.Samples, cmd.machines)
+	return cmd.forMachines(ctx, text, d.Samples)
 }
 
 // addNotes prints notes, and adds them to the comments of the job.

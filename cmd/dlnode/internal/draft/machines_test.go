@@ -8,9 +8,9 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-func forMachines(t *testing.T, text string, samples, machines int) *job.Job {
+func forMachines(t *testing.T, text string, w Work, machines int) *job.Job {
 	t.Helper()
-	text, err := ForMachines(text, samples, machines)
+	text, err := ForMachines(text, w, machines)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestBatchAndSyncSuitTheMachinesAndTheData(t *testing.T) {
 		"an optimizer without rounds":   {"optimizer: sgd\nepochs: 10\n", 60_000, 8, 256, 32, 1},
 		"a sync section to be replaced": {adam + "# for two\nsync:\n  virtual_workers: 2\n", 60_000, 8, 256, 32, localSteps},
 	} {
-		j := forMachines(t, base+c.more, c.samples, c.machines)
+		j := forMachines(t, base+c.more, Work{Samples: c.samples}, c.machines)
 		batch, sync := job.Batch{Global: c.global, Microbatch: c.micro}, job.Sync{VirtualWorkers: min(c.machines, c.global), LocalSteps: c.local}
 		if j.Batch != batch || *j.Sync != sync {
 			t.Errorf("%s: %+v and %+v, want %+v and %+v", name, j.Batch, *j.Sync, batch, sync)
@@ -50,12 +50,40 @@ func TestBatchAndSyncSuitTheMachinesAndTheData(t *testing.T) {
 	}
 }
 
+func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
+	t.Parallel()
+	const base = "pretrained: model\ndata: {chats: {path: chats.jsonl}}\nloss: sparse_categorical_crossentropy\noptimizer: adamw\nepochs: 2\n"
+	const lora, whole = "lora: {rank: 8}\nbatch: {global: 8, microbatch: 2}\n", "batch: {global: 16, microbatch: 8}\n"
+	for name, c := range map[string]struct {
+		more                 string
+		work                 Work
+		global, micro, local int
+	}{
+		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6}, 16, 2, 38},
+		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2}, 16, 2, unevenLocalSteps},
+		"a short run balances single chats":       {lora, Work{1000, 2_400_000, 100e9, 0.6}, 16, 1, 0},
+		"even windows need only short rounds":     {lora, Work{16_000, 2_400_000, 140e9, 0}, 16, 2, fewestLocalSteps},
+		"much arithmetic for few bytes is exact":  {lora, Work{16_000, 2_400_000, 1000e9, 0}, 16, 2, 0},
+		"an encoder on long texts":                {whole, Work{60_000, 22_700_000, 16e9, 0.2}, 64, 8, 10},
+		"an encoder on short texts":               {whole, Work{60_000, 22_700_000, 1.5e9, 0.2}, 64, 8, localSteps},
+		"an encoder in a short run quantizes all": {whole, Work{2000, 22_700_000, 16e9, 0.2}, 64, 8, 1},
+	} {
+		j, local := forMachines(t, base+c.more, c.work, 8), 0
+		if j.Sync != nil {
+			local = j.Sync.LocalSteps
+		}
+		if want := (job.Batch{Global: c.global, Microbatch: c.micro}); j.Batch != want || local != c.local {
+			t.Errorf("%s: %+v and %d local steps, want %+v and %d", name, j.Batch, local, want, c.local)
+		}
+	}
+}
+
 func TestExamplesChangeInNothingButBatchAndSync(t *testing.T) {
 	t.Parallel()
 	for _, e := range examples.All() {
-		was := forMachines(t, string(e.Text), 0, 1)
+		was := forMachines(t, string(e.Text), Work{}, 1)
 		for _, machines := range []int{2, 7, MaxMachines} {
-			j := forMachines(t, string(e.Text), 0, machines)
+			j := forMachines(t, string(e.Text), Work{}, machines)
 			if j.Sync == nil || j.Sync.VirtualWorkers != machines {
 				t.Fatalf("%s for %d machines: sync is %+v", e.Name, machines, j.Sync)
 			}
