@@ -165,7 +165,7 @@ type Maths struct {
 	ClipNorm float64 `yaml:"clip_norm"`
 	// The arithmetic of the large matrix products in training: "float32", the default, or "int8", which is faster. With "int8", dense
 	// layers, attention projections and the output head multiply blocks of 8-bit integers. The weights, validation and inference stay float32.
-	Precision string `yaml:"precision,later=float32,omitempty"`
+	Precision string `yaml:"precision,later,later=float32,omitempty"`
 	// The global batch size and the microbatch size.
 	Batch Batch `yaml:"batch"`
 	// Low-communication training for clusters on commodity networks. By default the gradients of all microbatches are
