@@ -99,7 +99,7 @@ func (c *Chats) open(ctx context.Context, env Env) (train, test Dataset, err err
 	var text *Windows
 	switch {
 	case c.Tokenizer != "":
-		text, err = OpenWindows(env.at(c.Tokenizer), c.SequenceLength)
+		text, err = env.openWindows(c.Tokenizer, c.SequenceLength)
 	case env.Fitted != nil:
 		text = new(*env.Fitted.Preprocess.Windows)
 		text.Length, text.TextKey, text.ChatKeys = c.SequenceLength, "", ChatKeys{}
@@ -140,6 +140,9 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		}
 		if err := writer.writeAll(ctx); err != nil || part != "" || released {
 			return err
+		}
+		if encoder.Template == nil {
+			w.Warn("the model has no chat template, so each answer follows its prompt without a separator (use an instruction-tuned model, or set tokenizer to the directory of one)")
 		}
 		if text.ChatKeys = chatKeysOf(writer.keys); text.Model != nil { // the packs record text when they are finished
 			text.Model.System = writer.sharedSystem()

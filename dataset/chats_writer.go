@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,8 +52,7 @@ func (c *chatWriter) prepare(keys chat.Keys, released bool) (err error) {
 		return nil
 	}
 	var tokens []string
-	added, _, _ := c.encoder.Markup() // a template that rejects this simple chat adds no known tokens
-	for _, id := range added {
+	for _, id := range c.encoder.Markup() {
 		token, _ := c.text.Tokenizer.Token(id)
 		tokens = append(tokens, token)
 	}
@@ -71,7 +71,7 @@ func (c *chatWriter) writeAll(ctx context.Context) error {
 	n := c.text.Length
 	c.facts = make([]chatFacts, c.rows.Len())
 	if err := c.w.write(ctx, c.rows, Info{
-		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.Tokenizer.Size(), Preprocess: &Preprocess{Windows: c.text},
+		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.classes(), Preprocess: &Preprocess{Windows: c.text},
 	}, c.encode); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (c *chatWriter) encode(row int, fields [][]byte, x, y []float32) error {
 	}
 	if errors.Is(err, chat.ErrLimit) { // which may depend on the machine
 		return fatalError{err}
-	} else if err != nil {
+	} else if err := cmp.Or(err, c.text.CheckTokens(ids)); err != nil {
 		return err
 	}
 	f := &c.facts[row]

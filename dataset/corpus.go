@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -27,14 +28,15 @@ import (
 // In each epoch, the training text is divided into windows at different offsets, so that the model is trained on each token in
 // many contexts.
 type Corpus struct {
-	Path           string  `yaml:"path" json:"-"`                              // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
-	Test           string  `yaml:"test" json:"-"`                              // the test text, in any form that path accepts
-	TestSplit      float64 `yaml:"test_split" json:"test_split"`               // fraction of the text, taken from its end, to use as the test set
-	Text           string  `yaml:"text,later,omitempty" json:"text,omitempty"` // the key or column of each record that holds its document; by default "text", if path has the extension of a table
-	Encoding       string  `yaml:"encoding" json:"encoding"`                   // encoding of files that are not Unicode, such as windows-1252; detected by default
-	Tokenizer      string  `yaml:"tokenizer" json:"-"`                         // "characters" for a character-level vocabulary built from the text, "bytes", or the path of a tokenizer file (tokenizer.json or vocab.txt)
-	EndToken       string  `yaml:"end_token" json:"end_token"`                 // token appended to each document, such as <|endoftext|>; by default that of the pretrained model, if any
-	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"`     // number of tokens per sample (the context length)
+	Path           string  `yaml:"path" json:"-"`                                        // a text file (plain or .gz), a directory or archive of text files, or a glob pattern such as books/*.txt
+	Test           string  `yaml:"test" json:"-"`                                        // the test text, in any form that path accepts
+	TestSplit      float64 `yaml:"test_split" json:"test_split"`                         // fraction of the text, taken from its end, to use as the test set
+	Text           string  `yaml:"text,later,omitempty" json:"text,omitempty"`           // the key or column of each record that holds its document; by default "text", if path has the extension of a table
+	OnBroken       string  `yaml:"on_broken,later,omitempty" json:"on_broken,omitempty"` // how to handle a record that cannot be parsed: "fail", which is the default, or "skip"
+	Encoding       string  `yaml:"encoding" json:"encoding"`                             // encoding of files that are not Unicode, such as windows-1252; detected by default
+	Tokenizer      string  `yaml:"tokenizer" json:"-"`                                   // "characters" for a character-level vocabulary built from the text, "bytes", or the path of a tokenizer file (tokenizer.json or vocab.txt)
+	EndToken       string  `yaml:"end_token" json:"end_token"`                           // token appended to each document, such as <|endoftext|>; by default that of the pretrained model, if any
+	SequenceLength int     `yaml:"sequence_length" json:"sequence_length"`               // number of tokens per sample (the context length)
 }
 
 func newCorpus() *Corpus { return &Corpus{Tokenizer: byCharacter, SequenceLength: 128} }
@@ -67,6 +69,7 @@ func (c *Corpus) check() error {
 		checkSplit(c.TestSplit),
 		field.Check(c.TestSplit == 0 || c.Test == "", "test_split", c.TestSplit, "0 when test is set"),
 		checkEncoding(c.Encoding),
+		checkBroken(cmp.Or(c.OnBroken, "fail")),
 		field.Given("tokenizer", c.Tokenizer, byCharacter+", "+byByte+" or the path of a tokenizer file"),
 		field.Between("sequence_length", c.SequenceLength, 2, maxSequence))
 }
@@ -142,7 +145,7 @@ func (c *Corpus) model(env Env) (*Windows, error) {
 	}
 	path := env.at(c.Tokenizer)
 	if info, err := os.Stat(path); err == nil && info.IsDir() && numerics.Of(env.Numerics) > numerics.V3 {
-		return OpenWindows(path, c.SequenceLength)
+		return env.openWindows(c.Tokenizer, c.SequenceLength)
 	}
 	tok, err := tokenizer.Open(path)
 	return &Windows{Tokenizer: tok}, err

@@ -26,7 +26,7 @@ func (c *Corpus) documents(ctx context.Context, env Env, h hash.Hash) (d *docume
 	d = &documents{key: c.Text}
 	if c.Text != "" || source.HasRecords(c.Path) && numerics.Of(env.Numerics) > numerics.V4 {
 		t := tableDefaults()
-		t.Path, t.Test, t.Encoding = c.Path, c.Test, c.Encoding
+		t.Path, t.Test, t.Encoding, t.OnBroken = c.Path, c.Test, c.Encoding, c.OnBroken
 		if d.table, err = t.records(env); err != nil {
 			return nil, err
 		}
@@ -85,6 +85,7 @@ func (d *documents) With(ctx context.Context, w *setWriter, f *corpus.Encoder, u
 			return err
 		}
 		f.Add(files, false)
+		w.manifest.Skipped, w.manifest.SkippedCount = r.Failures.Listed(), r.Failures.Count
 		if *w.Log = append(*w.Log, r.Notes...); len(empty) > 0 {
 			w.Warn("records without a text: %d, such as %s", len(empty), r.Origin(empty[0]))
 		}

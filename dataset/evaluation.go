@@ -72,7 +72,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	case steps.Windows != nil:
 		spec := &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 		if o.Spec = spec; records {
-			spec.Text = steps.Windows.TextKey
+			spec.Text, spec.OnBroken = steps.Windows.TextKey, "skip"
 		}
 	case steps.Image != nil && !table:
 		spec := newImageFolder(steps.Image.Height, steps.Image.Width)
@@ -139,7 +139,7 @@ func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windo
 	if !errors.Is(noChats, chat.ErrNoChats) {
 		return train, test, noChats
 	}
-	documents := Corpus{Path: c.Path, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
+	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
 	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like}).openCorpus(ctx, env, documents, model); err != nil {
 		err = fmt.Errorf("%w; as documents: %w", noChats, err)
 	}

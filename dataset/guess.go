@@ -246,6 +246,8 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
 	case *Chats:
 		split, broken = &s.TestSplit, &s.OnBroken
+	case *Corpus:
+		split, broken = &s.TestSplit, &s.OnBroken
 	default:
 		return Open(ctx, g.Spec, env)
 	}

@@ -24,7 +24,11 @@ type LanguageSettings struct {
 	Generation map[string]any    `json:"generation,omitempty"` // the contents of generation_config.json
 
 	// System is the system prompt that all training chats share. It is empty if they have none or several, and before numerics version 5.
+	// Chats without a system prompt get it, also from the template of an export.
 	System string `json:"system,omitempty"`
+
+	// Embeddings is the number of tokens that the model knows if the tokenizer has more, as that of Gemma 3 does, and otherwise 0.
+	Embeddings int `json:"embeddings,omitempty"`
 }
 
 // The files of a model's directory, as Hugging Face Transformers writes them.
@@ -55,6 +59,15 @@ func OpenWindows(path string, length int) (*Windows, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return w, nil
+}
+
+// openWindows is OpenWindows for a job that names a tokenizer, which may be that of its pretrained model with another template.
+func (env Env) openWindows(path string, length int) (*Windows, error) {
+	w, err := OpenWindows(env.at(path), length)
+	if f := env.Fitted; err == nil && f != nil && f.Preprocess != nil && f.Preprocess.Windows != nil && f.Preprocess.Windows.Model != nil {
+		w.Model.Embeddings = f.Preprocess.Windows.Model.Embeddings
+	}
+	return w, err
 }
 
 // readTokens reads the special tokens and the chat template.
@@ -129,7 +142,7 @@ func (w *Windows) Files() (map[string][]byte, error) {
 		config[name] = token
 	}
 	if s.Template != "" {
-		files[templateFile] = []byte(s.Template)
+		files[templateFile] = []byte(chat.WithSystem(s.Template, s.System))
 	}
 	var errs [3]error
 	files["tokenizer.json"], errs[0] = w.Tokenizer.MarshalJSON()
@@ -170,21 +183,31 @@ func (w *Windows) Render(messages []byte, prompt bool) (string, error) {
 	return e.Text(c, prompt)
 }
 
-// TemplateTokens returns the special tokens that the chat template adds to a question and its answer, in ascending order, and the last
-// token of the answer.
-func (w *Windows) TemplateTokens() (added []int32, end int32, err error) {
+// TemplateTokens returns the special tokens that the chat template adds to a question and its answer, in ascending order.
+func (w *Windows) TemplateTokens() ([]int32, error) {
 	e, err := w.chatEncoder()
-	if err != nil {
-		return nil, 0, err
+	return e.Markup(), err
+}
+
+// classes returns the number of token IDs that samples may have.
+func (w *Windows) classes() int {
+	return cmp.Or(cmp.Or(w.Model, &LanguageSettings{}).Embeddings, w.Tokenizer.Size())
+}
+
+// CheckTokens returns an error if the model has no embedding for one of the tokens.
+func (w *Windows) CheckTokens(ids []int32) error {
+	if len(ids) > 0 && int(slices.Max(ids)) >= w.classes() {
+		token, _ := w.Tokenizer.Token(slices.Max(ids))
+		return fmt.Errorf("the text contains the token %s, for which the model has no embedding", token)
 	}
-	return e.Markup()
+	return nil
 }
 
 // chatEncoder compiles the chat template, if there is one.
 func (w *Windows) chatEncoder() (e chat.Encoder, err error) {
 	e = chat.Encoder{Tokenizer: w.Tokenizer, EndToken: w.EndToken}
 	if w.Model != nil && w.Model.Template != "" {
-		e.Template, err = chat.Compile(w.Model.Template, w.Model.Tokens)
+		e.Template, err = chat.Compile(chat.WithSystem(w.Model.Template, w.Model.System), w.Model.Tokens)
 	}
 	return e, err
 }

@@ -154,7 +154,7 @@ type streamWriter struct {
 // newStreamWriter starts the next split of a dataset.
 func newStreamWriter(w *setWriter, text *Windows) (*streamWriter, error) {
 	s := &streamWriter{text: &stream{}}
-	tokens := text.Tokenizer.Size()
+	tokens := text.classes()
 	var err error
 	s.p, err = w.part(packMeta{Encoding: tokenEncoding(tokens), Text: s.text, Info: Info{
 		Name: "corpus", Input: []int{text.Length}, Target: text.Length, Sequence: true, Classes: tokens,
@@ -165,7 +165,10 @@ func newStreamWriter(w *setWriter, text *Windows) (*streamWriter, error) {
 
 // add appends tokens. s may be nil if ids is empty.
 func (s *streamWriter) add(ids []int32) error {
-	for _, id := range ids {
+	for i, id := range ids {
+		if int(id) >= s.p.Info.Classes {
+			return s.p.Info.Preprocess.Windows.CheckTokens(ids[i:])
+		}
 		size := s.p.size / recordTokens
 		s.record = binary.LittleEndian.AppendUint32(s.record, uint32(id))[:len(s.record)+size] // its low bytes
 		if s.text.Tokens++; s.text.Tokens%recordTokens == 0 {

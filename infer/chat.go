@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 )
 
 // Message is one turn of a chat.
@@ -19,48 +18,37 @@ type Message struct {
 // a single message from the user, and continues it as plain text. The answer ends at the end of the model's turn, or after s.MaxTokens
 // tokens. If ctx is done first, Chat returns the text so far with the error.
 //
-// If all training chats had the same system prompt, it is added to a chat that has none.
+// If all training chats had the same system prompt, it is added to a chat that does not start with one.
 func (m *Model) Chat(ctx context.Context, messages []Message, s Sampling) (string, error) {
-	return collect(m.StreamChat(ctx, messages, s))
+	return m.answering(messages).text(ctx, s)
 }
 
 // StreamChat is like [Model.Chat], but yields the answer piece by piece as it is generated. An error ends the iteration.
 func (m *Model) StreamChat(ctx context.Context, messages []Message, s Sampling) iter.Seq2[string, error] {
-	ids, err := m.chatTokens(messages)
-	return m.stream(ctx, ids, err, s)
+	return m.answering(messages).stream(ctx, s)
 }
 
 // ChatTo is like [Model.Chat], but writes the answer to w as it is generated, and returns why it ended.
 func (m *Model) ChatTo(ctx context.Context, w io.Writer, messages []Message, s Sampling) (FinishReason, error) {
-	ids, err := m.chatTokens(messages)
-	if err != nil {
-		return "", err
-	}
-	return m.write(ctx, w, ids, s)
+	return m.answering(messages).write(ctx, w, s)
 }
 
 // CheckChat returns a warning if a chat exceeds the model's sequence length, and an error if the chat template rejects it. The error
 // matches [ErrIncompatible] if the model is not a language model.
 func (m *Model) CheckChat(messages []Message) (warnings []string, err error) {
-	ids, err := m.chatTokens(messages)
-	if err == nil && len(ids) > m.preprocess().Windows.Length {
-		warnings = append(warnings, fmt.Sprintf("the chat has %d tokens, but the model reads only the last %d (sequence_length)", len(ids), m.preprocess().Windows.Length))
+	r := m.answering(messages)
+	if r.invalid == nil && len(r.ids) > m.preprocess().Windows.Length {
+		warnings = append(warnings, fmt.Sprintf("the chat has %d tokens, but the model reads only the last %d (sequence_length)", len(r.ids), m.preprocess().Windows.Length))
 	}
-	return warnings, err
+	return warnings, r.invalid
 }
 
-func (m *Model) chatTokens(messages []Message) ([]int32, error) {
+func (m *Model) answering(messages []Message) request {
 	w, err := m.language()
 	if err != nil {
-		return nil, err
+		return request{invalid: err}
 	}
-	instructs := func(m Message) bool { return m.Role == "system" || m.Role == "developer" }
-	if w.Model != nil && w.Model.System != "" && !slices.ContainsFunc(messages, instructs) {
-		messages = append([]Message{{"system", w.Model.System}}, messages...)
-	}
-	text, err := json.Marshal(messages)
-	if err != nil {
-		return nil, err
-	}
-	return w.Ask(text)
+	text, _ := json.Marshal(messages) // can't fail for strings
+	ids, err := w.Ask(text)
+	return request{m, ids, err}
 }

@@ -29,25 +29,12 @@ type Sampling struct {
 // model's end-of-text token; a model that has no such token needs MaxTokens. If ctx is done first, Generate returns the text so far
 // with the error. Characters that the model has no token for are dropped from the prompt; [Model.CheckPrompt] reports them.
 func (m *Model) Generate(ctx context.Context, prompt string, s Sampling) (string, error) {
-	return collect(m.Stream(ctx, prompt, s))
-}
-
-// collect joins the pieces of a text up to the first error.
-func collect(pieces iter.Seq2[string, error]) (string, error) {
-	var text strings.Builder
-	for piece, err := range pieces {
-		if err != nil {
-			return text.String(), err
-		}
-		text.WriteString(piece)
-	}
-	return text.String(), nil
+	return m.continuing(prompt).text(ctx, s)
 }
 
 // Stream is like [Model.Generate], but yields the text piece by piece as it is generated. An error ends the iteration.
 func (m *Model) Stream(ctx context.Context, prompt string, s Sampling) iter.Seq2[string, error] {
-	ids, err := m.promptTokens(prompt)
-	return m.stream(ctx, ids, err, s)
+	return m.continuing(prompt).stream(ctx, s)
 }
 
 // FinishReason says why a generated text ended. The values are those of OpenAI's API.
@@ -61,41 +48,52 @@ const (
 
 // GenerateTo is like [Model.Generate], but writes the text to w as it is generated, and returns why it ended.
 func (m *Model) GenerateTo(ctx context.Context, w io.Writer, prompt string, s Sampling) (FinishReason, error) {
-	ids, err := m.promptTokens(prompt)
-	if err != nil {
-		return "", err
-	}
-	return m.write(ctx, w, ids, s)
+	return m.continuing(prompt).write(ctx, w, s)
 }
 
-func (m *Model) promptTokens(prompt string) ([]int32, error) {
+func (m *Model) continuing(prompt string) request {
 	if _, err := m.CheckPrompt(prompt); err != nil {
-		return nil, err
+		return request{invalid: err}
 	}
-	return m.preprocess().Windows.Begin(prompt), nil
+	return request{Model: m, ids: m.preprocess().Windows.Begin(prompt)}
 }
 
-// stream yields the continuation of ids, or only invalid if that is not nil.
-func (m *Model) stream(ctx context.Context, ids []int32, invalid error, s Sampling) iter.Seq2[string, error] {
+// request holds the tokens that a model is to continue, or why it can't.
+type request struct {
+	*Model
+	ids     []int32
+	invalid error
+}
+
+// complete passes the continuation to emit, until that returns false.
+func (r request) complete(ctx context.Context, s Sampling, emit func(string) bool) (ended bool, err error) {
+	if r.invalid != nil {
+		return false, r.invalid
+	}
+	network, err := r.networkFor(r.pre.Input)
+	if err != nil {
+		return false, err
+	}
+	return inference.Complete(ctx, network, r.ids, inference.Sampling(s), emit)
+}
+
+func (r request) stream(ctx context.Context, s Sampling) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		if invalid != nil {
-			yield("", invalid)
-		} else if network, err := m.networkFor(m.pre.Input); err != nil {
+		if _, err := r.complete(ctx, s, func(piece string) bool { return yield(piece, nil) }); err != nil {
 			yield("", err)
-		} else {
-			inference.Continue(ctx, network, ids, inference.Sampling(s))(yield)
 		}
 	}
 }
 
-// write writes the continuation of ids.
-func (m *Model) write(ctx context.Context, w io.Writer, ids []int32, s Sampling) (FinishReason, error) {
-	network, err := m.networkFor(m.pre.Input)
-	if err != nil {
-		return "", err
-	}
+func (r request) text(ctx context.Context, s Sampling) (string, error) {
+	var b strings.Builder
+	_, err := r.write(ctx, &b, s)
+	return b.String(), err
+}
+
+func (r request) write(ctx context.Context, w io.Writer, s Sampling) (FinishReason, error) {
 	var notWritten error
-	ended, err := inference.Complete(ctx, network, ids, inference.Sampling(s), func(piece string) bool {
+	ended, err := r.complete(ctx, s, func(piece string) bool {
 		_, notWritten = io.WriteString(w, piece)
 		return notWritten == nil
 	})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ type generateCommand struct {
 	*Main
 	prompt, chat, system, format string
 	sampling                     infer.Sampling
+	threads                      int
 	given                        func(flag string) bool
 }
 
@@ -45,6 +47,7 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.sampling.TopP, "top-p", 1, "sample from the most probable tokens that reach this cumulative `probability`")
 	fl.IntVar(&cmd.sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens to generate; 0 is no limit")
 	fl.Uint64Var(&cmd.sampling.Seed, "seed", 1, "random `seed` for sampling")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt, text and finish_reason (stop or length)")
 	return c
 }
@@ -57,6 +60,8 @@ func (cmd *generateCommand) check() error {
 		return usage("%v", strings.ReplaceAll(err.Error(), "_", "-"))
 	case cmd.sampling.TopP == 0: // other frameworks treat 0 as greedy decoding, but Sampling treats it as no limit
 		return usage("--top-p: 0 is not allowed (want above 0 and at most 1, or --temperature 0 for the most probable token)")
+	case cmd.threads < 0:
+		return usage("--threads: %d is not allowed (want at least 1)", cmd.threads)
 	case cmd.given("chat") && cmd.given("prompt"):
 		return usage("--chat and --prompt cannot be combined")
 	case cmd.given("system") && !cmd.given("chat"):
@@ -105,6 +110,9 @@ func (cmd *generateCommand) checkPrompt(model *infer.Model, prompt string) (warn
 func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.check(); err != nil {
 		return err
+	}
+	if cmd.threads > 0 { // loading and generation use all that the runtime has
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmd.threads))
 	}
 	prompt := cmp.Or(cmd.chat, cmd.prompt)
 	if prompt == "-" {

@@ -11,11 +11,12 @@ import (
 func (b baseModel) languageJob(d draft.Data, weightsPath string) (string, error) {
 	var untrained []int
 	if d.Info.Padded && d.Info.Preprocess != nil {
-		tokens, _, err := d.Info.Preprocess.Windows.TemplateTokens()
-		if err == nil { // otherwise the template rejects a chat of one plain question, and the run warns if the answers don't end
-			if untrained, err = b.UntrainedTokens(weightsPath, tokens); err != nil {
-				return "", exit(codeData, err)
-			}
+		tokens, err := d.Info.Preprocess.Windows.TemplateTokens()
+		if err == nil {
+			untrained, err = b.UntrainedTokens(weightsPath, tokens)
+		}
+		if err != nil {
+			return "", exit(codeData, err)
 		}
 	}
 	return draft.LanguageTuning(d, filepath.ToSlash(b.files.Name), untrained), nil

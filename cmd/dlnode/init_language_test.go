@@ -67,7 +67,7 @@ func TestFewChatsGetMoreEpochsAndSmallSplits(t *testing.T) {
 	t.Parallel()
 	const stops = "early_stopping: {monitor: val_loss, patience: 2, restore_best: true}\n"
 	for samples, want := range map[int]string{
-		10:    "2 nodes\nepochs: 10\n",
+		10:    "2 nodes\nepochs: 10\n# validation: {split: 0.2} # measures the model, which then learns from fewer samples\n",
 		60:    "2 nodes\nepochs: 8\nvalidation: {split: 0.1}\n",
 		1000:  "4 nodes\nepochs: 2\nvalidation: {split: 0.1}\n" + stops,
 		50000: "4 nodes\nepochs: 2\nvalidation: {split: 0.01}\n" + stops,
@@ -83,13 +83,14 @@ func TestGenerateUsesTheSystemPromptOfTraining(t *testing.T) {
 	s, dir := newSession(t), t.TempDir()
 	chats := writeFile(t, dir, "chats.jsonl", `{"prompt": [{"role": "system", "content": "the soup"}, {"role": "user", "content": "good"}], "completion": "the"}`)
 	s.run("train", chats, "--from", tinyChatModel(t, dir), "-o", filepath.Join(dir, "job.yaml"), "--dir", filepath.Join(dir, "run"), "--threads", "1", "--http", "off")
-	ask := func(flags ...string) (all string) {
+	s.run("export", filepath.Join(dir, "run"), filepath.Join(dir, "tuned"))
+	ask := func(model string, flags ...string) (all string) {
 		for _, seed := range []string{"1", "2", "3"} {
-			all += s.run(append([]string{"generate", filepath.Join(dir, "run"), "--chat", "good", "--temperature", "1", "--max-tokens", "40", "--seed", seed}, flags...)...)
+			all += s.run(append([]string{"generate", filepath.Join(dir, model), "--chat", "good", "--temperature", "1", "--max-tokens", "40", "--seed", seed}, flags...)...)
 		}
 		return all
 	}
-	if got, same, other := ask(), ask("--system", "the soup"), ask("--system", "bad"); got != same || got == other {
-		t.Errorf("without --system %q, with that of training %q, with another %q", got, same, other)
+	if got, same, other := ask("run"), ask("run", "--system", "the soup"), ask("run", "--system", "bad"); got != same || got == other || got != ask("tuned") {
+		t.Errorf("without --system %q, with that of training %q, with another %q, exported %q", got, same, other, ask("tuned"))
 	}
 }

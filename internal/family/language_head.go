@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/nn"
@@ -14,7 +15,7 @@ import (
 // token. A tied head uses the table of the layer named "embeddings".
 func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	const name = "lm_head"
-	n.languageInput(d)
+	n.languageInput(d, vocabulary)
 	if tied {
 		n.tied = name + ".weight"
 		n.add(&nn.Shared{Layer: "embeddings", Reverse: true, Place: nn.Place{Name: name}}, nn.NewActivation("softmax"))
@@ -24,6 +25,24 @@ func (n *network) languageHead(d *directory, vocabulary int, tied bool) {
 	head.Name, head.UseBias = name, false
 	n.add(head)
 	n.tensor(name+".weight", linearAxes, name+"/kernel")
+}
+
+// languageInput sets the preprocessing of a language model for n.Length tokens: its tokenizer, chat template and generation settings.
+func (n *network) languageInput(d *directory, vocabulary int) {
+	if d.path == "" {
+		return
+	}
+	d.read(templateFile) // both must be present or known to be absent
+	d.read("generation_config.json")
+	text, err := dataset.OpenWindows(d.path, n.Length)
+	if err != nil {
+		d.errs = append(d.errs, err) // it names the file
+		return
+	}
+	if text.Tokenizer.Size() > vocabulary {
+		text.Model.Embeddings = vocabulary
+	}
+	n.Preprocessing = &dataset.Preprocessing{Input: []int{n.Length}, Sequence: true, Preprocess: &dataset.Preprocess{Windows: text}}
 }
 
 // checkTied returns an error if the output projection of a file is not a copy of its embeddings. Version 4 of transformers then uses the

@@ -33,7 +33,7 @@ func addModelfile(all contents, dir string, w *dataset.Windows) (notes []string,
 // where it falls short of that.
 func modelfile(w *dataset.Windows) (text string, warnings []string) {
 	var b strings.Builder
-	b.WriteString("# Usage: ollama create NAME -f Modelfile\n# To use a GGUF file of this model, replace the dot with its path.\nFROM .\n")
+	b.WriteString("# Usage: ollama create NAME -f Modelfile\n# For the same tokens as in training, convert this directory with llama.cpp, and replace the dot with the path of the GGUF file.\nFROM .\n")
 	stops := w.Ends()
 	if l, err := layoutOf(w); err != nil {
 		warnings = append(warnings, fmt.Sprintf("warning: the Modelfile has no TEMPLATE, so add one before you use Ollama: %v", err))
@@ -50,10 +50,8 @@ func modelfile(w *dataset.Windows) (text string, warnings []string) {
 			}
 			l.start, l.beforeSystem = strings.TrimPrefix(l.start, token), strings.TrimPrefix(l.beforeSystem, token)
 		}
-		if system := w.Model.System; system != "" && quotable(system) {
+		if system := w.Model.System; system != "" && quotable(system) { // the template also has it, as its default
 			fmt.Fprintf(&b, "SYSTEM \"\"\"%s\"\"\"\n", system)
-		} else if system != "" && l.hasSystem {
-			l.start = l.beforeSystem + system + l.afterSystem
 		}
 		fmt.Fprintf(&b, "TEMPLATE \"\"\"%s\"\"\"\n", l.template())
 	}

@@ -143,6 +143,7 @@ func TestAnswersAndInvalidChats(t *testing.T) {
 		{"{{ 'a' | indent(-1) }}", twice, "invalid operation"},
 		{"{% include 'testdata/record.py' %}", twice, "not found"},
 		{"{{ strftime_now('%b').lower() }}" + turns, twice, "jul<turn>"},
+		{"{{ strftime_now('%j') }}", twice, `does not support the format "%j"`},
 		{"{{ 'a'.zfill(3) }}", twice, "the string method zfill is not supported"},
 	} {
 		if got := marked(encoder(t, c.template), c.line); !strings.Contains(got, c.want) {
@@ -194,6 +195,8 @@ func TestFiltersRecursiveLoopsAndUnpackingWorkWithinTheBudget(t *testing.T) {
 		{"{{ [1]|chain([2])|zip('ab')|map('join')|join }} {{ {'a': 1}|pprint }}", "1a2b {\n    \"a\": 1,\n}"},
 		{"{% macro f(a, b, c) %}{{ a ~ b ~ c }}{% endmacro %}{{ f(*[1, 2], **{'c': 3}) }}{{ 'ab'.strip(*['b']) }}", "123a"},
 		{"{% for x in [1, [2, [3]], 0] if x recursive -%} {{ x if x is number else loop(x) }}{% endfor %}", "123"},
+		{"{% filter replace('a', 'b') %}a{% endfilter %}{% set x | trim %} c{% endset %}{{ x }}{{ '<'|e }}{{ 1.5e1 }}", "bc&lt;15.0"},
+		{"{% macro f() %}{{ caller(1) }}{% endmacro %}{% call(x) f() %}{{ x }}{% endcall %}", "1"},
 		{"{% set recursive = [1] %}{% for x in recursive if x in recursive %}{{ x }}{% endfor %}", "1"},
 
 		{"{{ [1]|batch(999999999, 0) }}", limit},
@@ -217,6 +220,35 @@ func TestFiltersRecursiveLoopsAndUnpackingWorkWithinTheBudget(t *testing.T) {
 			if got != c.want {
 				t.Errorf("%s, released %v: got %.200q, want %q", c.template, released, got, c.want)
 			}
+		}
+	}
+}
+
+// A tag that is not rewritten to its end could take any amount of memory.
+func TestWhatCannotBeRewrittenIsRejected(t *testing.T) {
+	for _, source := range []string{"{% generation and 'a' * 9999999999 %}{% endgeneration %}", "{% filter upper|trim %}a{% endfilter %}"} {
+		if _, err := Compile(source, nil); err == nil || !strings.Contains(err.Error(), "unsupported syntax") {
+			t.Errorf("%s: got %v", source, err)
+		}
+	}
+}
+
+func TestValuesAreThoseOfPython(t *testing.T) {
+	const source = `{% set d = {'b': none, 'a': 'x'} %}{{ d|first }} {{ d|map('upper')|join }} {{ d|replace('x', 'y') }} {{ [d]|join }} {{ -7 % 3 }} {{ "'"|e }}`
+	const want = "b BA {'b': None, 'a': 'y'} {'b': None, 'a': 'x'} 2 &#39;"
+	c, _ := parse(`{"prompt": "a", "completion": "b"}`)
+	if got, err := encoder(t, source).Text(c, false); got != want {
+		t.Errorf("got %q (%v), want %q", got, err, want)
+	}
+}
+
+func TestATemplateAddsTheSharedSystemPromptToChatsWithoutOne(t *testing.T) {
+	const prompt = "Say \"\\n\"\r\n%} é"
+	e := encoder(t, WithSystem("\n{% for m in messages %}{{ m.role }}:{{ m.content }};{% endfor %}", prompt))
+	for role, want := range map[string]string{user: "\nsystem:" + prompt + ";user:a;", system: "\nsystem:a;"} {
+		c, _ := parse(`{"messages": [{"role": "` + role + `", "content": "a"}]}`)
+		if got, err := e.Text(c, false); got != want {
+			t.Errorf("got %q (%v), want %q", got, err, want)
 		}
 	}
 }

@@ -27,20 +27,18 @@ func (e Encoder) Text(c *Chat, prompt bool) (string, error) {
 	return e.text(c, len(c.messages), prompt)
 }
 
-// Markup returns the special tokens that are added to a question and its answer, in ascending order, and the last token of the answer.
-func (e Encoder) Markup() (added []int32, end int32, err error) {
+// Markup returns the special tokens that are added to a question and its answer, in ascending order. There are none if the template
+// rejects so simple a chat.
+func (e Encoder) Markup() (added []int32) {
 	c, _ := Parse(Row{Prompt: []byte(`"a"`), Completion: []byte(`"b"`)}) // the row is valid
-	ids, answers, err := e.Encode(c, 0)
-	if err != nil {
-		return nil, 0, err
-	}
+	ids, _, _ := e.Encode(c, 0)
 	for _, token := range e.Tokenizer.Special() {
 		if id, _ := e.Tokenizer.ID(token); slices.Contains(ids, id) {
 			added = append(added, id)
 		}
 	}
 	slices.Sort(added)
-	return added, ids[answers[0].Hi-1], nil
+	return added
 }
 
 // Encode returns the tokens of a chat and its answers. It omits the answers after the first that extends beyond limit tokens. There

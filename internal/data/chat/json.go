@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mitsuhiko/minijinja/minijinja-go/v2/filters"
 	"github.com/mitsuhiko/minijinja/minijinja-go/v2/value"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
@@ -91,7 +92,8 @@ func (o keyOrder) with(dict value.Value, key string, v value.Value) value.Value 
 }
 
 // toJSON is the filter tojson of Transformers, which is Python's json.dumps with ensure_ascii=False.
-func (r *rendering) toJSON(v value.Value, args []value.Value, named keywords) (value.Value, error) {
+func toJSON(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+	r := renderingOf(s)
 	set := func(name string) bool { v, ok := named[name]; return ok && v.IsTrue() }
 	if len(args) > 0 || slices.ContainsFunc([]string{"ensure_ascii", "separators", "sort_keys"}, set) {
 		return v, errors.New("tojson supports only the argument indent")

@@ -64,6 +64,8 @@ func (b *budget) prepay(filter string, v value.Value, args []value.Value) {
 	all := value.FromSlice(args)
 	b.charge(all)
 	switch filter {
+	case "join", "replace", "indent":
+		b.checkProduct(v, args)
 	case "batch", "slice": // the first argument is the length of a list
 		b.checkProduct(value.None(), []value.Value{argument(args, 0)})
 	case "format":

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"html"
 	"maps"
 	"slices"
 	"strings"
@@ -18,25 +19,32 @@ import (
 
 type keywords = map[string]value.Value
 
+// filterTable holds filters by name.
+type filterTable = map[string]filters.FilterFunc
+
 // addPython adds the filter py (see [rewrite]), and replaces what differs from Jinja or can take any amount of memory.
 func addPython(env *minijinja.Environment) {
-	add := func(name string, f func(r *rendering, v value.Value, args []value.Value, named keywords) (value.Value, error)) {
-		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
-			r := renderingOf(s)
-			v, err := f(r, v, args, named)
-			return r.built(v), err
-		})
+	add := func(operand func(*rendering, value.Value) value.Value, table filterTable) {
+		for name, f := range table {
+			env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+				r := renderingOf(s)
+				r.prepay(name, v, slices.AppendSeq(slices.Clip(args), maps.Values(named)))
+				v, err := f(s, operand(r, v), args, named)
+				return r.built(v), err
+			})
+		}
 	}
-	add("tojson", (*rendering).toJSON)
-	add("string", func(r *rendering, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
-		return value.FromString(r.str(v)), nil
+	add((*rendering).text, filterTable{
+		"string": filters.FilterString, "safe": filters.FilterSafe, "upper": filters.FilterUpper, "lower": filters.FilterLower,
+		"replace": filters.FilterReplace, "indent": filters.FilterIndent, "trim": trim,
 	})
-	add("trim", func(r *rendering, v value.Value, args []value.Value, _ keywords) (value.Value, error) {
-		return stringMethod(r.str(v), "strip", args)
+	add((*rendering).ordered, filterTable{
+		"list": filters.FilterList, "first": filters.FilterFirst, "last": filters.FilterLast, "reverse": filters.FilterReverse,
+		"map": filters.FilterMap, "select": filters.FilterSelect, "reject": filters.FilterReject, "join": join,
+		"batch": filters.FilterBatch, "slice": filters.FilterSlice,
 	})
-	add("items", func(r *rendering, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
-		m, _ := v.AsMap()
-		return dictMethod(r.order, m, "items", nil)
+	add(func(_ *rendering, v value.Value) value.Value { return v }, filterTable{
+		"chain": filters.FilterChain, "format": filters.FilterFormat, "pprint": filters.FilterPprint, "zip": filters.FilterZip, "tojson": toJSON, "items": items,
 	})
 	env.AddFilter("py", func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
 		if len(named) > 0 {
@@ -45,25 +53,6 @@ func addPython(env *minijinja.Environment) {
 		v, err := renderingOf(s).apply(args[0].String(), v, args[1:])
 		return v, cmp.Or(err, s.Context().Err())
 	})
-	for name, f := range map[string]filters.FilterFunc{"join": filters.FilterJoin, "replace": filters.FilterReplace, "indent": filters.FilterIndent, "list": filters.FilterList} {
-		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
-			r := renderingOf(s)
-			r.checkProduct(v, slices.AppendSeq(slices.Clip(args), maps.Values(named)))
-			v, err := f(s, r.ordered(v), args, named)
-			return r.built(v), err
-		})
-	}
-	for name, f := range map[string]filters.FilterFunc{
-		"batch": filters.FilterBatch, "chain": filters.FilterChain, "format": filters.FilterFormat,
-		"pprint": filters.FilterPprint, "slice": filters.FilterSlice, "zip": filters.FilterZip,
-	} {
-		env.AddFilter(name, func(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
-			r := renderingOf(s)
-			r.prepay(name, v, args)
-			v, err := f(s, v, args, named)
-			return r.built(v), err
-		})
-	}
 	for _, name := range []string{"debug", "lipsum"} {
 		unsupported := fmt.Errorf("%s is not supported", name)
 		env.AddFunction(name, func(*minijinja.State, []value.Value, keywords) (value.Value, error) { return value.None(), unsupported })
@@ -85,12 +74,37 @@ func addPython(env *minijinja.Environment) {
 			return slices.Contains([]value.ValueKind{value.KindUndefined, value.KindString, value.KindSeq, value.KindMap}, v.Kind()), nil
 		})
 	}
-	env.SetFormatter(func(s *minijinja.State, v value.Value, _ func(string) string) string {
+	env.SetFormatter(func(s *minijinja.State, v value.Value, escape func(string) string) string {
 		r := renderingOf(s)
 		text := r.str(v)
+		if escaped := escape(text); r.released { // only the filter escape changes the text
+			text = escaped
+		} else if escaped != text {
+			text = html.EscapeString(text)
+		}
 		r.spend(textCost * len(text))
 		return text
 	})
+}
+
+func trim(_ filters.State, v value.Value, args []value.Value, _ keywords) (value.Value, error) {
+	return stringMethod(v.String(), "strip", args)
+}
+
+func items(s filters.State, v value.Value, _ []value.Value, _ keywords) (value.Value, error) {
+	m, _ := v.AsMap()
+	return dictMethod(renderingOf(s).order, m, "items", nil)
+}
+
+func join(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
+	list, ok := v.AsSlice()
+	if list = slices.Clone(list); ok && len(named) == 0 {
+		for i, item := range list {
+			list[i] = renderingOf(s).text(item)
+		}
+		v = value.FromSlice(list)
+	}
+	return filters.FilterJoin(s, v, args, named)
 }
 
 // apply performs an operation of a rewritten template. The name of a method starts with a dot.
@@ -118,6 +132,10 @@ func (r *rendering) apply(op string, v value.Value, args []value.Value) (result 
 		result, err = v.Add(args[0])
 	case op == "*":
 		result, err = v.Mul(args[0])
+	case op == "%":
+		if result, err = v.Rem(args[0]); err == nil && !r.released && result.IsTrue() && isNegative(result) != isNegative(args[0]) {
+			result, err = result.Add(args[0]) // Python's remainder has the sign of the divisor
+		}
 	case op == "~":
 		result = value.FromString(r.str(v) + r.str(args[0]))
 	case op == "dict" && r.released:
@@ -133,6 +151,8 @@ func (r *rendering) apply(op string, v value.Value, args []value.Value) (result 
 	}
 	return r.built(result), err
 }
+
+func isNegative(v value.Value) bool { f, _ := v.AsFloat(); return f < 0 }
 
 // built charges a new value. It converts an iterator to a list, and a nil list, over which MiniJinja cannot loop, to an empty one.
 func (r *rendering) built(v value.Value) value.Value {
@@ -157,6 +177,14 @@ func (r *rendering) str(v value.Value) string {
 		return v.String()
 	}
 	return r.order.encode(v, pythonScalar)
+}
+
+// text is str for a value.
+func (r *rendering) text(v value.Value) value.Value {
+	if r.released || v.Kind() == value.KindString {
+		return v
+	}
+	return value.FromString(r.str(v))
 }
 
 func stringMethod(s, name string, args []value.Value) (value.Value, error) {

@@ -19,7 +19,7 @@ import (
 
 var (
 	tagStart = regexp.MustCompile(`(?s)\{#.*?#\}|\{%[-+]?\s*raw\s*[-+]?%\}.*?\{%[-+]?\s*endraw\s*[-+]?%\}|(\{[{%][-+]?)`)
-	lexeme   = regexp.MustCompile(`(?s)^\s*((?:\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))+|\d+\.\d+|\.?\w+|[-+]?%\}|[-+]\}\}|\*\*|//|[=!<>]=|.|$)`)
+	lexeme   = regexp.MustCompile(`(?s)^\s*((?:\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))+|\d+(?:\.\d+)?[eE][-+]?\d+|\d+\.\d+|\.?\w+|[-+]?%\}|[-+]\}\}|\*\*|//|[=!<>]=|.|$)`)
 	atom     = regexp.MustCompile(`^(\w|["'][\s\S])`)
 	target   = regexp.MustCompile(`^(\.?\w+|[(),])$`)
 
@@ -58,6 +58,7 @@ func rewrite(source string) (string, error) {
 		} else {
 			fmt.Fprintf(&out, " %s ", r.expression(tagEnds...))
 		}
+		r.check(slices.Contains(tagEnds, r.token)) // or the rest of the tag would not be rewritten
 		out.WriteString(strings.Repeat("\n", r.breaks) + r.token)
 	}
 	return "", fmt.Errorf("line %d: %w", 1+strings.Count(source[:len(source)-len(r.rest)], "\n"), r.err)
@@ -74,10 +75,15 @@ func (r *rewriter) next() (token string) {
 
 // expect consumes a token, which must match a pattern.
 func (r *rewriter) expect(pattern *regexp.Regexp) string {
-	if r.err == nil && !pattern.MatchString(r.token) {
+	r.check(pattern.MatchString(r.token))
+	return r.next()
+}
+
+// check records an error if the next token is not valid.
+func (r *rewriter) check(valid bool) {
+	if r.err == nil && !valid {
 		r.err = fmt.Errorf("invalid or unsupported syntax at %q", r.token)
 	}
-	return r.next()
 }
 
 // until calls read until the next token is one of ends.
@@ -89,8 +95,8 @@ func (r *rewriter) until(ends []string, read func() string) (parts []string) {
 }
 
 func (r *rewriter) statement() string {
-	names := func(end string) string {
-		return strings.Join(r.until(append(slices.Clip(tagEnds), end), func() string { return r.expect(target) }), " ")
+	names := func(ends ...string) string {
+		return strings.Join(r.until(append(ends, tagEnds...), func() string { return r.expect(target) }), " ")
 	}
 	switch kind := r.next(); kind {
 	case "generation": // marks the answers, which Encode finds without it
@@ -100,9 +106,13 @@ func (r *rewriter) statement() string {
 	case "for":
 		return "for " + names("in") + " " + r.next() + " " + r.iteration()
 	case "macro", "call":
-		return kind + " " + r.expect(atom) + r.arguments() + r.expression(tagEnds...)
-	case "set", "filter":
-		if kind += " " + names("="); r.token != "=" {
+		return kind + r.arguments() + " " + r.named() + r.expression(tagEnds...)
+	case "filter": // MiniJinja would apply only the last of several filters to a block
+		return "filter " + r.named()
+	case "set":
+		if kind += " " + names("=", "|"); r.token == "|" {
+			return kind + r.next() + r.named()
+		} else if r.token != "=" {
 			return kind
 		}
 		return kind + r.next() + checked("("+r.expression(tagEnds...)+")")
@@ -158,11 +168,11 @@ func (r *rewriter) arguments() string {
 
 func (r *rewriter) binary(level int) string {
 	if level == len(operators) {
-		return r.operand()
+		return r.suffixes(r.primary())
 	}
 	left := r.binary(level + 1)
 	for slices.Contains(operators[level], r.token) {
-		if op, right := r.next(), r.binary(level+1); strings.Contains("+~*", op) {
+		if op, right := r.next(), r.binary(level+1); strings.Contains("+~*%", op) {
 			left = fmt.Sprintf("%s|py(%q, %s)", left, op, right)
 		} else {
 			left = fmt.Sprintf("(%s %s %s)", left, op, right)
@@ -171,9 +181,12 @@ func (r *rewriter) binary(level int) string {
 	return left
 }
 
-// operand reads a value with its attributes, subscripts, calls, filters and tests.
-func (r *rewriter) operand() string {
-	for out := r.primary(); ; {
+// named reads the name of a filter, a test or a macro, and its arguments.
+func (r *rewriter) named() string { return r.expect(atom) + r.arguments() }
+
+// suffixes reads the attributes, subscripts, calls, filters and tests that follow the value out.
+func (r *rewriter) suffixes(out string) string {
+	for {
 		switch {
 		case r.token == "(" && out == "loop":
 			out = checked("loop(" + each(r.arguments()) + ")")
@@ -185,12 +198,12 @@ func (r *rewriter) operand() string {
 				out = checked(out)
 			}
 		case r.token == "|":
-			out += r.next() + r.expect(atom) + r.arguments() + `|py("check")`
+			out += r.next() + r.named() + `|py("check")`
 		case r.token == "is":
 			if out += " " + r.next() + " "; r.token == "not" {
 				out += r.next() + " "
 			}
-			out += r.expect(atom) + r.arguments()
+			out += r.named()
 		case !strings.HasPrefix(r.token, "."):
 			return out
 		default:
@@ -206,7 +219,7 @@ func (r *rewriter) operand() string {
 func (r *rewriter) primary() string {
 	switch r.token {
 	case "-":
-		return r.next() + r.operand()
+		return r.next() + r.suffixes(r.primary())
 	case "(":
 		return checked(r.arguments()) // it may be a tuple
 	case "[":

@@ -69,6 +69,16 @@ func Compile(source string, tokens map[string]string) (*Template, error) {
 	return &Template{env: env, compiled: compiled, timeout: maxTime}, nil
 }
 
+// WithSystem returns the source of a template that adds a system prompt to a chat that has none, and otherwise equals the given one.
+func WithSystem(source, prompt string) string {
+	if source == "" || prompt == "" {
+		return source
+	}
+	literal := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace(prompt) // the escapes that all readers know
+	return `{%- if messages[0].role not in ["system", "developer"] %}{%- set messages = [{"role": "system", "content": "` + literal +
+		`"}] + messages %}{%- endif %}` + "\n" + source
+}
+
 // rendering is the state of one call of Render.
 type rendering struct {
 	budget
@@ -118,10 +128,14 @@ func (t *Template) execute(ctx context.Context, variables value.Value) (text str
 // fixedClock is the function strftime_now. Samples must not depend on the day, so it is always the one that Llama 3 assumes without a clock.
 type fixedClock struct{}
 
-var fixedDate = strings.NewReplacer("%Y", "2024", "%y", "24", "%m", "07", "%b", "Jul", "%B", "July", "%d", "26", "%a", "Fri", "%A", "Friday", "%H", "00", "%M", "00", "%S", "00")
+var fixedDate = strings.NewReplacer("%Y", "2024", "%y", "24", "%m", "07", "%b", "Jul", "%B", "July", "%d", "26", "%-d", "26", "%a", "Fri", "%A", "Friday", "%H", "00", "%M", "00", "%S", "00")
 
 func (fixedClock) Call(_ value.State, args []value.Value, _ keywords) (value.Value, error) {
-	return value.FromString(fixedDate.Replace(argument(args, 0).String())), nil
+	text := fixedDate.Replace(argument(args, 0).String())
+	if strings.Contains(text, "%") {
+		return value.None(), fmt.Errorf("strftime_now does not support the format %s", argument(args, 0).Repr())
+	}
+	return value.FromString(text), nil
 }
 
 // argument returns argument i of a call, or none.

@@ -1,6 +1,7 @@
 package inference
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,13 +24,8 @@ func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampli
 	if p.text != nil {
 		ids = p.text.Begin(prompt)
 	}
-	return Continue(ctx, p, ids, sampling)
-}
-
-// Continue is like [Predictor.Generate] for the tokens of a prompt.
-func Continue(ctx context.Context, p *Predictor, prompt []int32, sampling Sampling) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		if _, err := Complete(ctx, p, prompt, sampling, func(piece string) bool { return yield(piece, nil) }); err != nil {
+		if _, err := Complete(ctx, p, ids, sampling, func(piece string) bool { return yield(piece, nil) }); err != nil {
 			yield("", err)
 		}
 	}
@@ -86,7 +82,7 @@ func (p *Predictor) newGenerator(ids []int32, sampling Sampling) (*generator, er
 	if p.text == nil {
 		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus or chats")
 	}
-	if err := sampling.Validate(); err != nil {
+	if err := cmp.Or(sampling.Validate(), p.text.CheckTokens(ids)); err != nil {
 		return nil, fmt.Errorf("generate: %w", err)
 	}
 	if len(ids) == 0 {

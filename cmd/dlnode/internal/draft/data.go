@@ -73,6 +73,7 @@ func (b *writer) data(d Data) {
 		b.encoding(s.Encoding)
 		b.key("text", s.Text, "the document")
 		b.line("    sequence_length: %d # context length in tokens", s.SequenceLength)
+		b.parts(0, s.OnBroken)
 	case *dataset.TextCSV:
 		b.rows(&s.Table)
 		b.line("    text: %s # the text column", Quote(s.Text))
@@ -177,7 +178,7 @@ func (b *writer) parts(testSplit float64, onBroken string) {
 	if testSplit > 0 {
 		b.line("    test_split: %v # fraction held out as the test set for dlnode eval", testSplit)
 	}
-	if onBroken != "fail" {
+	if onBroken == "skip" {
 		b.line("    on_broken: %s # some samples are invalid", onBroken)
 	}
 }
