@@ -29,14 +29,16 @@ batch: {global: 8, microbatch: %d}
 steps_per_epoch: %d
 gradient_checkpointing: %t
 checkpoint: {every_steps: 0}
+precision: %s
 `
 
-// writeJobs writes the chats and two jobs. The second one takes a step too small to change the initial adapters.
+// writeJobs writes the chats and three jobs. start.yaml takes a step too small to change the initial adapters.
 func (t *trainer) writeJobs() error {
-	write := func(name string, rate float64, steps int) error {
-		return t.Write(name, jobText, t.model, t.Path("chats.jsonl"), rate, t.microbatch, steps, t.recompute)
+	write := func(name, precision string, rate float64, steps int) error {
+		return t.Write(name, jobText, t.model, t.Path("chats.jsonl"), rate, t.microbatch, steps, t.recompute, precision)
 	}
-	return errors.Join(t.writeChats(), write("job.yaml", learningRate, t.steps), write("start.yaml", 1e-30, 1))
+	return errors.Join(t.writeChats(), write("job.yaml", "float32", learningRate, t.steps), write("int8.yaml", "int8", learningRate, t.steps),
+		write("start.yaml", "float32", 1e-30, 1))
 }
 
 // The sentences of the chats. Each takes a number.

@@ -38,6 +38,7 @@ var Command = harness.Command[Result]{
 		flags.IntVar(&t.steps, "steps", 50, "number of steps, at least 3; the first two are not timed")
 		flags.IntVar(&t.microbatch, "microbatch", 2, "dlnode's microbatch size")
 		flags.BoolVar(&t.recompute, "gradient-checkpointing", false, "recompute activations in both programs")
+		harness.BFloat16Flag(flags, &t.bfloat16)
 		flags.BoolVar(&t.onlyJob, "job-only", false, "only write job.yaml and its chats into the directory of -keep, for the command cluster")
 		return t.compare
 	},
@@ -46,33 +47,38 @@ var Command = harness.Command[Result]{
 // warmup is the number of steps that are not timed. In them, PyTorch allocates memory, and dlnode finds the ranges of the gradients.
 const warmup = 2
 
-// Result is the result of Command. Each field has dlnode's figures, and then those of transformers.
-type Result struct {
-	Speeds [2][]float64 // tokens per second, in each round
-	Peaks  [2][]float64 // resident memory in MB, in each round
-	Losses [2][]float64 // of each step
+// Result is the result of Command. dlnode in float32 is the first side.
+type Result []*Side
+
+// Side is a program with a precision.
+type Side struct {
+	Name   string
+	Peer   bool
+	Speeds []float64 // tokens per second, in each round
+	Peaks  []float64 // resident memory in MB, in each round
+	Losses []float64 // of each step
+
+	train func(context.Context) (turn, error)
 }
 
-// Tables returns a column for each trainer.
+// Tables returns a row for each side.
 func (r Result) Tables() []*table.Table {
-	ours, theirs := r.Losses[0], r.Losses[1]
-	if len(theirs) == 0 {
-		return nil
+	t, fastest := table.New("", "tokens per second", "ratio to the fastest peer", "peak memory, MB", "first loss", "last loss", "largest difference in loss"), 0.0
+	for _, s := range r {
+		if len(s.Losses) == 0 {
+			return nil
+		} else if s.Peer {
+			fastest = max(fastest, rig.Median(s.Speeds))
+		}
 	}
-	t := table.New("", "dlnode", "transformers with PEFT", "ratio")
-	medians := func(title string, both [2][]float64) {
-		a, b := rig.Median(both[0]), rig.Median(both[1])
-		t.Add(title, fmt.Sprintf("%.4g", a), fmt.Sprintf("%.4g", b), table.Fixed(a/b, 2))
+	for _, s := range r {
+		speed, difference := rig.Median(s.Speeds), 0.0
+		for step, loss := range s.Losses {
+			difference = max(difference, math.Abs(loss-r[0].Losses[step]))
+		}
+		t.Add(s.Name, table.Fixed(speed, 1), table.Fixed(speed/fastest, 2), table.Fixed(rig.Median(s.Peaks), 0),
+			table.Fixed(s.Losses[0], 5), table.Fixed(s.Losses[len(s.Losses)-1], 5), fmt.Sprintf("%.1e", difference))
 	}
-	medians("tokens per second", r.Speeds)
-	medians("peak memory, MB", r.Peaks)
-	t.Add("first loss", table.Fixed(ours[0], 5), table.Fixed(theirs[0], 5))
-	t.Add("last loss", table.Fixed(ours[len(ours)-1], 5), table.Fixed(theirs[len(ours)-1], 5))
-	difference := 0.0
-	for s := range ours {
-		difference = max(difference, math.Abs(ours[s]-theirs[s]))
-	}
-	t.Below = fmt.Sprintf("The losses of the two programs differ by at most %.1e in any step.", difference)
 	return []*table.Table{t}
 }
 
@@ -84,6 +90,7 @@ type trainer struct {
 	rounds, threads    int
 	steps, microbatch  int
 	recompute, onlyJob bool
+	bfloat16           bool
 }
 
 // turn is what one program did in one round.
@@ -104,10 +111,10 @@ func (t *trainer) compare(ctx context.Context, env *harness.Env) (r Result, err 
 	if err != nil {
 		return r, err
 	}
-	trainOurs := func(ctx context.Context) (turn, error) { return t.trainOurs(ctx, "job.yaml") }
+	r = t.sides()
 	for range t.rounds {
-		for i, train := range []func(context.Context) (turn, error){trainOurs, t.trainPeer} {
-			got, err := train(ctx)
+		for _, side := range r {
+			got, err := side.train(ctx)
 			if err != nil {
 				return r, err
 			}
@@ -118,10 +125,24 @@ func (t *trainer) compare(ctx context.Context, env *harness.Env) (r Result, err 
 			for _, s := range got.Seconds[warmup:] {
 				seconds += s
 			}
-			r.Losses[i], r.Speeds[i], r.Peaks[i] = got.Losses, append(r.Speeds[i], float64(tokens)/seconds), append(r.Peaks[i], float64(got.peak)/1e6)
+			side.Losses, side.Speeds, side.Peaks = got.Losses, append(side.Speeds, float64(tokens)/seconds), append(side.Peaks, float64(got.peak)/1e6)
 		}
 	}
 	return r, nil
+}
+
+func (t *trainer) sides() Result {
+	ours := func(name, job string) *Side {
+		return &Side{Name: name, train: func(ctx context.Context) (turn, error) { return t.trainOurs(ctx, job) }}
+	}
+	theirs := func(precision string) *Side {
+		return &Side{Name: "transformers with PEFT, " + precision, Peer: true, train: func(ctx context.Context) (turn, error) { return t.trainPeer(ctx, precision) }}
+	}
+	all := Result{ours("dlnode, float32", "job.yaml"), ours("dlnode, int8", "int8.yaml"), theirs("float32")}
+	if t.bfloat16 {
+		all = append(all, theirs("autocast"), theirs("bfloat16"))
+	}
+	return all
 }
 
 // writeStart writes what the peer starts from: the initial adapters and the batches. It returns the number of tokens in the timed steps.
@@ -174,8 +195,8 @@ func (t *trainer) trainOurs(ctx context.Context, job string) (r turn, err error)
 	return r, nil
 }
 
-func (t *trainer) trainPeer(ctx context.Context) (r turn, err error) {
-	p, err := t.run(ctx, harness.Python(t.python, "peer.py", peer, t.model, t.Dir, fmt.Sprint(learningRate), strconv.FormatBool(t.recompute)), &r)
+func (t *trainer) trainPeer(ctx context.Context, precision string) (r turn, err error) {
+	p, err := t.run(ctx, harness.Python(t.python, "peer.py", peer, t.model, t.Dir, fmt.Sprint(learningRate), strconv.FormatBool(t.recompute), precision), &r)
 	if err == nil {
 		r.peak = p.PeakRSS()
 	}

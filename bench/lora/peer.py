@@ -11,7 +11,8 @@ import transformers
 from torch.nn.utils.rnn import pad_sequence
 
 name, directory, rate, recompute = sys.argv[1], pathlib.Path(sys.argv[2]), float(sys.argv[3]), sys.argv[4] == "true"
-base = transformers.AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32)
+precision = sys.argv[5]  # float32, autocast, or bfloat16, which is autocast with bfloat16 weights
+base = transformers.AutoModelForCausalLM.from_pretrained(name, dtype=torch.bfloat16 if precision == "bfloat16" else torch.float32)
 if recompute:
     base.gradient_checkpointing_enable({"use_reentrant": False})
 model = peft.PeftModel.from_pretrained(base, directory / "adapter", is_trainable=True).train()
@@ -21,8 +22,9 @@ losses, seconds = [], []
 for batch in json.loads((directory / "batches.json").read_text()):
     started = time.perf_counter()
     x, y = (pad_sequence([torch.tensor(s[key]) for s in batch], batch_first=True, padding_value=-1) for key in "XY")
-    logits = model(input_ids=x.clamp(min=0), attention_mask=(x >= 0).long(), use_cache=False).logits
-    loss = torch.nn.functional.cross_entropy(logits.flatten(0, 1), y.flatten(), ignore_index=-1)
+    with torch.autocast("cpu", torch.bfloat16, enabled=precision != "float32"):
+        logits = model(input_ids=x.clamp(min=0), attention_mask=(x >= 0).long(), use_cache=False).logits
+    loss = torch.nn.functional.cross_entropy(logits.flatten(0, 1).float(), y.flatten(), ignore_index=-1)
     del logits
     loss.backward()
     optimizer.step()

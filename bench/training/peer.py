@@ -7,6 +7,7 @@ how PyTorch computes, not the result:
 fused          Adam as one kernel (torch 2.4 and later)
 channels_last  images with their channels last
 no_onednn      without oneDNN
+bfloat16       with autocast, which does change the result
 
 With "compile" in the turn, torch.compile compiles the net for this turn's shapes.
 
@@ -14,6 +15,7 @@ Subnormal numbers are always flushed to zero: the vanishing gradients of an LSTM
 steps make PyTorch more than ten times slower on CPUs that handle subnormals in microcode.
 The bias of the forget gate starts at 1, as in Keras.
 """
+import contextlib
 import json
 import signal
 import sys
@@ -207,7 +209,9 @@ def step():
     if "channels_last" in switches:
         x = x.contiguous(memory_format=torch.channels_last)
     optimizer.zero_grad(set_to_none=True)
-    loss(net(x), y).backward()
+    with torch.autocast("cpu", torch.bfloat16) if "bfloat16" in switches else contextlib.nullcontext():
+        value = loss(net(x), y)
+    value.backward()
     if clipped:
         nn.utils.clip_grad_norm_(parameters, 1)
     optimizer.step()
@@ -247,5 +251,5 @@ for _ in range(turn["warm_up"] - 1):
 wall, cpu = time.perf_counter(), time.process_time()
 rates = [window() for _ in range(turn["windows"])]
 busy = (time.process_time() - cpu) / (time.perf_counter() - wall)
-version = "torch " + torch.__version__ + (" compiled" if turn.get("compile") else "")
+version = "torch " + torch.__version__ + (" bfloat16" if "bfloat16" in switches else "") + (" compiled" if turn.get("compile") else "")
 print(json.dumps(dict(version=version, first=first, data=data, rates=rates, busy=busy, peak=peak())))

@@ -3,6 +3,8 @@ package training
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/bench/internal/table"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -66,24 +68,42 @@ func (rows Result) bySide(title string, cell func(*Side) string) *table.Table {
 	return t
 }
 
-// Speed returns the samples a second, and dlnode's ratio to the fastest other framework. Below the table is why a side has failed.
+// Speed returns the samples a second, and dlnode's ratios to the fastest other framework. Below the table is why a side has failed.
 func (rows Result) Speed() *table.Table {
 	t := rows.bySide("Samples per second:", func(s *Side) string { return rate(rig.Median(s.Rates)) })
-	t.Head = append(t.Head, "ratio")
-	for i, r := range rows {
-		least := math.Inf(1)
+	for ours, s := range rows[0].Sides {
+		if ours > 0 && s.Name != int8Side {
+			continue
+		}
+		t.Head = append(t.Head, strings.Replace(s.Name, "dlnode", "ratio", 1))
+		for i, r := range rows {
+			if ratio := r.lead(r.Sides[ours]); !math.IsInf(ratio, 1) {
+				t.Rows[i] = append(t.Rows[i], table.Bold(table.Fixed(ratio, 2)))
+			}
+		}
+	}
+	for _, r := range rows {
 		for _, s := range r.Sides {
 			if s.Failure != "" {
 				t.Below += fmt.Sprintf("%v: %s\n\n", r, s.Failure)
-			} else if s.Python != "" && len(s.Ratios) > 0 {
-				least = min(least, rig.Median(s.Ratios))
 			}
-		}
-		if !math.IsInf(least, 1) {
-			t.Rows[i] = append(t.Rows[i], table.Bold(table.Fixed(least, 2)))
 		}
 	}
 	return t
+}
+
+// lead returns the speed of a side divided by that of the fastest other framework: the median of the windows. It is +Inf without any.
+func (r Row) lead(ours *Side) float64 {
+	least := math.Inf(1)
+	for _, s := range r.Sides {
+		if ratios := slices.Clone(s.Ratios); s.Python != "" && len(ratios) > 0 {
+			for w := range ratios {
+				ratios[w] /= ours.Ratios[w]
+			}
+			least = min(least, rig.Median(ratios))
+		}
+	}
+	return least
 }
 
 // ratios returns dlnode's speed divided by that of each side, and the geometric mean over the rows.

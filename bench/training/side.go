@@ -30,17 +30,21 @@ type Side struct {
 	Firsts  []float64 // in each turn: seconds from the start of the process to the end of its first step, without making the samples
 	Peak    int64     // largest resident memory, in bytes
 
-	script   string // for the interpreter
-	switches []string
-	compile  bool   // with torch.compile
-	program  string // of dlnode; "" is this program
-	fit      bool   // dlnode runs train.Fit
-	absent   bool   // it doesn't have the row's net
+	script    string // for the interpreter
+	switches  []string
+	compile   bool   // with torch.compile
+	program   string // of dlnode; "" is this program
+	fit       bool   // dlnode runs train.Fit
+	precision string // of dlnode's job
+	absent    bool   // it doesn't have the row's net
 }
+
+// int8Side is the name of dlnode with precision: int8.
+const int8Side = "dlnode int8"
 
 // command returns the command that runs a turn.
 func (s *Side) command(env *harness.Env, t turn) (c rig.Command, err error) {
-	t.Switches, t.Compile, t.Fit = s.switches, s.compile, s.fit
+	t.Switches, t.Compile, t.Fit, t.Precision = s.switches, s.compile, s.fit, s.precision
 	arg, err := json.Marshal(t)
 	if err != nil {
 		return c, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // Command is the benchmark of one process.
@@ -32,9 +33,10 @@ var Command = harness.Command[Result]{
 		harness.List(flags, &c.pythons, "python", "", "`interpreters` with torch", harness.Word)
 		harness.List(flags, &c.switches, "switches", "fused,channels_last", "`settings` of PyTorch, which peer.py describes", harness.OneOf("fused", "channels_last", "no_onednn"))
 		flags.BoolVar(&c.compile, "compile", true, "also run PyTorch with torch.compile, which needs a C++ compiler")
+		harness.BFloat16Flag(flags, &c.bfloat16)
 		flags.StringVar(&c.jax, "jax", "", "`interpreter` with jax and optax")
 		flags.StringVar(&c.keras, "keras", "", "`interpreter` with tensorflow and keras")
-		harness.List(flags, &c.beside, "beside", "", "further `sides`: fit, which is train.Fit, or the path of another build of this program", harness.Word)
+		harness.List(flags, &c.beside, "beside", "", "further `sides`: fit, which is train.Fit, int8, or the path of another build of this program", harness.Word)
 		flags.StringVar(&c.profiles, "profile", "", "write a CPU profile of each row to this `directory`")
 		return c.measure
 	},
@@ -48,7 +50,7 @@ type config struct {
 	threads              []int
 	micro                int
 	pythons, switches    []string
-	compile              bool
+	compile, bfloat16    bool
 	jax, keras, profiles string
 	beside               []string
 }
@@ -85,6 +87,9 @@ func (c *config) sides(n *net) []*Side {
 	switches := slices.DeleteFunc(slices.Clone(c.switches), func(s string) bool { return s == "channels_last" && !n.conv })
 	for _, python := range c.pythons {
 		all = append(all, &Side{Name: "torch", Python: python, script: torchScript, switches: switches})
+		if c.bfloat16 {
+			all = append(all, &Side{Name: "torch bfloat16", Python: python, script: torchScript, switches: append(slices.Clip(switches), "bfloat16")})
+		}
 		if c.compile { // not for padded texts, since each length of a batch would be compiled
 			all = append(all, &Side{Name: "torch compiled", Python: python, script: torchScript, switches: switches, compile: true, absent: n.length != nil})
 		}
@@ -95,9 +100,12 @@ func (c *config) sides(n *net) []*Side {
 		}
 	}
 	for _, other := range c.beside {
-		if other == "fit" {
+		switch other {
+		case "fit":
 			all = append(all, &Side{Name: "train.Fit", fit: true})
-		} else {
+		case nn.Int8:
+			all = append(all, &Side{Name: int8Side, precision: other})
+		default:
 			all = append(all, &Side{Name: filepath.Base(other), program: other})
 		}
 	}

@@ -45,12 +45,13 @@ func TestTheRatioIsThatToTheFastestOtherFramework(t *testing.T) {
 		{Name: "compiled", Python: "python", Failure: "no compiler"},
 		{Name: "jax", Python: "python", Rates: []float64{20}, Ratios: []float64{2}},
 		{Name: "train.Fit", Rates: []float64{150}, Ratios: []float64{0.3}},
+		{Name: int8Side, Rates: []float64{100, 80}, Ratios: []float64{0.5, 0.5}},
 	}}}.Speed().String()
 	const want = `Samples per second:
 
-| net | batch | threads | dlnode | torch | compiled | jax | train.Fit | ratio |
-|---|--:|--:|--:|--:|--:|--:|--:|--:|
-| ResNet | 32 | 2 | 45.0 | 45.0 | – | 20.0 | 150 | **1.05** |
+| net | batch | threads | dlnode | torch | compiled | jax | train.Fit | dlnode int8 | ratio | ratio int8 |
+|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|
+| ResNet | 32 | 2 | 45.0 | 45.0 | – | 20.0 | 150 | 90.0 | **1.05** | **2.10** |
 
 ResNet, batch 32, 2 threads: no compiler
 

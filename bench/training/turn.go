@@ -23,21 +23,22 @@ import (
 
 // turn describes the work of one process. Builds of other commits read it too, so its JSON and that of report must not change.
 type turn struct {
-	Net      string   `json:"net"`
-	Batch    int      `json:"batch"`
-	Threads  int      `json:"threads"`
-	Micro    int      `json:"micro,omitempty"`    // microbatch, for dlnode
-	Switches []string `json:"switches,omitempty"` // for PyTorch
-	Compile  bool     `json:"compile,omitempty"`  // with torch.compile
-	Samples  int      `json:"samples"`            // in memory
-	WarmUp   int      `json:"warm_up"`            // steps before the first window
-	Seconds  float64  `json:"seconds"`            // of all windows
-	Windows  int      `json:"windows"`
-	Steps    int      `json:"steps,omitempty"`   // of each window; 0: as many as fill its time
-	Lengths  []int    `json:"lengths,omitempty"` // tokens of each sample; nil: there is no padding
-	Fit      bool     `json:"fit,omitempty"`     // dlnode runs train.Fit instead of a node
-	Pauses   bool     `json:"pauses,omitempty"`  // the process stops before each window; see alternate
-	Profile  string   `json:"profile,omitempty"` // file for a CPU profile of the windows
+	Net       string   `json:"net"`
+	Batch     int      `json:"batch"`
+	Threads   int      `json:"threads"`
+	Micro     int      `json:"micro,omitempty"`    // microbatch, for dlnode
+	Switches  []string `json:"switches,omitempty"` // for PyTorch
+	Compile   bool     `json:"compile,omitempty"`  // with torch.compile
+	Samples   int      `json:"samples"`            // in memory
+	WarmUp    int      `json:"warm_up"`            // steps before the first window
+	Seconds   float64  `json:"seconds"`            // of all windows
+	Windows   int      `json:"windows"`
+	Steps     int      `json:"steps,omitempty"`     // of each window; 0: as many as fill its time
+	Lengths   []int    `json:"lengths,omitempty"`   // tokens of each sample; nil: there is no padding
+	Fit       bool     `json:"fit,omitempty"`       // dlnode runs train.Fit instead of a node
+	Precision string   `json:"precision,omitempty"` // of dlnode
+	Pauses    bool     `json:"pauses,omitempty"`    // the process stops before each window; see alternate
+	Profile   string   `json:"profile,omitempty"`   // file for a CPU profile of the windows
 }
 
 // report is what a process prints at the end of its turn.
@@ -153,7 +154,7 @@ func (n *net) task(t *turn, w *watch, x, y []float32) (*train.Task, error) {
 	}
 	w.Dataset = memory
 	j := job.Default()
-	j.Model, j.Loss = n.layers(), n.loss
+	j.Model, j.Loss, j.Precision = n.layers(), n.loss, t.Precision
 	j.Batch = job.Batch{Global: t.Batch, Microbatch: t.Micro}
 	j.Checkpoint.EverySteps = 0 // the peers write none either
 	j.Epochs = math.MaxInt32    // w stops training
