@@ -72,7 +72,7 @@ func TestAnyNumberOfProcessesComputesOneModel(t *testing.T) {
 func TestNodesWithDifferentKernelsComputeOneModel(t *testing.T) {
 	inParallel(t)
 	n := withKernels(3)
-	for _, j := range []job{wholeJob(t, "cnn", 10, 88, 5), wholeJob(t, "lstm", 10, 72, 5)} {
+	for _, j := range []job{wholeJob(t, "cnn", 10, 88, 5), wholeJob(t, "lstm", 10, 72, 5), wholeJob(t, "int8", 10, 24, 3)} {
 		trainOn(t, j, withThreads(n[0], 1), withThreads(n[1], 2), withThreads(n[2], 4))
 	}
 }
@@ -87,7 +87,7 @@ func TestOtherProcessorsComputeOneModel(t *testing.T) {
 	}
 	onARM := filepath.Join(t.TempDir(), "dlnode")
 	output(t, exec.Command("go", "build", "-ldflags=-w", "-o", onARM, "../cmd/dlnode"), "GOOS=linux", "GOARCH=arm64", "CGO_ENABLED=0")
-	for _, j := range []job{wholeJob(t, "cnn", 1, 88, 5), wholeJob(t, "lstm", 1, 72, 5)} {
+	for _, j := range []job{wholeJob(t, "cnn", 1, 88, 5), wholeJob(t, "lstm", 1, 72, 5), wholeJob(t, "int8", 1, 24, 3)} {
 		nodes := trainOn(t, j, rig.Node{Through: []string{old, "-cpu", "Nehalem"}}, rig.Node{Through: []string{arm}, Program: onARM}, rig.Node{})
 		for i, line := range []string{"kernels: generic: this processor has no AVX2, FMA", "kernels: neon"} {
 			if log := nodes[i].log(); !strings.Contains(log, line) {

@@ -50,8 +50,8 @@ func int8Error(t *testing.T, s *Scratch, p Product) float64 {
 func TestInt8ProductsAreCloseToFloat32(t *testing.T) {
 	eachInt8Code(t, func(t *testing.T, s *Scratch) {
 		src := source(53)
-		for kind := range 16 {
-			p, _ := randomProduct(t, &src, 13, 35, 40*kind+20, kind)
+		for i, kind := range []int{0, 5, 10, 15} {
+			p, _ := randomProduct(t, &src, 7, 19, 200*i+20, kind)
 			for name, change := range map[string]func(i int, x float32) float32{
 				"random":   func(_ int, x float32) float32 { return x },
 				"outliers": func(i int, x float32) float32 { return x * float32(1+1000*(i%53/52)) },

@@ -88,8 +88,11 @@ func multiplied(t *testing.T, s *Scratch, p Product) []float32 {
 
 func TestA16BitFactorChangesNoBit(t *testing.T) {
 	each(t, func(t *testing.T) {
-		src, alone, shared := source(51), new(Scratch), sharing(3)
+		src, alone, shared, count := source(51), new(Scratch), sharing(3), 0
 		someProducts(t, &src, func(p Product, half Half) {
+			if count++; testing.Short() && count%7 != 0 {
+				return // an emulator takes long
+			}
 			for _, p.Int8 = range []bool{false, true} {
 				want, narrow := multiplied(t, alone, p), p
 				narrow.B.Values = Values{Half: half}
