@@ -78,3 +78,11 @@ func clean(path string) string {
 	}
 	return filepath.Clean(path)
 }
+
+// parentOf returns the directory that contains another.
+func parentOf(dir string) string {
+	if dir = clean(dir); isAddress(dir) {
+		return dir[:strings.LastIndex(dir, "/")]
+	}
+	return filepath.Join(dir, "..")
+}

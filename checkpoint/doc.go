@@ -1,6 +1,7 @@
 // Package checkpoint saves the state of a training run to disk and finds the newest valid checkpoint.
 //
 //	DIR/                                the store, for one or several runs
+//	├── base-9b0c…/                     frozen.safetensors, if checkpoints have a shared base: see Snapshot.Frozen
 //	└── 5f1c09d2a4b37e86/               a run: the first 16 hex digits of its fingerprint
 //	    ├── 000000000400/               a checkpoint, named by its state version
 //	    │   ├── job.json                the job fields that affect the result, as canonical JSON

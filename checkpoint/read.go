@@ -142,8 +142,14 @@ func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error)
 	}
 	snap := m.blank()
 	for _, f := range m.Files {
-		read := func(r io.Reader) error { return readPart(snap, f.Name, r, f.Size) }
-		if err := s.readFile(path, f, read); err != nil {
+		r, err := s.openSized(path, f)
+		if err != nil {
+			return nil, err
+		}
+		if a, ok := r.(*assembled); ok && a.base != "" {
+			snap.Frozen, snap.SharedBase = a.frozen, true
+		}
+		if err := readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) }); err != nil {
 			return nil, err
 		}
 	}
@@ -201,13 +207,18 @@ func (s *Store) readSmall(path, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// readFile passes the content of a file to use and verifies its digest. A digest mismatch has precedence over an error from use, which
-// it probably caused.
+// readFile passes the content of a file to use and verifies its digest.
 func (s *Store) readFile(path string, f FileSum, use func(io.Reader) error) error {
 	r, err := s.openSized(path, f)
 	if err != nil {
 		return err
 	}
+	return readChecked(r, path, f, use)
+}
+
+// readChecked is readFile for an open file, which it closes. A digest mismatch has precedence over an error from use, which it probably
+// caused.
+func readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) error) error {
 	defer r.Close()
 	h := sha256.New()
 	tee := io.TeeReader(r, h)

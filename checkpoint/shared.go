@@ -2,35 +2,57 @@ package checkpoint
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
 )
 
-// A checkpoint can share its frozen tensors with version 0 of its run. It then has trainedFile, with the other tensors, in place of
-// modelFile. Sharing is only a way to store modelFile: the manifest is the same, and a Store reads and verifies the same bytes.
+// A checkpoint can share its frozen tensors with others. It then has trainedFile, with the other tensors, in place of modelFile. Sharing
+// is only a way to store modelFile: the manifest is the same, and a Store reads and verifies the same bytes. The frozen tensors are in
 //
-//	version 0, modelFile   │ header │ frozen │ initial │ frozen │ initial │
-//	trainedFile                              │ trained │        │ trained │
-const trainedFile = "trained.safetensors"
+//   - a shared base, if the metadata of trainedFile name one: baseFile, in a directory of the store that is named after its SHA-256;
+//   - otherwise the modelFile of version 0 of the run.
+const (
+	trainedFile = "trained.safetensors"
+	baseFile    = "frozen.safetensors"
+	basePrefix  = "base-"
+)
 
-// writeModel writes p, the weights of a snapshot, to dir. It writes only the trained tensors if version 0 has the frozen ones.
+// basePath returns the value of format.BaseKey for a directory of the store.
+func basePath(name string) string { return "../../" + name + "/" + baseFile }
+
+// writeModel writes p, the weights of a snapshot, to dir. It writes only the trained tensors if the store has the frozen ones.
 func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) {
 	if len(snap.Frozen) == 0 {
 		return s.writeFile(dir, p)
 	}
-	trained := safetensors.NewEncoder(slices.DeleteFunc(slices.Clone(snap.Model), func(t Tensor) bool { return snap.Frozen[t.Name] }))
-	if _, err := s.writeFile(dir, part{trainedFile, trained.Size(), trained}); err != nil {
+	only := func(frozen bool) []Tensor {
+		return slices.DeleteFunc(slices.Clone(snap.Model), func(t Tensor) bool { return snap.Frozen[t.Name] != frozen })
+	}
+	var metadata map[string]string
+	if snap.SharedBase {
+		frozen := safetensors.NewNarrowEncoder(only(true))
+		name, err := s.keepBase(part{baseFile, frozen.Size(), frozen})
+		if err != nil {
+			return FileSum{}, err
+		}
+		metadata = map[string]string{format.BaseKey: basePath(name)}
+	}
+	trained, err := safetensors.NewEncoderWithMetadata(only(false), metadata)
+	if err == nil {
+		_, err = s.writeFile(dir, part{trainedFile, trained.Size(), trained})
+	}
+	if err != nil {
 		return FileSum{}, err
 	}
-	if sum, ok := s.readsBackAs(dir, p); ok {
-		return sum, nil
+	if snap.SharedBase || s.has(dir, p) {
+		return writePart(io.Discard, p)
 	}
 	if err := s.fs.RemoveAll(join(dir, trainedFile)); err != nil {
 		return FileSum{}, err
@@ -38,16 +60,46 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 	return s.writeFile(dir, p)
 }
 
-// readsBackAs reports whether the shared weights in dir equal p, and returns their entry in the manifest. They don't if version 0 is
-// missing, corrupt or unreadable.
-func (s *Store) readsBackAs(dir string, p part) (FileSum, bool) {
-	r, size, err := s.openShared(dir)
+// keepBase returns the name of the directory that has a base. It writes the base unless the store has an intact copy.
+func (s *Store) keepBase(p part) (name string, err error) {
+	names, err := s.fs.ReadDir(s.dir)
 	if err != nil {
-		return FileSum{}, false
+		return "", err
+	}
+	intact := func(name string) bool {
+		return format.BasePath.MatchString(basePath(name)) && s.has(join(s.dir, name), p)
+	}
+	if i := slices.IndexFunc(names, intact); i >= 0 {
+		return names[i], s.fs.SyncDir(s.dir) // its writer may have died before syncing
+	}
+	fill := func(dir string) (string, error) {
+		sum, err := s.writeFile(dir, p)
+		name = basePrefix + sum.SHA256.String()
+		return join(s.dir, name), err
+	}
+	keep := func(target string) (bool, error) {
+		if s.has(target, p) {
+			return true, nil
+		}
+		return false, s.remove(target)
+	}
+	if _, err := s.write(s.dir, basePrefix, fill, keep); err != nil {
+		return "", err
+	}
+	return name, s.fs.SyncDir(s.dir)
+}
+
+// has reports whether a file in dir can be read and equals p.
+func (s *Store) has(dir string, p part) bool {
+	r, size, err := s.open(dir, p.name)
+	if err != nil {
+		return false
 	}
 	defer r.Close() // read-only
-	sum, err := writePart(&comparer{want: r}, p)
-	return sum, err == nil && size == p.size
+	if size == p.size {
+		_, err = p.content.WriteTo(&comparer{want: r})
+	}
+	return size == p.size && err == nil
 }
 
 // comparer fails unless what is written to it equals what it reads.
@@ -69,76 +121,37 @@ func (c *comparer) Write(b []byte) (int, error) {
 func (s *Store) open(dir, name string) (io.ReadCloser, int64, error) {
 	r, size, err := s.fs.Open(join(dir, name))
 	if name == modelFile && errors.Is(err, fs.ErrNotExist) {
-		if shared, size, sharedErr := s.openShared(dir); !errors.Is(sharedErr, fs.ErrNotExist) {
-			return shared, size, sharedErr
+		switch a, sharedErr := s.assemble(dir); {
+		case sharedErr == nil:
+			return a, a.size, nil
+		case !errors.Is(sharedErr, fs.ErrNotExist):
+			return nil, 0, sharedErr
 		}
 	}
 	return r, size, err
 }
 
-// openShared assembles the modelFile of the checkpoint in dir. The error wraps fs.ErrNotExist only if that has no trainedFile.
-func (s *Store) openShared(dir string) (io.ReadCloser, int64, error) {
-	trained, trainedSize, err := s.fs.Open(join(dir, trainedFile))
+// Stored returns the entries whose files, read with OpenFile, make a copy of a checkpoint. If it has a shared base, the manifest of own
+// lists the trained tensors in place of the model, and base is the directory of the frozen ones. Otherwise own is e, and base is zero.
+func (s *Store) Stored(e Entry) (own, base Entry, err error) {
+	r, _, err := s.open(e.Path, modelFile)
 	if err != nil {
-		return nil, 0, err
+		return e, base, unreadable(e.Path, modelFile, err)
 	}
-	run, _ := filepath.Split(clean(dir)) // filepath.Dir would alter a URL
-	path := join(run+versionName(0), modelFile)
-	base, size, err := s.fs.Open(path)
-	if err != nil {
-		_ = trained.Close() // read-only
-		return nil, 0, fmt.Errorf("its frozen tensors are in version 0 of its run: %v (to copy a single checkpoint, use 'dlnode checkpoint tar')", err)
+	defer r.Close() // read-only
+	a, ok := r.(*assembled)
+	if !ok || a.base == "" {
+		return e, base, nil
 	}
-	o := &overlay{base: base, trained: trained}
-	if err := o.readHeaders(size, trainedSize); err != nil {
-		_ = o.Close() // read-only
-		return nil, 0, fmt.Errorf("combining %s with %s: %v", trainedFile, path, err)
-	}
-	return o, size, nil
-}
+	frozen := FileSum{Name: baseFile, Size: a.files[0].size}
+	_ = frozen.SHA256.UnmarshalText([]byte(a.base[len(basePrefix):])) // assemble has checked the name
+	base = Entry{Path: join(s.dir, a.base), Manifest: Manifest{Files: []FileSum{frozen}}}
 
-// overlay reads a safetensors file in which some tensors are replaced by those of another. Both files are sorted by name.
-type overlay struct {
-	base, trained io.ReadCloser
-	header        bytes.Buffer   // of base; what is not read yet
-	replaced      []format.Entry // of base; those that are not read completely
-	at            int64          // bytes read
+	trained, h := a.files[1], sha256.New()
+	if _, err := io.Copy(h, io.MultiReader(&trained.header, trained)); err != nil {
+		return e, base, fmt.Errorf("%s: %w", join(e.Path, trainedFile), err)
+	}
+	e.Manifest.Files = slices.Clone(e.Manifest.Files)
+	e.Manifest.Files[slices.IndexFunc(e.Manifest.Files, func(f FileSum) bool { return f.Name == modelFile })] = FileSum{trainedFile, trained.size, Hash(h.Sum(nil))}
+	return e, base, nil
 }
-
-func (o *overlay) readHeaders(baseSize, trainedSize int64) error {
-	all, err := format.ReadHeader(io.TeeReader(o.base, &o.header), baseSize, true)
-	if err != nil {
-		return err
-	}
-	trained, err := format.ReadHeader(o.trained, trainedSize, true)
-	for _, e := range all {
-		if len(trained) > 0 && trained[0].Name == e.Name && trained[0].Size == e.Size {
-			o.replaced, trained = append(o.replaced, e), trained[1:]
-		}
-	}
-	if err == nil && len(trained) > 0 {
-		err = fmt.Errorf("tensor %q does not match", trained[0].Name)
-	}
-	return err
-}
-
-func (o *overlay) Read(b []byte) (n int, err error) {
-	if o.header.Len() > 0 {
-		n, err = o.header.Read(b)
-	} else {
-		n, err = o.base.Read(b)
-	}
-	start := o.at
-	for o.at += int64(n); len(o.replaced) > 0 && o.replaced[0].Offset < o.at; o.replaced = o.replaced[1:] {
-		lo, hi := o.replaced[0].Offset, o.replaced[0].Offset+o.replaced[0].Size
-		if _, err := io.ReadFull(o.trained, b[max(lo, start)-start:min(hi, o.at)-start]); err != nil {
-			return 0, fmt.Errorf("%s: %w", trainedFile, err)
-		}
-		if hi > o.at {
-			break
-		}
-	}
-	return n, err
-}
-
-func (o *overlay) Close() error { return errors.Join(o.base.Close(), o.trained.Close()) }

@@ -30,6 +30,86 @@ func partlyFrozen(version uint64) *checkpoint.Snapshot {
 	return s
 }
 
+// withBase is partlyFrozen with a shared base, which also has a tensor of bfloat16 values and one of float16 values.
+func withBase(version uint64) *checkpoint.Snapshot {
+	s := partlyFrozen(version)
+	for name, period := range map[string]int{"brain": 256, "half": 2048} {
+		data := make([]float32, 40_001)
+		for i := range data {
+			data[i] = float32(i % period)
+		}
+		s.Model, s.Frozen[name] = append(s.Model, checkpoint.Tensor{Name: name, Shape: []int{1, len(data)}, Data: data}), true
+	}
+	s.SharedBase = true
+	return s
+}
+
+func bases(d *memfs.Disk) []string {
+	return slices.DeleteFunc(d.Paths(), func(path string) bool { return filepath.Base(path) != "frozen.safetensors" })
+}
+
+func TestASharedBaseIsStoredOnceIn16Bits(t *testing.T) {
+	d := memfs.NewDisk()
+	store, snap, extended := open(t, d.Process()), withBase(7), withBase(9)
+	extended.Trajectory[0]++
+	for _, s := range []*checkpoint.Snapshot{withBase(0), snap, extended} {
+		if saved := save(t, store, s); s != extended && !isShared(d, s) || saved.Digest != checkpoint.Digest(s) {
+			t.Fatalf("version %d has another digest, or other files: %v", s.Transition, d.Paths())
+		}
+	}
+	base, err := d.ReadFile(bases(d)[0])
+	if want := 4*40_003 + 2*80_002; err != nil || len(bases(d)) != 1 || len(base) < want || len(base) > want+500 {
+		t.Errorf("the bases %v have %d bytes, want one of %d and a header (%v)", bases(d), len(base), want, err)
+	}
+	if err := d.FlipBit(bases(d)[0], 8*10_000); err != nil || store.Verify(pathOf(snap)) == nil {
+		t.Errorf("a corrupt base is not found (%v)", err)
+	}
+	save(t, store, withBase(8)) // repairs it
+	got, err := store.LoadVersion(snap.Trajectory, 7)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if half, _ := checkpoint.Find(got.Model, "half"); checkpoint.Digest(got) != checkpoint.Digest(snap) || len(half.Data) != 40_001 {
+		t.Error("the checkpoint does not read as its float32 form")
+	}
+	copied := memfs.NewDisk()
+	if save(t, open(t, copied.Process()), got); !slices.Equal(bases(copied), bases(d)) {
+		t.Errorf("a copy has the files %v", copied.Paths())
+	}
+}
+
+func TestADecoderSavesMemoryAndChangesNoValue(t *testing.T) {
+	store, snap := open(t, memfs.NewDisk().Process()), withBase(7)
+	path := save(t, store, snap).Path
+	load := func() (*checkpoint.Snapshot, map[string]checkpoint.Tensor) {
+		got, err := store.Load(path)
+		if err != nil || checkpoint.Digest(got) != checkpoint.Digest(snap) || !bytes.Equal(checkpoint.Marshal(got.Widened()), checkpoint.Marshal(got)) {
+			t.Fatalf("the state differs (%v)", err)
+		}
+		byName := map[string]checkpoint.Tensor{}
+		for _, x := range got.Model {
+			byName[x.Name] = x
+		}
+		return got, byName
+	}
+	store.Decoder.Narrow = true
+	got, first := load()
+	if first["brain"].Values().Type() != "BF16" || first["half"].Values().Type() != "F16" {
+		t.Fatal("the tensors do not have 16 bits")
+	}
+	store.Decoder.Known, first["half"].Half.Bits[40_000] = got.Model, 1
+	_, second := load()
+	if &second["brain"].Half.Bits[0] != &first["brain"].Half.Bits[0] || &second["e"].Data[0] != &first["e"].Data[0] {
+		t.Error("known tensors are not shared")
+	}
+	for _, late := range []float32{257, 1 << 20, 0.1} { // in the last chunk, a value that needs another type
+		brain, _ := checkpoint.Find(snap.Model, "brain")
+		brain.Data[40_000], snap.Transition = late, snap.Transition+1
+		path = save(t, store, snap).Path
+		load()
+	}
+}
+
 func isShared(d *memfs.Disk, s *checkpoint.Snapshot) bool {
 	has := func(name string) bool { return slices.Contains(d.Paths(), filepath.Join(pathOf(s), name)) }
 	return has("trained.safetensors") && !has("model.safetensors")
@@ -100,7 +180,7 @@ func TestDamageToSharedTensorsIsFound(t *testing.T) {
 	}{
 		{"digest mismatch", func(d *memfs.Disk) error { return d.FlipBit(base, 8*10_000) }},
 		{"digest mismatch", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*10_000) }},
-		{"combining trained.safetensors", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*10) }},
+		{"combining trained.safetensors", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*8) }},
 		{"use 'dlnode checkpoint tar'", func(d *memfs.Disk) error { return d.Process().RemoveAll(filepath.Dir(base)) }},
 		{"missing", func(d *memfs.Disk) error { return d.Process().RemoveAll(trained) }},
 	} {
@@ -120,6 +200,11 @@ func TestDamageToSharedTensorsIsFound(t *testing.T) {
 
 // I10: after a power loss at any file operation, the checkpoint is there whole or not at all.
 func TestASharedCheckpointIsAtomic(t *testing.T) {
+	checkAtomic(t, partlyFrozen(7))
+	checkAtomic(t, withBase(7))
+}
+
+func checkAtomic(t *testing.T, snap *checkpoint.Snapshot) {
 	for ops, done := 0, false; !done; ops++ {
 		d := memfs.NewDisk()
 		save(t, open(t, d.Process()), partlyFrozen(0))
@@ -131,12 +216,15 @@ func TestASharedCheckpointIsAtomic(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := store.Save(partlyFrozen(7))
+		_, err := store.Save(snap)
 		done = err == nil
 		d.PowerLoss(func(n int) int { return ops % n })
 		got, skipped, err := open(t, d.Process()).Latest(fingerprint('T'))
 		if err != nil || len(skipped) > 0 || done && got.Transition != 7 {
 			t.Fatalf("after %d operations: %v, skipped %v", ops, err, skipped)
+		}
+		if err := open(t, d.Process()).Sweep(); err != nil || strings.Contains(strings.Join(d.Paths(), " "), ".tmp-") {
+			t.Fatalf("after %d operations, Sweep leaves %v (%v)", ops, d.Paths(), err)
 		}
 	}
 }

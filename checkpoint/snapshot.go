@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 )
@@ -28,9 +29,24 @@ type Snapshot struct {
 	Model []Tensor // parameters, in any order; names are unique
 	State []Tensor // the other tensors: optimizer state, best weights
 
-	// Frozen names the tensors of Model that Store.Save may share with version 0 of the run instead of writing them again. It is
-	// optional, affects no digest, and is nil in a snapshot that was read.
-	Frozen map[string]bool
+	// Frozen names the tensors of Model that Store.Save may share with version 0 of the run instead of writing them again. With
+	// SharedBase, it writes them once for the whole store instead, in 16 bits where that is exact. Both fields are optional and affect no
+	// digest. A snapshot that was read has them only if its checkpoint has a shared base.
+	Frozen     map[string]bool
+	SharedBase bool
+}
+
+// Widened returns the snapshot with the elements of all tensors in Data. It copies only those that are in Half. s may be nil.
+func (s *Snapshot) Widened() *Snapshot {
+	if s == nil || !slices.ContainsFunc(s.Model, func(t Tensor) bool { return t.Half.Bits != nil }) {
+		return s
+	}
+	wide := *s
+	wide.Model = nil
+	for _, t := range s.Model {
+		wide.Model = append(wide.Model, t.Widened())
+	}
+	return &wide
 }
 
 // Find returns the tensor with the given name, and whether it exists.
@@ -130,7 +146,7 @@ func writePart(w io.Writer, p part) (FileSum, error) {
 }
 
 // readPart decodes a file into its field of the snapshot. r must have exactly size bytes.
-func readPart(s *Snapshot, name string, r io.Reader, size int64) error {
+func readPart(s *Snapshot, model safetensors.Decoder, name string, r io.Reader, size int64) error {
 	var err error
 	switch name {
 	case jobFile:
@@ -140,7 +156,7 @@ func readPart(s *Snapshot, name string, r io.Reader, size int64) error {
 	case metaFile:
 		s.Meta, err = readAll(r, size)
 	case modelFile:
-		s.Model, err = safetensors.Read(r, size)
+		s.Model, err = model.Read(r, size)
 	case stateFile:
 		s.State, err = safetensors.Read(r, size)
 	default:

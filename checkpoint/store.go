@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/dlnode/dlnode/checkpoint/safetensors"
 )
 
 const (
@@ -26,6 +28,9 @@ var ErrConflict = errors.New("the store has a different state for the same run a
 // Store is a directory of checkpoints. It is safe for concurrent use. Several processes may share a directory, but each should use a
 // single Store for it.
 type Store struct {
+	// Decoder reads the tensors of models. Set it before the store is used.
+	Decoder safetensors.Decoder
+
 	fs  FS
 	dir string
 
@@ -90,7 +95,11 @@ func (s *Store) save(snap *Snapshot, target string) (m Manifest, kept bool, err 
 		}
 	}
 	if !kept {
-		if m, kept, err = s.write(snap, target); err != nil {
+		fill := func(dir string) (_ string, err error) {
+			m, err = s.writeFiles(dir, snap)
+			return target, err
+		}
+		if kept, err = s.write(parent, filepath.Base(target)+"-", fill, func(string) (bool, error) { return s.checkExisting(target, m) }); err != nil {
 			return m, false, err
 		}
 	}
@@ -168,41 +177,47 @@ func (s *Store) checkExisting(target string, want Manifest) (kept bool, err erro
 	return true, nil
 }
 
-// write writes the files into a temporary directory and publishes it.
-func (s *Store) write(snap *Snapshot, target string) (m Manifest, kept bool, err error) {
-	temp, hold, err := s.fs.MkdirTemp(filepath.Dir(target), tempPrefix+filepath.Base(target)+"-")
+// write creates a directory in parent atomically. fill writes its files to a temporary directory, whose name contains label, and returns
+// the final path. If that exists, keep must either accept it or remove it. write reports whether keep has accepted it.
+func (s *Store) write(parent, label string, fill func(dir string) (string, error), keep func(target string) (bool, error)) (kept bool, err error) {
+	temp, hold, err := s.fs.MkdirTemp(parent, tempPrefix+label)
 	if err != nil {
-		return m, false, err
+		return false, err
 	}
-	published := false
 	defer func() {
-		if !published {
+		if err != nil || kept {
 			err = errors.Join(err, hold.Close(), s.fs.RemoveAll(temp))
 		}
 	}()
-	if m, err = s.writeFiles(temp, snap); err != nil {
-		return m, false, err
+	target, err := fill(temp)
+	if err != nil {
+		return false, err
+	}
+	if err := s.fs.SyncDir(temp); err != nil {
+		return false, err
 	}
 	if err := hold.Close(); err != nil {
-		return m, false, err
+		return false, err
 	}
-	kept, err = s.publish(temp, target, m)
-	published = err == nil && !kept
-	return m, kept, err
+	for range attempts {
+		if err = s.fs.Rename(temp, target); !errors.Is(err, fs.ErrExist) {
+			return false, err
+		}
+		if kept, err := keep(target); kept || err != nil {
+			return kept, err
+		}
+	}
+	return false, err
 }
 
-// writeFiles writes the files of a checkpoint and makes them durable.
+// writeFiles writes the files of a checkpoint.
 func (s *Store) writeFiles(dir string, snap *Snapshot) (Manifest, error) {
-	m, err := writeAll(snap, func(p part) (FileSum, error) {
+	return writeAll(snap, func(p part) (FileSum, error) {
 		if p.name == modelFile {
 			return s.writeModel(dir, snap, p)
 		}
 		return s.writeFile(dir, p)
 	})
-	if err != nil {
-		return Manifest{}, err
-	}
-	return m, s.fs.SyncDir(dir)
 }
 
 func (s *Store) writeFile(dir string, p part) (FileSum, error) {
@@ -215,19 +230,6 @@ func (s *Store) writeFile(dir string, p part) (FileSum, error) {
 		err = f.Sync()
 	}
 	return sum, errors.Join(err, f.Close())
-}
-
-// publish renames a complete directory to its final name. It reports whether another process wrote the same checkpoint first.
-func (s *Store) publish(temp, target string, m Manifest) (kept bool, err error) {
-	for range attempts {
-		if err = s.fs.Rename(temp, target); !errors.Is(err, fs.ErrExist) {
-			return false, err
-		}
-		if kept, err := s.checkExisting(target, m); kept || err != nil {
-			return kept, err
-		}
-	}
-	return false, err
 }
 
 // KeepStart saves the initial state of a run unless it already exists. Prune never removes it, because it distinguishes the run from
@@ -272,7 +274,7 @@ func (s *Store) Sweep() error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: sweep %s: %w", s.dir, err)
 	}
-	for _, dir := range dirs {
+	for _, dir := range append(dirs, s.dir) {
 		if err := s.sweepDir(dir); err != nil {
 			return fmt.Errorf("checkpoint: sweep %s: %w", dir, err)
 		}
@@ -281,13 +283,14 @@ func (s *Store) Sweep() error {
 }
 
 func (s *Store) sweepDir(dir string) error {
-	names, err := s.fs.ReadDir(dir)
+	names, err := s.readDirIfAny(dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		path := join(dir, name)
 		switch {
+		case dir == s.dir && !strings.Contains(name, basePrefix): // the user may keep other files there
 		case strings.HasPrefix(name, deadPrefix):
 			err = s.fs.RemoveAll(path)
 		case strings.HasPrefix(name, tempPrefix):

@@ -289,6 +289,9 @@ type Checkpoint struct {
 	Keep int `yaml:"keep"`
 	// The number of nodes that write each checkpoint to their own directory, at least 1.
 	Replicas int `yaml:"replicas"`
+	// Whether the frozen weights are stored once for all checkpoints, in 16 bits if they were published so. No checkpoint then has a
+	// model.safetensors; dlnode assembles that file when it is needed.
+	SharedBase bool `yaml:"shared_base,omitempty"`
 }
 
 const (

@@ -29,10 +29,15 @@ func (m *Model) InitParts(seed uint64, params []float32, skip func(Tensor) bool)
 	}
 	for i, t := range m.tensors {
 		if skip == nil || !skip(t) {
-			parts = append(parts, start(m.starts[i], rng.New(seed, rng.Init, uint64(i), 0, 0), t.Shape, t.of(params))...)
+			parts = append(parts, m.InitTensor(seed, i, t.of(params))...)
 		}
 	}
 	return parts
+}
+
+// InitTensor is InitParts for tensor i of [Model.Tensors] alone. dst has the length of that tensor.
+func (m *Model) InitTensor(seed uint64, i int, dst []float32) []func() {
+	return start(m.starts[i], rng.New(seed, rng.Init, uint64(i), 0, 0), m.tensors[i].Shape, dst)
 }
 
 // initializer returns functions that together initialize a tensor, like those of InitParts.

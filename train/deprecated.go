@@ -121,11 +121,11 @@ func (t *Task) GoOn(earlier *Task, snap *checkpoint.Snapshot) (*State, error) {
 }
 
 // Deprecated: Use [Config.Fork], which also resumes a fork.
-func (t *Task) ForkStart() *checkpoint.Snapshot { return t.engine().ForkStart() }
+func (t *Task) ForkStart() *checkpoint.Snapshot { return t.engine().ForkStart().Widened() }
 
 // Deprecated: Use [Fork] or [Config.Fork].
 func (t *Task) WithStart(start *checkpoint.Snapshot) (*Task, error) {
-	return taskOrError(t.engine().WithStart(start))
+	return taskOrError(t.engine().WithStart(ownModel(start)))
 }
 
 // Deprecated: Use [Config.Job], which adopts the numerics version of a run.

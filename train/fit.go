@@ -33,7 +33,7 @@ type Fitted struct {
 }
 
 // Snapshot returns the final training state, for [checkpoint.Store.Save] or infer.FromSnapshot. It must not be modified.
-func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot }
+func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot.Widened() }
 
 func publicFitted(f *step.Fitted, err error) (*Fitted, error) {
 	if err != nil {

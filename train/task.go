@@ -3,6 +3,7 @@ package train
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -49,7 +50,20 @@ func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 // Fork is like [NewTask], but training starts from the weights in a checkpoint of another run, and from its optimizer state if both
 // use the same optimizer. The tensor shapes must match.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
-	return taskOrError(step.Fork(j, train, test, from))
+	return taskOrError(step.Fork(j, train, test, ownModel(from)))
+}
+
+// ownModel returns a snapshot with a copy of the model, since a task shares its frozen tensors. s may be nil.
+func ownModel(s *checkpoint.Snapshot) *checkpoint.Snapshot {
+	if s == nil {
+		return nil
+	}
+	own := *s
+	own.Model = slices.Clone(s.Model)
+	for i, t := range own.Model {
+		own.Model[i].Data = slices.Clone(t.Data)
+	}
+	return &own
 }
 
 func taskOrError(t *step.Task, err error) (*Task, error) { return publicTask(t), err }

@@ -45,6 +45,7 @@ func (m *Mirror) restore(ctx context.Context, local *checkpoint.Store, run [32]b
 	if err != nil {
 		return nil, err
 	}
+	remote.Decoder = local.Decoder
 	runs, err := remote.Trajectories()
 	if err != nil || failed() != nil {
 		return nil, cmp.Or(failed(), err)

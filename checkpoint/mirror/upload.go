@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -69,13 +70,22 @@ func (m *Mirror) send(ctx context.Context, o *offer, e checkpoint.Entry) error {
 	}
 	name := checkpoint.Name(o.run, e.Transition)
 	corrupt := m.isCorrupt(name)
+	own, base, err := o.store.Stored(e)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errSuperseded
+	} else if err != nil {
+		return err
+	}
 	if files := remote[e.Transition]; files.complete() {
 		same, err := m.same(ctx, name, e)
-		if err != nil || same && !corrupt && files.fit(e.Manifest) {
+		if err != nil || same && !corrupt && files.fit(own.Manifest) {
 			return err
 		}
 	}
-	for _, f := range e.Manifest.Files {
+	if err := m.sendBase(ctx, o, e, base, corrupt); err != nil {
+		return err
+	}
+	for _, f := range own.Manifest.Files {
 		if old, ok := remote[e.Transition][f.Name]; ok && !corrupt && old.Size == f.Size && time.Since(old.Modified) < reusable {
 			if m.hasSum(ctx, name, f) == nil {
 				continue
@@ -85,7 +95,7 @@ func (m *Mirror) send(ctx context.Context, o *offer, e checkpoint.Entry) error {
 			return err
 		}
 	}
-	if err := m.confirm(ctx, o, name, e); err != nil {
+	if err := m.confirm(ctx, o, name, own); err != nil {
 		return err
 	}
 	if err := m.publish(ctx, name, e); err != nil {
@@ -95,6 +105,24 @@ func (m *Mirror) send(ctx context.Context, o *offer, e checkpoint.Entry) error {
 	defer m.mu.Unlock()
 	delete(m.corrupt, name)
 	return nil
+}
+
+// sendBase uploads the shared base of a checkpoint, if it has one, unless the base is there already. It is never pruned.
+func (m *Mirror) sendBase(ctx context.Context, o *offer, e, base checkpoint.Entry, again bool) error {
+	if base.Path == "" {
+		return nil
+	}
+	switch err := o.store.Verify(e.Path); { // the manifest has no digest of the trained tensors alone
+	case errors.Is(err, fs.ErrNotExist):
+		return errSuperseded
+	case err != nil:
+		return err
+	}
+	name, f := filepath.Base(base.Path), base.Manifest.Files[0]
+	if !again && m.hasSum(ctx, name, f) == nil {
+		return nil
+	}
+	return m.sendFile(ctx, o, name, base, f)
 }
 
 func (m *Mirror) isCorrupt(name string) bool {

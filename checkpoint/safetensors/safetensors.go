@@ -16,32 +16,44 @@ package safetensors
 
 import (
 	"bufio"
-	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"io"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
 )
 
 // MaxHeader is the maximum size of a header in bytes, for reading and writing. Each tensor needs about 100 bytes.
 const MaxHeader = format.MaxHeader
 
-// chunkBytes is the size of each read and write. A chunk stays in the CPU cache until it is hashed.
-const chunkBytes = 64 << 10
+// chunkBytes is the size of each write.
+const chunkBytes = 4 * floats.ChunkLen
 
 // Tensor is a named array of float32.
 type Tensor struct {
 	Name  string    // not empty, UTF-8, unique within a file
 	Shape []int     // dimensions, outermost first; empty for a scalar
 	Data  []float32 // row-major; its length is the product of Shape
+
+	// Half replaces Data in a tensor that is stored in 16 bits. Other programs get such a tensor only if they set [Decoder.Narrow].
+	Half kernel.Half
 }
+
+// Values returns the elements, in the type in which they are stored.
+func (t Tensor) Values() floats.Values { return floats.Values{Float32: t.Data, Half: t.Half} }
+
+// With returns the tensor with other elements.
+func (t Tensor) With(v floats.Values) Tensor {
+	t.Data, t.Half = v.Float32, v.Half
+	return t
+}
+
+// Widened returns the tensor with its elements in Data. It copies them only if they are in Half.
+func (t Tensor) Widened() Tensor { return t.With(t.Values().As(floats.F32)) }
 
 // Check returns an error if the tensors can't be written because a name, shape or length is invalid.
 func Check(tensors []Tensor) error {
@@ -58,8 +70,8 @@ func Check(tensors []Tensor) error {
 		if err != nil {
 			return fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
-		if n != len(t.Data) {
-			return fmt.Errorf("tensor %q: shape %v has %d elements, but the data has %d", t.Name, t.Shape, n, len(t.Data))
+		if n != t.Values().Len() {
+			return fmt.Errorf("tensor %q: shape %v has %d elements, but the data has %d", t.Name, t.Shape, n, t.Values().Len())
 		}
 	}
 	return nil
@@ -67,37 +79,43 @@ func Check(tensors []Tensor) error {
 
 // Encoder writes a safetensors file. It references the tensors' data without copying it.
 type Encoder struct {
-	prefix  []byte   // length and header
-	tensors []Tensor // sorted by name
+	prefix  []byte         // length and header
+	tensors []Tensor       // sorted by name
+	entries []format.Entry // with the type of each tensor in the file
 	size    int64
 }
 
-// NewEncoder returns an encoder for the tensors. It panics if Check returns an error or the header would exceed MaxHeader.
-func NewEncoder(tensors []Tensor) *Encoder {
-	e, err := NewEncoderWithMetadata(tensors, nil)
+// NewEncoder returns an encoder that writes the tensors as float32. It panics if Check returns an error or the header would exceed
+// MaxHeader.
+func NewEncoder(tensors []Tensor) *Encoder { return must(NewEncoderWithMetadata(tensors, nil)) }
+
+// NewEncoderWithMetadata is like NewEncoder, but adds text entries to the header, and returns an error instead of panicking.
+func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Encoder, error) {
+	return newEncoder(tensors, metadata, func(...floats.Values) floats.Type { return floats.F32 })
+}
+
+// NewNarrowEncoder is like NewEncoder, but writes a tensor as bfloat16 or float16 if that changes none of its values.
+func NewNarrowEncoder(tensors []Tensor) *Encoder {
+	return must(newEncoder(tensors, nil, floats.Narrowest))
+}
+
+func must(e *Encoder, err error) *Encoder {
 	if err != nil {
 		panic("safetensors: " + err.Error())
 	}
 	return e
 }
 
-// NewEncoderWithMetadata is like NewEncoder, but adds text entries to the header, and returns an error instead of panicking.
-func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Encoder, error) {
+func newEncoder(tensors []Tensor, metadata map[string]string, typeOf func(...floats.Values) floats.Type) (*Encoder, error) {
 	if err := Check(tensors); err != nil {
 		return nil, err
 	}
-	sorted := slices.Clone(tensors)
-	slices.SortFunc(sorted, func(a, b Tensor) int { return strings.Compare(a.Name, b.Name) })
-
-	prefix := appendHeader(make([]byte, 8), sorted, metadata)
-	if len(prefix)-8 > MaxHeader {
-		return nil, fmt.Errorf("header too large: %d tensors and their metadata require %d bytes, but the limit is %d", len(sorted), len(prefix)-8, MaxHeader)
+	e := &Encoder{tensors: slices.SortedFunc(slices.Values(tensors), func(a, b Tensor) int { return strings.Compare(a.Name, b.Name) })}
+	for _, t := range e.tensors {
+		e.entries = append(e.entries, format.Entry{Name: t.Name, Shape: t.Shape, DType: typeOf(t.Values())})
 	}
-	binary.LittleEndian.PutUint64(prefix, uint64(len(prefix)-8))
-
-	e := &Encoder{prefix: prefix, tensors: sorted, size: int64(len(prefix))}
-	for _, t := range sorted {
-		e.size += 4 * int64(len(t.Data))
+	if e.prefix, e.size = format.Prefix(e.entries, metadata); len(e.prefix)-8 > MaxHeader {
+		return nil, fmt.Errorf("header too large: %d tensors and their metadata require %d bytes, but the limit is %d", len(tensors), len(e.prefix)-8, MaxHeader)
 	}
 	return e, nil
 }
@@ -108,103 +126,26 @@ func (e *Encoder) Size() int64 { return e.size }
 // WriteTo writes the file. It may be called any number of times.
 func (e *Encoder) WriteTo(w io.Writer) (n int64, err error) {
 	out := bufio.NewWriterSize(struct{ io.Writer }{w}, chunkBytes) // a buffer of its own, even if w has one
-	for _, piece := range e.Pieces() {
-		for chunk := range slices.Chunk(piece, chunkBytes) { // larger writes would bypass the buffer
-			k, _ := out.Write(chunk) // Flush returns the error
-			n += int64(k)
+	write := func(b []byte) {
+		k, _ := out.Write(b) // Flush returns the error
+		n += int64(k)
+	}
+	write(e.prefix)
+	for i, t := range e.tensors {
+		for chunk := range t.Values().Chunks(e.entries[i].DType) {
+			write(chunk)
 		}
 	}
 	err = out.Flush()
 	return n - int64(out.Buffered()), err
 }
 
-// Pieces returns the file as a sequence of slices, which share their memory with the tensors on a little-endian machine.
+// Pieces returns the file as a sequence of slices. On a little-endian machine, they share their memory with the tensors that need no
+// conversion.
 func (e *Encoder) Pieces() [][]byte {
 	pieces := [][]byte{e.prefix}
-	for _, t := range e.tensors {
-		b, ok := pages.LittleEndian(t.Data)
-		if !ok {
-			b, _ = binary.Append(nil, binary.LittleEndian, t.Data) // can't fail for []float32
-		}
-		pieces = append(pieces, b)
+	for i, t := range e.tensors {
+		pieces = append(pieces, t.Values().As(e.entries[i].DType).Bytes())
 	}
 	return pieces
-}
-
-// appendHeader appends the JSON header with its padding. len(b) must be a multiple of eight.
-func appendHeader(b []byte, tensors []Tensor, metadata map[string]string) []byte {
-	b = append(b, '{')
-	if len(metadata) > 0 {
-		entries, _ := json.Marshal(metadata) // can't fail for strings
-		b = fmt.Appendf(b, "%q:%s", format.MetadataKey, entries)
-	}
-	offset := int64(0)
-	for i, t := range tensors {
-		if i > 0 || len(metadata) > 0 {
-			b = append(b, ',')
-		}
-		b = appendString(b, t.Name)
-		b = append(b, `:{"dtype":"F32","shape":[`...)
-		for j, d := range t.Shape {
-			if j > 0 {
-				b = append(b, ',')
-			}
-			b = strconv.AppendInt(b, int64(d), 10)
-		}
-		end := offset + 4*int64(len(t.Data))
-		b, offset = fmt.Appendf(b, `],"data_offsets":[%d,%d]}`, offset, end), end
-	}
-	b = append(b, '}')
-	for len(b)%8 != 0 {
-		b = append(b, ' ')
-	}
-	return b
-}
-
-// appendString appends s as a JSON string with as few escapes as possible, as the reference implementation does.
-func appendString(b []byte, s string) []byte {
-	const short = "\b\t\n\f\r\"\\"
-	const letter = "btnfr\"\\"
-	b = append(b, '"')
-	for i := range len(s) {
-		c := s[i]
-		if j := strings.IndexByte(short, c); j >= 0 {
-			b = append(b, '\\', letter[j])
-		} else if c < 0x20 {
-			b = fmt.Appendf(b, `\u%04x`, c)
-		} else {
-			b = append(b, c)
-		}
-	}
-	return append(b, '"')
-}
-
-// Read reads a file of exactly size bytes and returns its tensors in file order. It may allocate a small multiple of size, so size
-// must be the actual size of the file.
-func Read(r io.Reader, size int64) ([]Tensor, error) {
-	entries, err := format.ReadHeader(r, size, true)
-	if err != nil {
-		return nil, err
-	}
-	buf := make([]byte, chunkBytes)
-	tensors := make([]Tensor, len(entries))
-	for i, e := range entries {
-		tensors[i] = Tensor{Name: e.Name, Shape: e.Shape, Data: make([]float32, e.Size/4)}
-		if err := readFloats(r, tensors[i].Data, buf); err != nil {
-			return nil, fmt.Errorf("tensor %q: %w", e.Name, err)
-		}
-	}
-	return tensors, nil
-}
-
-func readFloats(r io.Reader, dst []float32, buf []byte) error {
-	for chunk := range slices.Chunk(dst, len(buf)/4) {
-		if _, err := io.ReadFull(r, buf[:4*len(chunk)]); err != nil {
-			return err
-		}
-		for i := range chunk {
-			chunk[i] = math.Float32frombits(binary.LittleEndian.Uint32(buf[4*i:]))
-		}
-	}
-	return nil
 }

@@ -46,11 +46,11 @@ func bitsEqual(a, b Tensor) bool {
 // safetensors.numpy.save({...}) of the Python package safetensors 0.8.0.
 func TestTheBytesAreThoseOfTheReferenceImplementation(t *testing.T) {
 	got := encode(t, []Tensor{
-		{"dense_1/kernel", []int{2, 3}, []float32{0, 1, 2, 3, 4, 5}},
-		{"dense_1/bias", []int{3}, []float32{-1, 0.5, float32(math.Inf(1))}},
-		{"scalar", []int{}, []float32{7}},
-		{"a \"quoted\"\tname <&>\u2028", []int{1}, []float32{1e-45}},
-		{"empty", []int{0, 4}, nil},
+		{Name: "dense_1/kernel", Shape: []int{2, 3}, Data: []float32{0, 1, 2, 3, 4, 5}},
+		{Name: "dense_1/bias", Shape: []int{3}, Data: []float32{-1, 0.5, float32(math.Inf(1))}},
+		{Name: "scalar", Shape: []int{}, Data: []float32{7}},
+		{Name: "a \"quoted\"\tname <&>\u2028", Shape: []int{1}, Data: []float32{1e-45}},
+		{Name: "empty", Shape: []int{0, 4}, Data: nil},
 	})
 	if sum := fmt.Sprintf("%x", sha256.Sum256(got)); sum != reference {
 		t.Errorf("sha256 is %s, want %s; the bytes are\n%q", sum, reference, got)
@@ -96,25 +96,25 @@ func drawTensors(t *rapid.T) []Tensor {
 		for i := range data {
 			data[i] = math.Float32frombits(rapid.Uint32().Draw(t, "bits"))
 		}
-		tensors = append(tensors, Tensor{name, shape, data})
+		tensors = append(tensors, Tensor{Name: name, Shape: shape, Data: data})
 	}
 	return tensors
 }
 
 func TestTheOrderInMemoryDoesNotMatter(t *testing.T) {
-	a := Tensor{"a", []int{2}, []float32{1, 2}}
-	b := Tensor{"b", []int{1}, []float32{3}}
+	a := Tensor{Name: "a", Shape: []int{2}, Data: []float32{1, 2}}
+	b := Tensor{Name: "b", Shape: []int{1}, Data: []float32{3}}
 	if x, y := encode(t, []Tensor{a, b}), encode(t, []Tensor{b, a}); !bytes.Equal(x, y) {
 		t.Errorf("%q and %q", x, y)
 	}
 }
 
 func TestTensorsMayBeLongerThanAChunk(t *testing.T) {
-	want := Tensor{"long", []int{3*chunkBytes/4 + 5}, make([]float32, 3*chunkBytes/4+5)}
+	want := Tensor{Name: "long", Shape: []int{3*chunkBytes/4 + 5}, Data: make([]float32, 3*chunkBytes/4+5)}
 	for i := range want.Data {
 		want.Data[i] = float32(i)
 	}
-	got, err := decode(encode(t, []Tensor{want, {"one", []int{1}, []float32{1}}}))
+	got, err := decode(encode(t, []Tensor{want, {Name: "one", Shape: []int{1}, Data: []float32{1}}}))
 	if err != nil || !bitsEqual(got[0], want) {
 		t.Errorf("err %v, or another tensor came back", err)
 	}
@@ -183,7 +183,7 @@ func TestHostileFilesTakeLittleMemory(t *testing.T) {
 }
 
 func TestEveryTruncationIsAnError(t *testing.T) {
-	whole := encode(t, []Tensor{{"a", []int{2, 2}, []float32{1, 2, 3, 4}}})
+	whole := encode(t, []Tensor{{Name: "a", Shape: []int{2, 2}, Data: []float32{1, 2, 3, 4}}})
 	for n := range whole {
 		if _, err := decode(whole[:n]); err == nil {
 			t.Errorf("%d of %d bytes were enough", n, len(whole))
@@ -196,13 +196,13 @@ func TestEveryTruncationIsAnError(t *testing.T) {
 
 func TestInvalidTensorsPanic(t *testing.T) {
 	for name, tensors := range map[string][]Tensor{
-		"length":   {{"a", []int{2}, []float32{1}}},
-		"no name":  {{"", []int{1}, []float32{1}}},
-		"reserved": {{format.MetadataKey, []int{1}, []float32{1}}},
-		"not utf8": {{"\xff", []int{1}, []float32{1}}},
-		"twice":    {{"a", []int{0}, nil}, {"a", []int{0}, nil}},
-		"negative": {{"a", []int{-1}, nil}},
-		"too long": {{strings.Repeat("x", MaxHeader), []int{0}, nil}},
+		"length":   {{Name: "a", Shape: []int{2}, Data: []float32{1}}},
+		"no name":  {{Name: "", Shape: []int{1}, Data: []float32{1}}},
+		"reserved": {{Name: format.MetadataKey, Shape: []int{1}, Data: []float32{1}}},
+		"not utf8": {{Name: "\xff", Shape: []int{1}, Data: []float32{1}}},
+		"twice":    {{Name: "a", Shape: []int{0}, Data: nil}, {Name: "a", Shape: []int{0}, Data: nil}},
+		"negative": {{Name: "a", Shape: []int{-1}, Data: nil}},
+		"too long": {{Name: strings.Repeat("x", MaxHeader), Shape: []int{0}}},
 	} {
 		func() {
 			defer func() {
@@ -229,7 +229,7 @@ func (w *failingWriter) Write(p []byte) (int, error) {
 }
 
 func TestMetadataPrecedesTheTensors(t *testing.T) {
-	e, err := NewEncoderWithMetadata([]Tensor{{"a", nil, []float32{1}}}, map[string]string{"format": "pt"})
+	e, err := NewEncoderWithMetadata([]Tensor{{Name: "a", Shape: nil, Data: []float32{1}}}, map[string]string{"format": "pt"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +240,7 @@ func TestMetadataPrecedesTheTensors(t *testing.T) {
 }
 
 func TestWriteErrorsAreReturned(t *testing.T) {
-	e := NewEncoder([]Tensor{{"a", []int{chunkBytes}, make([]float32, chunkBytes)}})
+	e := NewEncoder([]Tensor{{Name: "a", Shape: []int{chunkBytes}, Data: make([]float32, chunkBytes)}})
 	n, err := e.WriteTo(&failingWriter{room: chunkBytes + 10})
 	if !errors.Is(err, errFull) || n != chunkBytes+10 {
 		t.Errorf("WriteTo = %d, %v", n, err)
@@ -252,7 +252,7 @@ func FuzzRead(f *testing.F) {
 	for _, h := range hostile {
 		f.Add(h.bytes)
 	}
-	f.Add(encode(f, []Tensor{{"a", []int{2}, []float32{1, 2}}, {"b", []int{}, []float32{3}}}))
+	f.Add(encode(f, []Tensor{{Name: "a", Shape: []int{2}, Data: []float32{1, 2}}, {Name: "b", Shape: []int{}, Data: []float32{3}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		first, err := decode(b)
 		if err != nil || Check(first) != nil {

@@ -178,7 +178,7 @@ func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 	if err != nil || len(run) != 32 {
 		return fmt.Errorf("%s has not started a run yet", s.Node)
 	}
-	snap, skipped, err := pull.Newest(ctx, client.Client, cmd.from, [32]byte(run), "")
+	snap, skipped, err := pull.Newest(ctx, client.Client, cmd.from, [32]byte(run), nil)
 	for _, k := range skipped {
 		cmd.notef("skipped a corrupt checkpoint of %s: %s: %s", s.Node, k.Path, k.Reason)
 	}

@@ -182,7 +182,7 @@ func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *pr
 	if err != nil {
 		return nil, dataError(ctx, err)
 	}
-	t := data.Task
+	t := e.Task
 	r := &evalResult{
 		Checkpoint: run.Path, Step: run.Snapshot.Step, Epoch: run.Snapshot.Epoch, Data: cmd.part, On: cmd.on, Samples: data.Data.Len(),
 		Values: e.Values, Confusion: e.Confusion, ClassNames: t.ClassNames(), Positives: t.Positives(), Threshold: cmd.threshold,

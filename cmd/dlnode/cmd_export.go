@@ -12,10 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // exportCommand is dlnode export.
@@ -23,6 +25,7 @@ type exportCommand struct {
 	*Main
 	onnx.Options
 	adapter bool
+	raw     bool
 	dtype   string
 }
 
@@ -43,6 +46,7 @@ func newExportCommand(m *Main) *cobra.Command {
 		RunE: does(cmd.run),
 	}
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
+	c.Flags().BoolVar(&cmd.raw, "raw", false, "write the checkpoint's model.safetensors, whose SHA-256 the run prints, to FILE.safetensors: float32, with adapters unmerged")
 	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, or auto for the published one")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
@@ -55,6 +59,8 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	switch {
 	case !slices.Contains([]string{"float32", "bfloat16", "float16", family.PublishedDType}, cmd.dtype):
 		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16 or auto)", cmd.dtype)
+	case cmd.raw && (ext != ".safetensors" || cmd.dtype != "float32"):
+		return usage("%s: --raw writes a float32 file whose name ends in .safetensors", to)
 	case ext == "":
 	case cmd.adapter:
 		return usage("%s: --adapter writes a directory; end its name with /", to)
@@ -71,6 +77,8 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	}
 	tuned, err := family.Restore(run.Snapshot)
 	switch {
+	case cmd.raw:
+		return cmd.writeRaw(run, to)
 	case cmd.dtype != "float32" && (err != nil || cmd.adapter || ext == ".onnx"):
 		return usage("--dtype applies only to the merged weights of a published model; adapters and other files are float32")
 	case ext == ".onnx":
@@ -113,6 +121,16 @@ func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, 
 		cmd.notef("%s", note)
 	}
 	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, tuned.Name, run.Path)
+	return nil
+}
+
+// writeRaw writes the file model.safetensors of a checkpoint, which need not store it.
+func (cmd *exportCommand) writeRaw(run *predict.Run, file string) error {
+	content := safetensors.NewEncoder(run.Snapshot.Model)
+	if err := files.Write(file, content); err != nil {
+		return err
+	}
+	cmd.stdout.printf("%s: %s, model.safetensors of %s\n", file, byteCount(content.Size()), run.Path)
 	return nil
 }
 

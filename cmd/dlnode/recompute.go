@@ -70,6 +70,7 @@ func (r *recompute) open(ctx context.Context) error {
 		return err
 	}
 	r.found = run.Checkpoints
+	r.found.Store.Decoder.Known = run.Snapshot.Model
 	if r.log, err = r.openLog(r.runDir(), runlog.Open); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := newExporter(spec, prep, snap.Model, opset)
+	e, err := newExporter(spec, prep, snap.Widened().Model, opset)
 	if err != nil {
 		return nil, fmt.Errorf("input shape %v: %w", prep.Input, err)
 	}

@@ -41,7 +41,7 @@ func mergedWeights(snap *checkpoint.Snapshot, o Options) ([]checkpoint.Tensor, e
 	if err != nil {
 		return nil, err
 	}
-	e, err := newExporter(spec, prep, snap.Model, NewestOpset)
+	e, err := newExporter(spec, prep, snap.Widened().Model, NewestOpset)
 	if err != nil {
 		return nil, err
 	}

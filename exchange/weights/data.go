@@ -38,26 +38,26 @@ func (s section) open(offset, n int64) (io.ReadCloser, error) {
 // chunkBytes is the number of bytes that are read and converted at a time.
 const chunkBytes = 64 << 10
 
-// read stores the elements of a tensor in dst, row-major.
-func (d data) read(dst []float32, shape []int) error {
+// readData stores the elements of a tensor in dst, row-major. fill decodes them, like data.fill.
+func readData[T any](d data, dst []T, shape []int, fill func([]T, []byte) int) error {
 	switch {
 	case d.kind.Convert == nil:
 		return fmt.Errorf("can't read %s data in this encoding (supported: float16, bfloat16, float32, float64 and fixed-width integers)", d.kind.Name)
 	case len(dst) == 0:
 		return nil
 	case d.strides == nil:
-		return d.row(dst)
+		return readRow(d, dst, fill)
 	}
-	all := make([]float32, span(shape, d.strides))
-	if err := d.row(all); err != nil {
+	all := make([]T, span(shape, d.strides))
+	if err := readRow(d, all, fill); err != nil {
 		return err
 	}
 	copy(dst, ndarray.Contiguous(all, shape, d.strides))
 	return nil
 }
 
-// row fills x with consecutive elements of the source.
-func (d data) row(x []float32) (err error) {
+// readRow fills x with consecutive elements of the source.
+func readRow[T any](d data, x []T, fill func([]T, []byte) int) (err error) {
 	n, size := len(x), d.kind.Size
 	r, err := d.source.open(d.offset, int64(n)*int64(size))
 	if err != nil {
@@ -70,7 +70,7 @@ func (d data) row(x []float32) (err error) {
 		if _, err := io.ReadFull(r, buf[:k*size]); err != nil {
 			return fmt.Errorf("the file is corrupt: %w", ended(err))
 		}
-		if i := d.fill(x[done:done+k], buf); i < k {
+		if i := fill(x[done:done+k], buf); i < k {
 			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.value(buf[i*size:]))
 		}
 		done += k

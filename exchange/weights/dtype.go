@@ -55,3 +55,20 @@ func fillBits(dst []float32, b []byte, size int) int {
 	}
 	return len(dst)
 }
+
+// copyBits is fill for the bits of bfloat16 or float16.
+func (d data) copyBits(dst []uint16, b []byte) int {
+	exponent := uint16(0xff << 7)
+	if d.kind.Name == dtype.Float16.Name {
+		exponent = 0x1f << 10
+	}
+	for i := range dst {
+		if dst[i] = binary.LittleEndian.Uint16(b[2*i:]); d.big {
+			dst[i] = bits.ReverseBytes16(dst[i])
+		}
+		if dst[i]&exponent == exponent {
+			return i
+		}
+	}
+	return len(dst)
+}

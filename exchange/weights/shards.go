@@ -6,7 +6,9 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
@@ -57,4 +59,26 @@ func openShards(path string) (*File, error) {
 		return nil, errors.Join(fmt.Errorf("%s: tensor %s is missing from its shard %s", path, tensor, shardOf[tensor]), all.Close())
 	}
 	return all, nil
+}
+
+// addBase adds the tensors of a checkpoint's shared base, if the file at path names one.
+func (f *File) addBase(path string) error {
+	if f.format != "safetensors" {
+		return nil
+	}
+	metadata, err := f.Metadata()
+	name, ok := metadata[safetensors.BaseKey]
+	if err != nil || !ok {
+		return err
+	}
+	if !safetensors.BasePath.MatchString(name) {
+		return fmt.Errorf("invalid path %q", name)
+	}
+	base, err := openFile(filepath.Join(filepath.Dir(path), name))
+	if err != nil {
+		return err
+	}
+	f.files, f.tensors = append(f.files, base.files...), append(f.tensors, base.tensors...)
+	slices.SortFunc(f.tensors, func(a, b Tensor) int { return strings.Compare(a.Name, b.Name) }) // as in model.safetensors
+	return checkNames(f.tensors)
 }

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -40,12 +41,20 @@ type Tensor struct {
 func (t Tensor) Elements() int { return ndarray.Size(t.Shape) }
 
 // Open opens a file and lists its tensors. If the format is not supported, the error says what the file appears to be. The index of
-// a sharded model, such as model.safetensors.index.json, is opened as one file with the tensors of all shards.
+// a sharded model, such as model.safetensors.index.json, is opened as one file with the tensors of all shards. So is the file trained.safetensors
+// of a checkpoint, with the shared base that it names.
 func Open(path string) (*File, error) {
 	if strings.HasSuffix(path, indexSuffix) {
 		return openShards(path)
 	}
-	return openFile(path)
+	f, err := openFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.addBase(path); err != nil {
+		return nil, errors.Join(fmt.Errorf("the shared base of %s: %w", path, err), f.Close())
+	}
+	return f, nil
 }
 
 func openFile(path string) (*File, error) {
@@ -132,10 +141,22 @@ func (f *File) Read(t Tensor) ([]float32, error) {
 // ReadInto is like [File.Read], but stores the elements in dst, whose length must be t.Elements(). It needs no memory in
 // proportion to the tensor's size, unless the tensor is stored with strides.
 func (f *File) ReadInto(dst []float32, t Tensor) error {
+	return readInto(dst, t, t.data.fill)
+}
+
+// ReadBits is like [File.ReadInto] for a tensor of the Type bfloat16 or float16, but stores the bits of its elements.
+func (f *File) ReadBits(dst []uint16, t Tensor) error {
+	if t.Type != dtype.BFloat16.Name && t.Type != dtype.Float16.Name {
+		panic("weights: ReadBits: the tensor is " + t.Type)
+	}
+	return readInto(dst, t, t.data.copyBits)
+}
+
+func readInto[T any](dst []T, t Tensor, fill func([]T, []byte) int) error {
 	if t.data.source == nil || len(dst) != t.Elements() {
 		panic("weights: the tensor does not come from a file, or dst has the wrong length")
 	}
-	if err := t.data.read(dst, t.Shape); err != nil {
+	if err := readData(t.data, dst, t.Shape, fill); err != nil {
 		return fmt.Errorf("tensor %s: %w", t.Name, err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -144,7 +145,8 @@ func (c *peftConfig) tokens(t Tensor, model []checkpoint.Tensor, ids []int) []ch
 	}
 	rows.Name, rows.Data, c.Tokens[t.module()] = peftPrefix+t.module()+tokensSuffix, slices.Clone(rows.Data), ids
 	for i := range rows.Data {
-		rows.Data[i] += table.Data[ids[i/width]*perToken+i%width*perFeature]
+		at := ids[i/width]*perToken + i%width*perFeature
+		rows.Data[i] += table.Values().Slice(at, at+1).As(floats.F32).Float32[0]
 	}
 	return []checkpoint.Tensor{rows}
 }

@@ -24,7 +24,7 @@ func denseModule() []Tensor {
 // addEmbeddingHead adds the module to an export.
 func (r *Run) addEmbeddingHead(all contents) {
 	kernel, _ := checkpoint.Find(r.Weights, OutputLayer+"/kernel")
-	all[path.Join(OutputLayer, weightsFile)] = stream(denseModule(), r.unscaled(r.Weights), "float32")
+	all[path.Join(OutputLayer, weightsFile)] = r.stream(denseModule(), func(Tensor) []checkpoint.Tensor { return r.Weights }, "float32")
 	all[path.Join(OutputLayer, labelsFile)] = jsonFile(r.labels())
 	all[path.Join(OutputLayer, ConfigFile)] = jsonFile(map[string]any{
 		"in_features": kernel.Shape[0], "out_features": kernel.Shape[1], "bias": true, "activation_function": identityModule,

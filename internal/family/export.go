@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,7 +35,7 @@ type Run struct {
 	Origin
 	Job           *job.Maths
 	Preprocessing *dataset.Preprocessing // never nil
-	Weights       []checkpoint.Tensor    // under dlnode's names, with LoRA adapters; shared with the checkpoint
+	Weights       []checkpoint.Tensor    // under dlnode's names, shared with the checkpoint; LoRA adapters and vectors are float32
 
 	// DType is that of the exported weights: float32, which is the default, bfloat16, float16, or [PublishedDType].
 	DType string
@@ -64,7 +63,13 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	if data == nil || data.Preprocess == nil {
 		return nil, errors.New("the run was trained on data without preprocessing, so it has neither a tokenizer nor an image processor to export")
 	}
-	return &Run{Origin: *o, Job: m, Preprocessing: data, Weights: snap.Model}, nil
+	r := &Run{Origin: *o, Job: m, Preprocessing: data, Weights: slices.Clone(snap.Model)}
+	for i, t := range r.Weights {
+		if strings.Contains(t.Name, "/lora_kernel_") || len(t.Shape) < 2 {
+			r.Weights[i] = t.Widened()
+		}
+	}
+	return r, nil
 }
 
 // contents holds the files of a directory by their relative paths.
@@ -117,7 +122,7 @@ func (r *Run) ExportWeights(file string) (notes []string, err error) {
 
 // encodeWeights returns the weights as a safetensors file in the published layout.
 func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes []string, err error) {
-	model, err := r.merged()
+	merged, err := r.merger()
 	if err != nil {
 		return file, nil, err
 	}
@@ -137,7 +142,7 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if r.Head == Embedding && originalNames { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
-	if file = stream(rows, r.unscaled(model), cmp.Or(r.DType, "float32")); r.DType == PublishedDType {
+	if file = r.stream(rows, merged, cmp.Or(r.DType, "float32")); r.DType == PublishedDType {
 		if file.DType = r.base.dtype; file.DType == "" {
 			err = fmt.Errorf("the dtype of %s is unknown without its directory (specify bfloat16, float16 or float32)", r.Name)
 		}
@@ -145,16 +150,17 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	return file, notes, err
 }
 
-// stream returns a file with the published tensors of some rows.
-func stream(rows []Tensor, model []checkpoint.Tensor, dtype string) safetensors.Stream {
+// stream returns a file with the published tensors of some rows, one of which is in memory at a time. model returns the weights from which
+// a row is taken.
+func (r *Run) stream(rows []Tensor, model func(Tensor) []checkpoint.Tensor, dtype string) safetensors.Stream {
 	file := safetensors.Stream{DType: dtype}
 	for _, t := range rows {
 		if t.Head { // the data determines its shape
-			trained, _ := checkpoint.Find(model, t.Ours[0])
+			trained, _ := checkpoint.Find(r.Weights, t.Ours[0])
 			t.Shape = reorder(trained.Shape, inverse(t.Axes))
 		}
 		file.Tensors = append(file.Tensors, safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: func() ([]float32, error) {
-			x, err := t.published(model)
+			x, err := t.published(r.unscaled(model(t)))
 			return x.Data, err
 		}})
 	}
@@ -164,36 +170,43 @@ func stream(rows []Tensor, model []checkpoint.Tensor, dtype string) safetensors.
 // unscaled returns a model with a copy of its output layer that predicts numeric targets in their original units.
 func (r *Run) unscaled(model []checkpoint.Tensor) []checkpoint.Tensor {
 	model = slices.Clone(model)
-	for i, x := range model {
-		if path.Dir(x.Name) == OutputLayer {
-			model[i].Data = slices.Clone(x.Data)
-		}
-	}
 	scaleOutputs(model, r.Preprocessing, func(c dataset.Column) (scale, offset float64) { return c.Scale, c.Center })
 	return model
 }
 
-// merged returns a copy of the weights in which the LoRA adapters are added to their kernels.
-func (r *Run) merged() ([]checkpoint.Tensor, error) {
+// merger returns a function that adds the LoRA adapters of a row to a copy of its tensors, and returns the model with these.
+func (r *Run) merger() (func(Tensor) []checkpoint.Tensor, error) {
 	spec, err := r.Job.Network()
 	if err != nil {
 		return nil, err
 	}
-	net, err := build(nn.Spec{Layers: spec.Layers, Lora: spec.Lora}, shortInput(r.Preprocessing))
+	net, err := build(nn.Spec{Layers: spec.Layers, Lora: spec.Lora, HoldFrozen: spec.Lora != nil}, shortInput(r.Preprocessing))
 	if err != nil {
 		return nil, err
 	}
-	params := make([]float32, net.NumParams())
-	model := tensorsOf(net, params)
-	for _, t := range model {
-		from, _ := checkpoint.Find(r.Weights, t.Name)
-		if !slices.Equal(from.Shape, t.Shape) {
+	for _, t := range slices.Concat(net.Tensors(), net.HeldTensors()) {
+		if from, _ := checkpoint.Find(r.Weights, t.Name); !slices.Equal(from.Shape, t.Shape) {
 			return nil, fmt.Errorf("the checkpoint has no tensor %s of shape %v", t.Name, t.Shape)
 		}
-		copy(t.Data, from.Data)
 	}
-	net.MergeAdapters(params)
-	return model, nil
+	if !net.HasAdapters() {
+		return func(Tensor) []checkpoint.Tensor { return r.Weights }, nil
+	}
+	params := make([]float32, net.NumParams())
+	for _, t := range tensorsOf(net, params) {
+		from, _ := checkpoint.Find(r.Weights, t.Name)
+		from.Values().CopyTo(t.Values())
+	}
+	return func(row Tensor) []checkpoint.Tensor {
+		model := slices.Clone(r.Weights)
+		for i, t := range model {
+			if slices.Contains(row.Ours, t.Name) {
+				model[i] = editable(t)
+				net.MergeAdapter(t.Name, params, model[i].Data)
+			}
+		}
+		return model
+	}, nil
 }
 
 // TokenizerOf returns the subword tokenizer of a preprocessing, or nil. p may be nil.

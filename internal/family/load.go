@@ -1,6 +1,7 @@
 package family
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -84,17 +87,37 @@ func describeOutputs(n int, labels []string) string {
 	return fmt.Sprintf("%d labels: %s", n, abbreviate(labels))
 }
 
-// Load reads the published weights from a file into the network's parameters.
-func (p *Plan) Load(weightsPath string, params []float32) error {
-	model := tensorsOf(p.net, params)
-	if err := withFile(weightsPath, func(f *weights.File) error { return read(f, p.table, model) }); err != nil {
-		return err
+// Load reads the tensors in Filled from the published file. Those in narrow keep its dtype if that has 16 bits, and the others are float32.
+func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpoint.Tensor, err error) {
+	err = withFile(weightsPath, func(f *weights.File) error {
+		types := map[string]floats.Type{}
+		for _, t := range p.table {
+			source, _ := f.Find(t.source()) // read reports a missing one
+			keeps := !slices.ContainsFunc(t.Ours, func(name string) bool { return !narrow[name] })
+			for _, name := range t.Ours {
+				if types[name] = floats.F32; keeps {
+					types[name] = cmp.Or(narrowTypes[source.Type], floats.F32)
+				}
+			}
+		}
+		for _, t := range p.net.Tensors() {
+			if p.Filled[t.Name] {
+				model = append(model, checkpoint.Tensor{Name: t.Name, Shape: t.Shape}.With(floats.Make(types[t.Name], t.Len)))
+			}
+		}
+		return read(f, p.table, model)
+	})
+	if err != nil {
+		return nil, err
 	}
 	if p.Filled[OutputLayer+"/kernel"] {
 		scaleOutputs(model, p.data, func(c dataset.Column) (scale, offset float64) { return 1 / c.Scale, -c.Center / c.Scale })
 	}
-	return nil
+	return model, nil
 }
+
+// narrowTypes are the dtypes with 16 bits.
+var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
 
 // outputLabels returns the names of the classes, labels or numeric targets of some data, or nil.
 func outputLabels(data *dataset.Preprocessing) []string {
@@ -108,13 +131,18 @@ func outputLabels(data *dataset.Preprocessing) []string {
 }
 
 // scaleOutputs changes the output layer so that each numeric output y becomes scale·y + offset. dlnode trains on standardized targets,
-// whereas a published model predicts the targets themselves.
+// whereas a published model predicts the targets themselves. It replaces the layer's tensors in model with copies.
 func scaleOutputs(model []checkpoint.Tensor, data *dataset.Preprocessing, by func(dataset.Column) (scale, offset float64)) {
-	kernel, _ := checkpoint.Find(model, OutputLayer+"/kernel")
-	bias, _ := checkpoint.Find(model, OutputLayer+"/bias")
-	if data == nil || len(data.Preprocess.TargetColumns()) != len(bias.Data) {
+	own := func(name string) checkpoint.Tensor {
+		i := slices.IndexFunc(model, func(t checkpoint.Tensor) bool { return t.Name == OutputLayer+"/"+name })
+		model[i] = editable(model[i])
+		return model[i]
+	}
+	bias, ok := checkpoint.Find(model, OutputLayer+"/bias")
+	if !ok || data == nil || len(data.Preprocess.TargetColumns()) != bias.Values().Len() {
 		return
 	}
+	kernel, bias := own("kernel"), own("bias")
 	for k, c := range data.Preprocess.TargetColumns() {
 		if c.Names != nil {
 			continue
@@ -125,4 +153,11 @@ func scaleOutputs(model []checkpoint.Tensor, data *dataset.Preprocessing, by fun
 			kernel.Data[i] = float32(float64(kernel.Data[i]) * scale)
 		}
 	}
+}
+
+// editable returns a copy of a tensor in float32.
+func editable(t checkpoint.Tensor) checkpoint.Tensor {
+	v := floats.Make(floats.F32, t.Values().Len())
+	t.Values().CopyTo(v)
+	return t.With(v)
 }

@@ -77,12 +77,12 @@ func shortInput(p *dataset.Preprocessing) []int {
 
 // read copies the tensors of a table from a file to those of a model.
 func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
-	var buffers [2][]float32
+	var b buffers
 	for _, t := range table {
 		if len(t.Ours) == 0 {
 			continue
 		}
-		if err := t.read(f, model, &buffers); err != nil {
+		if err := t.read(f, model, &b); err != nil {
 			return err
 		}
 	}

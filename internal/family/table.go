@@ -153,8 +153,8 @@ func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
 // source returns the tensor's name in the published file.
 func (t Tensor) source() string { return cmp.Or(t.From, t.Name) }
 
-// read copies the row's tensor from a file to the tensors of a model. It grows and uses two buffers.
-func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, buffers *[2][]float32) error {
+// read copies the row's tensor from a file to the tensors of a model. They are either all float32, or have the dtype of the file.
+func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, b *buffers) error {
 	source, ok := f.Find(t.source())
 	if !ok || !slices.Equal(source.Shape, t.Shape) {
 		return errors.New("the file has changed since its settings were read")
@@ -167,18 +167,36 @@ func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, buffers *[2][]f
 	if err != nil {
 		return err
 	}
-	if len(parts) == 1 && len(t.Axes) == 0 {
-		return f.ReadInto(parts[0].Data, source)
+	if parts[0].Half.Bits != nil {
+		return readParts(t, columns, func(i int) []uint16 { return parts[i].Half.Bits }, &b.narrow, func(x []uint16) error { return f.ReadBits(x, source) })
 	}
-	for i, b := range buffers {
-		buffers[i] = slices.Grow(b[:0], source.Elements())[:source.Elements()]
+	return readParts(t, columns, func(i int) []float32 { return parts[i].Data }, &b.wide, func(x []float32) error { return f.ReadInto(x, source) })
+}
+
+// buffers grow to the size of the largest tensor that is rearranged.
+type buffers struct {
+	wide   [2][]float32
+	narrow [2][]uint16
+}
+
+// readParts fills the parts of a row, given a function that reads its published tensor.
+func readParts[T float32 | uint16](t Tensor, columns int, part func(i int) []T, buffers *[2][]T, read func([]T) error) error {
+	count, size := len(t.Ours), ndarray.Size(t.Shape)
+	if count == 1 && len(t.Axes) == 0 {
+		return read(part(0))
 	}
-	if err := f.ReadInto(buffers[0], source); err != nil {
+	buffers[0] = slices.Grow(buffers[0][:0], size)[:size]
+	if err := read(buffers[0]); err != nil {
 		return err
 	}
+	if count == 1 && slices.Equal(t.Axes, linearAxes) {
+		transpose(part(0), buffers[0], t.Shape, t.Axes)
+		return nil
+	}
+	buffers[1] = slices.Grow(buffers[1][:0], size)
 	x := transpose(buffers[1], buffers[0], t.Shape, t.Axes)
 	for i := range len(x) / columns {
-		copy(parts[i%len(parts)].Data[i/len(parts)*columns:], x[i*columns:][:columns])
+		copy(part(i % count)[i/count*columns:], x[i*columns:][:columns])
 	}
 	return nil
 }
@@ -188,6 +206,9 @@ func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) 
 	parts, err := t.parts(model)
 	if err != nil || len(parts) == 0 {
 		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, ndarray.Size(t.Shape))}, err
+	}
+	for i, p := range parts {
+		parts[i] = p.Widened()
 	}
 	back := inverse(t.Axes)
 	if t.Head {
@@ -250,13 +271,17 @@ func inverse(axes []int) []int {
 }
 
 // transpose is numpy.transpose for a row-major array. It returns x if there are no axes. A matrix is written to buffer, if that is not nil.
-func transpose(buffer, x []float32, shape, axes []int) []float32 {
+func transpose[T float32 | uint16](buffer, x []T, shape, axes []int) []T {
 	switch {
 	case len(axes) == 0:
 		return x
 	case slices.Equal(axes, linearAxes):
 		out := slices.Grow(buffer[:0], len(x))[:len(x)]
-		kernel.Transpose(out, x, shape[1])
+		if wide, ok := any(x).([]float32); ok {
+			kernel.Transpose(any(out).([]float32), wide, shape[1])
+		} else {
+			ndarray.Transpose(out, x, shape[1])
+		}
 		return out
 	}
 	return ndarray.Permute(x, shape, axes...)

@@ -101,16 +101,16 @@ type Evaluation struct {
 	*Labeled
 	*step.Evaluation
 	Values []report.Value // the Scalars with their names
-	Params []float32      // of the model, in the order of Task.Model
+	Params []float32      // of Task.Model
 }
 
 // Evaluate computes the loss and the metrics of the model.
 func (r *Run) Evaluate(ctx context.Context, l *Labeled) (e *Evaluation, err error) {
-	e = &Evaluation{Labeled: l}
-	if e.Params, err = l.Task.LoadModel(r.Snapshot); err != nil {
+	e = &Evaluation{Labeled: new(*l)}
+	if e.Task, e.Params, err = l.Task.WithWeights(r.Snapshot); err != nil {
 		return nil, inference.Incompatible(err)
 	}
-	if e.Evaluation, err = l.Task.Evaluate(ctx, e.Params, l.Data); err != nil {
+	if e.Evaluation, err = e.Task.Evaluate(ctx, e.Params, l.Data); err != nil {
 		return nil, err
 	}
 	for i, name := range l.Task.Scalars() {

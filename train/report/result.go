@@ -46,7 +46,7 @@ type Result struct {
 
 // Snapshot returns the node's final training state, for [checkpoint.Store.Save] or infer.FromSnapshot. It must not be modified. It is
 // nil if the node had no state yet, and in a Result that was decoded from JSON.
-func (r Result) Snapshot() *checkpoint.Snapshot { return *bridge.Of(&r) }
+func (r Result) Snapshot() *checkpoint.Snapshot { return (*bridge.Of(&r)).Widened() }
 
 // hidden is embedded in the types that have an internal part for other packages of this module.
 //

@@ -16,6 +16,13 @@ func Bytes(n int) []byte {
 	return x
 }
 
+// Uint16s returns n zeros.
+func Uint16s(n int) []uint16 {
+	x := make([]uint16, n)
+	advise(unsafe.Pointer(unsafe.SliceData(x)), 2*uintptr(n))
+	return x
+}
+
 // Float32s returns n zeros.
 func Float32s(n int) []float32 {
 	x := make([]float32, n)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -54,7 +53,8 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
-	model, err := nn.Build(spec, input, labels)
+	build := func(spec nn.Spec) (*nn.Model, error) { return nn.Build(spec, input, labels) }
+	model, err := build(spec)
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
@@ -69,32 +69,19 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 		}
 		p.addOutput(o, info.Labels[i], decision)
 	}
-	if p.spec = spec; pre != nil && pre.Preprocess != nil {
-		p.text = pre.Preprocess.Windows
-	}
-	if p.params = sharedParams(model, snap.Model); p.params != nil {
-		return p, nil
-	}
-	p.params = make([]float32, model.NumParams())
-	if err := tensors.Copy(tensors.Of(model, "", p.params), snap.Model); err != nil {
+	if p.Model, p.params, err = tensors.Load(model, spec, build, snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v are incompatible with the model in the checkpoint: %w", input, err)
+	}
+	if pre != nil && pre.Preprocess != nil {
+		p.setLanguage(spec, pre.Preprocess.Windows)
 	}
 	return p, nil
 }
 
-// sharedParams returns the parameter vector of a model if the tensors are the parts of one, as those of a published model are. Otherwise
-// it returns nil.
-func sharedParams(m *nn.Model, all []checkpoint.Tensor) []float32 {
-	if len(all) == 0 || cap(all[0].Data) < m.NumParams() {
-		return nil
-	}
-	params := all[0].Data[:m.NumParams()]
-	if !slices.EqualFunc(all, m.Tensors(), func(a checkpoint.Tensor, t nn.Tensor) bool {
-		return a.Name == t.Name && slices.Equal(a.Shape, t.Shape) && len(a.Data) > 0 && &a.Data[0] == &params[t.Off]
-	}) {
-		return nil
-	}
-	return params
+// setLanguage keeps what Generate needs to build a decoder, which shares the tensors that the model holds.
+func (p *Predictor) setLanguage(spec nn.Spec, text *dataset.Windows) {
+	spec.HoldFrozen, spec.HeldBy = len(p.Model.HeldTensors()) > 0, p.Model
+	p.spec, p.text = spec, text
 }
 
 // OfTask returns the model of a task with the given parameters of all layers, which it shares.
@@ -105,9 +92,8 @@ func OfTask(t *task.Task, params []float32) *Predictor {
 		p.addOutput(o.Output, o.Label, t.Decision(i))
 	}
 	if pre := info.Preprocess; pre != nil && pre.Windows != nil {
-		p.spec, _ = t.Job.NetworkFor(info) // the task was built from it
-		held, _ := t.Model.Held()
-		p.text, p.spec.HoldFrozen, p.spec.HeldBy = pre.Windows, len(held) > 0, t.Model
+		spec, _ := t.Job.NetworkFor(info) // the task was built from it
+		p.setLanguage(spec, pre.Windows)
 	}
 	return p
 }

@@ -27,8 +27,9 @@ type Checkpoints struct {
 	Failed func() error
 }
 
-// Within returns those entries of a store that are at path or below it.
+// Within returns those entries of a store that are at path or below it. From then on, the store reads tensors in 16 bits where it can.
 func Within(store *checkpoint.Store, entries []checkpoint.Entry, path string) *Checkpoints {
+	store.Decoder.Narrow = true
 	entries = slices.DeleteFunc(entries, func(e checkpoint.Entry) bool {
 		return e.Path != path && !strings.HasPrefix(e.Path, strings.TrimSuffix(path, "/")+"/")
 	})
@@ -107,6 +108,7 @@ func standalone(path string) (*Checkpoints, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.Decoder.Narrow = true
 	snap, err := store.Load(path)
 	e := checkpoint.Entry{Path: path, Err: err}
 	if err == nil {

@@ -16,20 +16,26 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 	if err != nil {
 		panic(fmt.Sprintf("step: the state cannot be encoded: %v", err))
 	}
-	return &checkpoint.Snapshot{
+	snap := &checkpoint.Snapshot{
 		Trajectory: t.Trajectory, Transition: s.Transition, Step: s.Step, Epoch: len(s.History),
-		Meta: b, Job: t.canonical, Data: t.preprocessing, Model: t.ModelTensors(s.params), State: t.stateTensors(s),
-		Frozen: t.sharedTensors(s),
+		Meta: b, Job: t.canonical, Data: t.preprocessing, State: t.stateTensors(s),
+		Frozen: t.sharedTensors(s), SharedBase: t.Job.Checkpoint.SharedBase,
 	}
+	if !t.LacksWeights() {
+		snap.Model = t.ModelTensors(s.params)
+	}
+	return snap
 }
 
-// minSharedBytes is the size of frozen tensors from which checkpoints share them.
+// minSharedBytes is the size of frozen tensors from which checkpoints share them with the initial state.
 const minSharedBytes = 4 << 20
 
-// sharedTensors returns the frozen tensors that the checkpoint of s shares with the stored initial state. The final one shares none, so
-// that other programs can read it. Nor do those of older numerics versions, whose files stay as their release wrote them.
+// sharedTensors returns the frozen tensors that the checkpoint of s shares: all, if the job has a shared base. Otherwise it shares them
+// with the stored initial state. The final one then shares none, so that other programs can read it. Nor do those of older numerics
+// versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
-	if t.from == nil || s.Transition == 0 || s.Next == Done || numerics.Of(t.Job.Numerics) <= numerics.V3 {
+	always := t.Job.Checkpoint.SharedBase
+	if !always && (t.from == nil || s.Transition == 0 || s.Next == Done || numerics.Of(t.Job.Numerics) <= numerics.V3) {
 		return nil
 	}
 	names, size := map[string]bool{}, int64(0)
@@ -38,7 +44,7 @@ func (t *Task) sharedTensors(s *State) map[string]bool {
 			names[x.Name], size = true, size+4*int64(x.Len)
 		}
 	}
-	if size < minSharedBytes {
+	if !always && size < minSharedBytes {
 		return nil
 	}
 	return names
@@ -92,6 +98,15 @@ func Overwrite(t *Task, s *State, snap *checkpoint.Snapshot) error {
 func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
 	p := make([]float32, t.Model.NumParams())
 	return p, tensors.Copy(tensors.Of(t.Model, "", p), snap.Model)
+}
+
+// WithWeights returns a task for Evaluate and Predict, and its parameters, with the weights in a checkpoint. Unlike LoadModel, it shares
+// the frozen tensors that the checkpoint has in 16 bits.
+func (t *Task) WithWeights(snap *checkpoint.Snapshot) (*Task, []float32, error) {
+	whole, params, err := t.WithTensors(snap.Model)
+	loaded := *t
+	loaded.Task = *whole
+	return &loaded, params, err
 }
 
 // Digest returns the SHA-256 of the whole state, as in the manifest of its checkpoint.

@@ -5,13 +5,14 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
-// transfer fills tensors from those of a checkpoint: tensors.Copy, or tensors.Move if nothing else uses the checkpoint.
-type transfer func(dst, src []checkpoint.Tensor) error
+// transfer fills a task with the tensors of a checkpoint: SetTensors, or TakeTensors if nothing else uses the checkpoint.
+type transfer func(t *task.Task, params []float32, src []checkpoint.Tensor) error
 
-// initStart sets the initial state: random weights, or those of a fork. Pretrained weights stay zero until LoadWeights.
+// initStart sets the initial state: random weights, or those of a fork. Pretrained weights are missing until LoadWeights.
 func (t *Task) initStart(fill transfer) error {
 	s := NewState(t)
 	t.start = s
@@ -21,11 +22,11 @@ func (t *Task) initStart(fill transfer) error {
 		}
 		return nil
 	}
-	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
-	from.Model = t.ModelTensors(s.params)
-	if err := fill(from.Model, t.from.Model); err != nil {
+	if err := fill(&t.Task, s.params, t.from.Model); err != nil {
 		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
 	}
+	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
+	from.Model = t.ModelTensors(s.params)
 	err := tensors.CopyToZeros(t.slotTensors(s), from.State)
 	if err != nil { // a different optimizer starts from zero
 		s.slots, from.State = NewState(t).slots, nil

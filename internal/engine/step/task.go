@@ -8,7 +8,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -37,9 +36,9 @@ func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 }
 
 // Fork is like NewTask, but the run starts from the weights in a checkpoint of another run, and from its optimizer state if both use the
-// same optimizer. The tensor shapes must match.
+// same optimizer. The tensor shapes must match. The task shares the memory of frozen tensors with the checkpoint.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
-	return newTask(j, train, test, from, tensors.Copy)
+	return newTask(j, train, test, from, (*task.Task).SetTensors)
 }
 
 func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
@@ -82,12 +81,12 @@ func (t *Task) identify() {
 func (t *Task) WithNumerics(version int) (*Task, error) {
 	j := *t.Job
 	j.Resume(version)
-	return newTask(&j, t.AllData, t.Test, t.from, tensors.Copy)
+	return newTask(&j, t.AllData, t.Test, t.from, (*task.Task).SetTensors)
 }
 
 // WithStart returns the same task with the initial state of a forked run. start is the ForkStart of that run's task.
 func (t *Task) WithStart(start *checkpoint.Snapshot) (*Task, error) {
-	return newTask(t.Job, t.AllData, t.Test, start, tensors.Copy)
+	return newTask(t.Job, t.AllData, t.Test, start, (*task.Task).SetTensors)
 }
 
 // fingerprintData returns a digest of the training and validation data.

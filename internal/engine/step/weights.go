@@ -3,7 +3,7 @@ package step
 import (
 	"errors"
 
-	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/engine/task"
 )
 
 // A run with pretrained weights is like a fork: its initial state is part of the run fingerprint and is stored with its checkpoints. So
@@ -18,13 +18,13 @@ func (t *Task) LacksWeights() bool { return t.Job.Weights != nil && t.from == ni
 // LoadWeights returns a task that starts from the weights in a file, loaded as the job's weights section specifies. Layers without
 // weights in the file are randomly initialized. [Task.Notes] reports what was loaded.
 func (t *Task) LoadWeights(path string) (*Task, error) {
-	params, notes, err := t.ReadWeights(path)
+	all, notes, err := t.ReadWeights(path)
 	if err != nil {
 		return nil, err
 	}
 	start := Snapshot(t, t.initial())
-	start.Model = tensors.Of(t.Model, "", params)
-	loaded, err := newTask(t.Job, t.AllData, t.Test, start, tensors.Move)
+	start.Model = all
+	loaded, err := newTask(t.Job, t.AllData, t.Test, start, (*task.Task).TakeTensors)
 	if err != nil {
 		return nil, err
 	}

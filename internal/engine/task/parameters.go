@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 
@@ -28,11 +29,9 @@ func (t *Task) splitModel(spec nn.Spec) error {
 	if !omitsFrozenLayers(t.Job) {
 		return nil
 	}
-	info := t.Train.Info()
-	target := nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 	spec.HoldFrozen = t.holdsFrozen()
 	if t.Augmenter == nil && !dataset.Varies(t.Train) {
-		model, rest, err := nn.Split(spec, info.Input, target)
+		model, rest, err := nn.Split(spec, t.Train.Info().Input, t.target())
 		if err != nil {
 			return err
 		}
@@ -44,7 +43,7 @@ func (t *Task) splitModel(spec nn.Spec) error {
 	if !spec.HoldFrozen {
 		return nil
 	}
-	model, err := nn.Build(spec, info.Input, target)
+	model, err := t.build(spec)
 	if err == nil {
 		t.Trained = model
 	}
@@ -67,9 +66,41 @@ func (t *Task) InitParams(params []float32) {
 		drawParams(t.Model.InitParts(t.Job.Seed, params, nil))
 		return
 	}
-	whole := pages.Float32s(t.Model.NumParams())
-	drawParams(t.Model.InitParts(t.Job.Seed, whole, nil))
-	mustCopy(t.ModelTensors(params), tensors.Of(t.Model, "", whole))
+	must(t.TakeTensors(params, t.randomTensors(nil)))
+}
+
+// randomTensors returns the randomly initialized tensors of the model, each in memory of its own, except for those in skip.
+func (t *Task) randomTensors(skip map[string]bool) (all []checkpoint.Tensor) {
+	var parts []func()
+	for i, x := range t.Model.Tensors() {
+		if !skip[x.Name] {
+			data := pages.Float32s(x.Len)
+			all, parts = append(all, checkpoint.Tensor{Name: x.Name, Shape: x.Shape, Data: data}), append(parts, t.Model.InitTensor(t.Job.Seed, i, data)...)
+		}
+	}
+	drawParams(parts)
+	return all
+}
+
+// SetTensors fills a new task with the tensors of the whole model. params receives those of the trained part. The task shares the memory
+// of the tensors that it holds outside the state. SetTensors fails if a tensor is missing or has a different shape.
+func (t *Task) SetTensors(params []float32, src []checkpoint.Tensor) error {
+	return cmp.Or(tensors.Hold(t.Trained, src), tensors.Copy(t.vectorTensors(params), src))
+}
+
+// TakeTensors is like SetTensors, but leaves src undefined, so that no values are in memory twice.
+func (t *Task) TakeTensors(params []float32, src []checkpoint.Tensor) error {
+	return cmp.Or(tensors.Take(t.Trained, src), tensors.Move(t.vectorTensors(params), src))
+}
+
+// vectorTensors lists the tensors of the backbone and of params.
+func (t *Task) vectorTensors(params []float32) []checkpoint.Tensor {
+	return append(t.Backbone.Tensors(), tensors.Of(t.Trained, "", params)...)
+}
+
+// FrozenTensors lists the tensors that are outside the state, without copying.
+func (t *Task) FrozenTensors() []checkpoint.Tensor {
+	return append(t.Backbone.Tensors(), tensors.Held(t.Trained)...)
 }
 
 // drawParams runs the initializers of [nn.Model.InitParts] on all cores.
@@ -93,7 +124,7 @@ func (t *Task) WholeParams(params []float32) []float32 {
 		return params
 	}
 	whole := make([]float32, t.Model.NumParams())
-	mustCopy(tensors.Of(t.Model, "", whole), t.ModelTensors(params))
+	must(tensors.Copy(tensors.Of(t.Model, "", whole), t.ModelTensors(params)))
 	return whole
 }
 
@@ -107,19 +138,22 @@ func (t *Task) Runnable(params []float32) (*Task, []float32) {
 	return &whole, whole.WholeParams(params)
 }
 
+// WithTensors is like Runnable for the tensors of a checkpoint. See [tensors.Load].
+func (t *Task) WithTensors(src []checkpoint.Tensor) (_ *Task, params []float32, err error) {
+	whole := *t
+	whole.Model, params, err = tensors.Load(t.Model, t.spec, t.build, src)
+	return &whole, params, err
+}
+
 // ModelTensors lists all tensors of the model in order, without copying. params holds the parameters of the trained part.
 func (t *Task) ModelTensors(params []float32) []checkpoint.Tensor {
-	all := append(t.Backbone.Tensors(), tensors.Of(t.Trained, "", params)...)
-	held, values := t.Trained.Held()
+	all, held := t.vectorTensors(params), tensors.Held(t.Trained)
 	if len(held) == 0 {
 		return all
 	}
 	byName := make(map[string]checkpoint.Tensor, len(all)+len(held))
-	for _, x := range all {
+	for _, x := range append(all, held...) {
 		byName[x.Name] = x
-	}
-	for i, x := range held {
-		byName[x.Name] = checkpoint.Tensor{Name: x.Name, Shape: x.Shape, Data: values[i]}
 	}
 	all = all[:0]
 	for _, x := range t.Model.Tensors() {
@@ -128,18 +162,22 @@ func (t *Task) ModelTensors(params []float32) []checkpoint.Tensor {
 	return all
 }
 
-// mustCopy is tensors.Copy between parts of one model.
-func mustCopy(dst, src []checkpoint.Tensor) {
-	if err := tensors.Copy(dst, src); err != nil {
+// must panics if a copy between parts of one model has failed.
+func must(err error) {
+	if err != nil {
 		panic("task: " + err.Error())
 	}
 }
 
-// HeldBytes returns the size of the frozen tensors that the trained part holds outside the state.
+// HeldBytes returns the size of the frozen tensors that the trained part holds outside the state. Until the task has their values, it is a
+// lower bound, which assumes that pretrained weights have 16 bits.
 func (t *Task) HeldBytes() (n int64) {
-	held, _ := t.Trained.Held()
-	for _, x := range held {
-		n += 4 * int64(x.Len)
+	for i, x := range t.Trained.HeldTensors() {
+		size := 4
+		if v := t.Trained.HeldValues(i); v.Half.Bits != nil || v.Len() == 0 && t.Job.Weights != nil {
+			size = 2
+		}
+		n += int64(size) * int64(x.Len)
 	}
 	return n
 }

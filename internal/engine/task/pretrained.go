@@ -9,14 +9,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // OpenData opens the dataset of a job, downloading it if necessary. For the loss categorical_crossentropy it converts class ids to
@@ -113,7 +112,7 @@ func inputKind(m *family.Model) string {
 }
 
 // readPretrained is ReadWeights for a job that starts from a published model.
-func (t *Task) readPretrained(path string) (params []float32, notes []dataset.Note, err error) {
+func (t *Task) readPretrained(path string) (_ []checkpoint.Tensor, notes []dataset.Note, err error) {
 	origin, err := family.OriginOf(&t.Job.Maths)
 	if err != nil {
 		return nil, nil, err
@@ -126,7 +125,10 @@ func (t *Task) readPretrained(path string) (params []float32, notes []dataset.No
 	if err != nil {
 		return nil, nil, err
 	}
-	params = pages.Float32s(t.Model.NumParams())
-	drawParams(t.Model.InitParts(t.Job.Seed, params, func(x nn.Tensor) bool { return plan.Filled[x.Name] }))
-	return params, plan.Notes, plan.Load(path, params)
+	narrow := map[string]bool{}
+	for _, x := range t.Trained.HeldTensors() {
+		narrow[x.Name] = true
+	}
+	loaded, err := plan.Load(path, narrow)
+	return append(loaded, t.randomTensors(plan.Filled)...), plan.Notes, err
 }

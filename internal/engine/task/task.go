@@ -36,6 +36,7 @@ type Task struct {
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained
 
+	spec      nn.Spec       // of Model
 	threshold float64       // of the metrics, as in nn.Decision
 	decisions []nn.Decision // by output
 }
@@ -118,7 +119,7 @@ func (t *Task) buildModel() error {
 	if err := t.fitObjectives(&spec); err != nil {
 		return err
 	}
-	model, err := nn.Build(spec, info.Input, nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence})
+	model, err := t.build(spec)
 	if layer := (*nn.LayerError)(nil); errors.As(err, &layer) {
 		return j.Blame("model"+layer.Path(), err)
 	}
@@ -156,7 +157,7 @@ func (t *Task) buildModel() error {
 	if err := optim.CheckExcluded(o, OptimizerWindows(model)); err != nil {
 		return j.Blame("optimizer."+o.Kind()+".exclude_from_weight_decay", err)
 	}
-	t.Model = model
+	t.Model, t.spec = model, spec
 	t.Plan = shard.Plan{N: t.Train.Len(), Global: min(j.Batch.Global, t.Train.Len()), Micro: j.Batch.Microbatch, Seed: j.Seed}
 	t.Plan.Micro = min(t.Plan.Micro, t.Plan.Global)
 	if t.Validation != nil {
@@ -170,6 +171,16 @@ func (t *Task) buildModel() error {
 	}
 	t.Optimizer = optim.OfVersion(numerics.Of(j.Numerics), o, OptimizerWindows(t.Trained), j.ClipNorm).ForRun(t.TotalSteps(), t.StepsPerEpoch())
 	return nil
+}
+
+// build returns a model for the samples of the task.
+func (t *Task) build(spec nn.Spec) (*nn.Model, error) {
+	return nn.Build(spec, t.Train.Info().Input, t.target())
+}
+
+func (t *Task) target() nn.Target {
+	info := t.Train.Info()
+	return nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}
 }
 
 // checkVocabulary returns an error if the vocabulary has token ids beyond the embedding. Training would otherwise fail at the first such

@@ -9,10 +9,12 @@ import (
 	"os"
 	"strings"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/exchange/weights/fit"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -45,12 +47,12 @@ func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
 // weightRules returns the job's weights section, or the defaults.
 func (t *Task) weightRules() *job.Weights { return cmp.Or(t.Job.Weights, &job.Weights{}) }
 
-// ReadWeights loads the parameters of the whole model from a weights file, as the job's weights section specifies. Layers without weights
+// ReadWeights loads the tensors of the whole model from a weights file, as the job's weights section specifies. Layers without weights
 // in the file are randomly initialized. The notes report what was loaded.
-func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note, err error) {
+func (t *Task) ReadWeights(path string) (all []checkpoint.Tensor, notes []dataset.Note, err error) {
 	if t.Job.Pretrained != nil {
-		params, notes, err = t.readPretrained(path)
-		return params, notes, t.Job.Blame("pretrained", err)
+		all, notes, err = t.readPretrained(path)
+		return all, notes, t.Job.Blame("pretrained", err)
 	}
 	if err := checkDigest(path, t.weightRules().SHA256); err != nil {
 		return nil, nil, t.Job.Blame("weights.sha256", err)
@@ -62,7 +64,7 @@ func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note,
 		}
 		return nil, nil, t.Job.Blame("weights.from", err)
 	}
-	params = pages.Float32s(t.Model.NumParams())
+	params := pages.Float32s(t.Model.NumParams())
 	filled := plan.Filled()
 	drawParams(t.Model.InitParts(t.Job.Seed, params, func(x nn.Tensor) bool { return filled[x.Name] }))
 	if err := errors.Join(plan.Load(f, params), f.Close()); err != nil {
@@ -71,7 +73,7 @@ func (t *Task) ReadWeights(path string) (params []float32, notes []dataset.Note,
 	for _, line := range plan.Lines() {
 		notes = append(notes, dataset.Note{Text: "weights: " + line})
 	}
-	return params, notes, nil
+	return tensors.Of(t.Model, "", params), notes, nil
 }
 
 // checkDigest returns an error unless want is empty or the SHA-256 of the file.

@@ -3,12 +3,12 @@ package tensors
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"unsafe"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -22,36 +22,39 @@ func Of(m *nn.Model, prefix string, flat []float32) (all []checkpoint.Tensor) {
 
 // Copy fills dst from the tensors of the same names in src. It fails if one is missing or has a different shape.
 func Copy(dst, src []checkpoint.Tensor) error {
-	return eachPair(dst, src, func(d, s []float32) { copy(d, s) })
+	return eachPair(dst, src, func(i int, s floats.Values) { s.CopyTo(dst[i].Values()) })
 }
 
 // CopyToZeros is Copy for a dst that is all zeros. It skips the tensors that are zero in src, too, so that they use no memory.
 func CopyToZeros(dst, src []checkpoint.Tensor) error {
-	return eachPair(dst, src, func(d, s []float32) {
-		if slices.ContainsFunc(s, func(x float32) bool { return math.Float32bits(x) != 0 }) {
-			copy(d, s)
+	return eachPair(dst, src, func(i int, s floats.Values) {
+		if !s.IsZero() {
+			s.CopyTo(dst[i].Values())
 		}
 	})
 }
 
 // Move is Copy, but releases the memory of src as it proceeds, so that the values are never in memory twice. It leaves src undefined.
 func Move(dst, src []checkpoint.Tensor) error {
-	const pieceLen = 1 << 20
-	return eachPair(dst, src, func(d, s []float32) {
-		for piece := range slices.Chunk(s, pieceLen) {
-			d = d[copy(d, piece):]
-			pages.Release(piece)
-		}
-	})
+	return eachPair(dst, src, func(i int, s floats.Values) { move(dst[i].Values(), s) })
 }
 
-// eachPair calls do with the values of each tensor of dst and those of the same name in src.
-func eachPair(dst, src []checkpoint.Tensor, do func(dst, src []float32)) error {
+func move(dst, src floats.Values) {
+	const pieceLen = 1 << 20
+	for at := 0; at < src.Len(); at += pieceLen {
+		piece := src.Slice(at, at+pieceLen)
+		piece.CopyTo(dst.Slice(at, at+pieceLen))
+		pages.Release(piece.Float32)
+	}
+}
+
+// eachPair calls do with the index of each tensor of dst, and the values of the same name in src.
+func eachPair(dst, src []checkpoint.Tensor, do func(int, floats.Values)) error {
 	byName := make(map[string]checkpoint.Tensor, len(src))
 	for _, s := range src {
 		byName[s.Name] = s
 	}
-	for _, d := range dst {
+	for i, d := range dst {
 		s, ok := byName[d.Name]
 		if !ok {
 			return fmt.Errorf("the checkpoint has no tensor %s, which the model needs", d.Name)
@@ -59,7 +62,7 @@ func eachPair(dst, src []checkpoint.Tensor, do func(dst, src []float32)) error {
 		if !slices.Equal(s.Shape, d.Shape) {
 			return fmt.Errorf("tensor %s has shape %v in the checkpoint and %v in the model", d.Name, s.Shape, d.Shape)
 		}
-		do(d.Data, s.Data)
+		do(i, s.Values())
 	}
 	return nil
 }

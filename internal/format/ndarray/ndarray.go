@@ -46,3 +46,23 @@ func Permute[T any](x []T, shape []int, axes ...int) []T {
 	}
 	return Contiguous(x, to, strides)
 }
+
+// Transpose writes the transpose of the matrix x to dst, in tiles that fit into the CPU cache.
+func Transpose[T any](dst, x []T, columns int) {
+	const tile = 32
+	rows := len(x) / max(columns, 1)
+	var block [tile * tile]T
+	for i0 := 0; i0 < rows; i0 += tile {
+		for j0 := 0; j0 < columns; j0 += tile {
+			height, width := min(tile, rows-i0), min(tile, columns-j0)
+			for i := range height {
+				for j, v := range x[(i0+i)*columns+j0:][:width] {
+					block[j*tile+i] = v
+				}
+			}
+			for j := range width {
+				copy(dst[(j0+j)*rows+i0:], block[j*tile:][:height])
+			}
+		}
+	}
+}

@@ -11,9 +11,11 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 const (
@@ -21,7 +23,13 @@ const (
 	MaxHeader = 16 << 20
 	// MetadataKey is the only header entry that is not a tensor.
 	MetadataKey = "__metadata__"
+	// BaseKey is the entry of the metadata that has the relative path of a file with the model's other tensors.
+	BaseKey = "dlnode.base"
 )
+
+// BasePath matches the values of BaseKey, which lead from a checkpoint to a directory in its store. The group is the name of that
+// directory, which has the SHA-256 of the file.
+var BasePath = regexp.MustCompile(`^\.\./\.\./(base-[0-9a-f]{64})/frozen\.safetensors$`)
 
 var dtypes = map[string]dtype.Type{
 	"F16": dtype.Float16, "BF16": dtype.BFloat16, "F32": dtype.Float32, "F64": dtype.Float64, "BOOL": dtype.Bool,
@@ -33,6 +41,7 @@ var dtypes = map[string]dtype.Type{
 // Entry describes a tensor.
 type Entry struct {
 	Name   string
+	DType  floats.Type // as the header names it
 	Type   dtype.Type
 	Shape  []int
 	Offset int64 // of its data from the start of the file, in bytes
@@ -141,7 +150,7 @@ func (e *Entry) decode(dec *json.Decoder, strict bool) error {
 	if err := dec.Decode(&fields); err != nil {
 		return err
 	}
-	e.Type, e.Shape = dtypes[fields.DType], fields.Shape
+	e.DType, e.Type, e.Shape = floats.Type(fields.DType), dtypes[fields.DType], fields.Shape
 	switch {
 	case strict && fields.DType != "F32":
 		return fmt.Errorf("dtype is %q, only F32 is supported", fields.DType)

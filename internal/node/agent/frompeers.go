@@ -62,7 +62,7 @@ func (a *agent) openPeerData(ctx context.Context) error {
 		a.setState("starting", "the "+from.wanted()+" to be copied")
 		opening, opened := context.WithCancel(ctx)
 		a.calls.Go(func() { a.followJob(opening) })
-		others := &watchedStart{Source: a.peers, agent: a}
+		others := &peerSource{Source: a.peers, agent: a}
 		a.task, err = from.Open(ctx, others)
 		if err == nil && a.task.LacksWeights() {
 			a.task, err = withPeersStart(ctx, a.task, others)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -27,7 +28,8 @@ type Invitation struct {
 	Label  string // of the cluster
 	Nodes  int    // as in cluster.Config
 
-	EverySteps, EveryMinutes, Keep, Replicas, MinNodes int // as in job.Running
+	EverySteps, EveryMinutes, Keep, Replicas, MinNodes int  // as in job.Running
+	SharedBase                                         bool // likewise
 }
 
 // AskToJoin requests the Invitation of the node whose gRPC server is at addr.
@@ -64,7 +66,7 @@ func (s *server) firstInvitation() Invitation {
 	return Invitation{
 		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label, Nodes: a.expectedNodes(),
 		EverySteps: j.Checkpoint.EverySteps, EveryMinutes: j.Checkpoint.EveryMinutes,
-		Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
+		SharedBase: j.Checkpoint.SharedBase, Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
 	}
 }
 
@@ -74,6 +76,8 @@ type Joined struct {
 	// Met is called with the gossip addresses of the other live nodes when they change, so that the next process of this node can find
 	// them. It is optional.
 	Met func(addrs []string)
+	// Cache keeps the pretrained weights for later runs. It is optional.
+	Cache swarm.Cache
 }
 
 // joined returns nil unless the node was started from an Invitation.

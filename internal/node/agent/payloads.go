@@ -14,10 +14,13 @@ import (
 
 // onPart serves the payloads of package pull.
 func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
+	p, name := pull.Of(r.Name)
+	if state := s.copying.Load(); state != nil && p == pull.Start {
+		return state.Answer(name, r.Offset)
+	}
 	if err := s.running(); err != nil {
 		return nil, err
 	}
-	p, name := pull.Of(r.Name)
 	if s.exited.Load() && p != pull.History && p != pull.Checkpoints { // nodes that end together still copy these from each other
 		if s.stopped.Load() != nil {
 			return nil, errRunStopped
@@ -35,7 +38,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 		}
 		return nil, nil
 	case pull.Start:
-		return s.startPart(r.Offset, r.Length)
+		return s.start().Answer(name, r.Offset)
 	case pull.Features:
 		return a.task.Backbone.Export(r.Offset, r.Length), nil
 	case pull.History:

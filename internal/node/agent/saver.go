@@ -34,7 +34,13 @@ type saver struct {
 func newSaver(a *agent) (*saver, error) {
 	fsys, disk := checkpoint.Watch(cmp.Or(a.cfg.fs, checkpoint.OS()))
 	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
-	return &saver{store: store, disk: disk, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, err
+	if err != nil {
+		return nil, err
+	}
+	if !a.task.LacksWeights() {
+		store.Decoder.Known = a.task.FrozenTensors()
+	}
+	return &saver{store: store, disk: disk, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, nil
 }
 
 // restore downloads newer checkpoints of the run, or of a run that it continues, from Config.Mirror.

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -27,7 +28,9 @@ type server struct {
 	status atomic.Pointer[report.Status] // nil before there is anything to report
 	exited atomic.Bool                   // the Host has exited, or the node gave up looking for data
 	data   sharedData
-	start  func() [][]byte // see agent.marshalStart
+
+	start   func() *swarm.State         // see agent.cutStart
+	copying atomic.Pointer[swarm.State] // the initial state, while this node copies it
 
 	stopped  atomic.Pointer[StopReply] // nil until this node has completed the stop of its run
 	relaying sync.Mutex                // see completeStatus
@@ -49,7 +52,7 @@ var errStarting = errors.New("starting")
 func newServer(a *agent) *server {
 	open := func() (*dataset.Share, error) { return a.task.Share(a.ctx) }
 	s := &server{agent: a, data: sharedData{open: open, busy: make(chan struct{}, 1)}, invited: make(chan struct{})}
-	s.start, s.invitation = sync.OnceValue(a.marshalStart), sync.OnceValue(s.firstInvitation)
+	s.start, s.invitation = sync.OnceValue(a.cutStart), sync.OnceValue(s.firstInvitation)
 	return s
 }
 

@@ -156,7 +156,7 @@ func (a *agent) awaitNone(ctx context.Context, condition func(view.Fact) bool) {
 
 // copyCheckpoint saves the newest checkpoint of the node at addr.
 func (a *agent) copyCheckpoint(ctx context.Context, addr string) error {
-	snap, _, err := pull.Newest(ctx, a.client, addr, a.task.Trajectory, a.cfg.Checkpoints)
+	snap, _, err := pull.Newest(ctx, a.client, addr, a.task.Trajectory, a.saver.store)
 	if err != nil {
 		return err
 	}

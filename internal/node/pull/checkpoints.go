@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, and its files.
-var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?)?$`)
+// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, its files, and a shared base.
+var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?|base-[0-9a-f]{64}/frozen\.safetensors)?$`)
 
 // Answer serves [Checkpoints] from dir. A directory name ends in a slash, and the answer lists its entries, one per line. A request for
 // zero bytes of a file returns its size.
@@ -62,12 +62,15 @@ func read(name string, offset int64, length int) ([]byte, error) {
 }
 
 // Newest returns the latest valid state of a run that the node at addr has on disk, and the corrupt checkpoints that it skipped. The error
-// wraps checkpoint.ErrNone if there is none. Frozen tensors are read from the checkpoint directory own, which may be "", if that has them.
-func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte, own string) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
-	n := &node{ctx: ctx, client: client, addr: addr, own: own, start: checkpoint.Name(fingerprint, 0)}
+// wraps checkpoint.ErrNone if there is none. Frozen tensors are read from the store own, which may be nil, if that has them.
+func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [32]byte, own *checkpoint.Store) (*checkpoint.Snapshot, []checkpoint.Skipped, error) {
+	n := &node{ctx: ctx, client: client, addr: addr, start: checkpoint.Name(fingerprint, 0)}
 	store, err := checkpoint.Open(n, ".")
 	if err != nil {
 		return nil, nil, err
+	}
+	if store.Decoder.Narrow = true; own != nil {
+		n.own, store.Decoder = own.Dir(), own.Decoder
 	}
 	snap, skipped, err := store.Latest(fingerprint)
 	if n.failed != nil { // the store would mistake a broken connection for corruption, and return an older state
@@ -82,7 +85,7 @@ type node struct {
 	ctx           context.Context
 	client        *rpc.Client
 	addr          string
-	own, start    string // a local store or "", and the checkpoint that is read from there if it exists
+	own, start    string // a local store or "", and the checkpoint that, like a shared base, is read from there if it exists
 	failed        error  // the first error other than a missing file
 }
 
@@ -105,7 +108,7 @@ func (n *node) ReadDir(path string) ([]string, error) {
 
 // Open implements checkpoint.FS.
 func (n *node) Open(path string) (io.ReadCloser, int64, error) {
-	if n.own != "" && filepath.ToSlash(filepath.Dir(path)) == n.start {
+	if dir := filepath.ToSlash(filepath.Dir(path)); n.own != "" && (dir == n.start || strings.HasPrefix(dir, "base-")) {
 		if r, size, err := checkpoint.OS().Open(filepath.Join(n.own, path)); err == nil {
 			return r, size, nil
 		}

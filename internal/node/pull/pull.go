@@ -28,8 +28,8 @@ var (
 	Callback = Payload{"callback/", 1 << 16, 5 * time.Second}
 	// Copied is empty. It exists once a node that has joined by invitation has copied all data.
 	Copied = Payload{"data-copied", 1, 3 * time.Second}
-	// Start is the initial state of a fork, as a checkpoint blob.
-	Start = Payload{"fork-start", 0, 30 * time.Second}
+	// Start holds the initial state of a fork: see swarm.State.Answer. Offsets count pieces.
+	Start = Payload{"start/", 256 << 20, 30 * time.Second}
 	// Features are the cached features of a frozen backbone. Offsets count samples.
 	Features = Payload{"features", 0, 3 * time.Second}
 	// History holds the payloads of agent.Past, each of which defines what its offsets count.

@@ -59,7 +59,7 @@ func TestTheNewestValidCheckpointIsCopied(t *testing.T) {
 		}
 		return nil
 	})
-	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, ""); !errors.Is(err, checkpoint.ErrNone) {
+	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, nil); !errors.Is(err, checkpoint.ErrNone) {
 		t.Errorf("without a checkpoint: %v", err)
 	}
 	var newest checkpoint.Saved
@@ -68,19 +68,19 @@ func TestTheNewestValidCheckpointIsCopied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, _, err := Newest(t.Context(), c, addr, [32]byte{7}, "")
+	got, _, err := Newest(t.Context(), c, addr, [32]byte{7}, nil)
 	if err != nil || checkpoint.Digest(got) != newest.Digest {
 		t.Fatalf("got %v, error %v", got, err)
 	}
 	broken = errors.New("out of order")
-	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, ""); err == nil || !strings.Contains(err.Error(), "out of order") {
+	if _, _, err := Newest(t.Context(), c, addr, [32]byte{7}, nil); err == nil || !strings.Contains(err.Error(), "out of order") {
 		t.Errorf("a node that can't read its disk: %v", err)
 	}
 	broken = nil
 	if err := os.Truncate(filepath.Join(newest.Path, "model.safetensors"), 99); err != nil {
 		t.Fatal(err)
 	}
-	got, skipped, err := Newest(t.Context(), c, addr, [32]byte{7}, "")
+	got, skipped, err := Newest(t.Context(), c, addr, [32]byte{7}, nil)
 	if err != nil || got.Transition != 3 || len(skipped) != 1 {
 		t.Errorf("with a corrupt checkpoint: got %v, skipped %v, error %v", got, skipped, err)
 	}
@@ -101,7 +101,7 @@ func TestOnlyCheckpointsAreServed(t *testing.T) {
 // Nodes of different releases train together, so the names must not change.
 func TestRequestsNameTheirPayloads(t *testing.T) {
 	for name, want := range map[string]Payload{
-		"invitation": Invitation, "data-copied": Copied, "fork-start": Start, "features": Features, "past/losses": History,
+		"invitation": Invitation, "data-copied": Copied, "start/index": Start, "features": Features, "past/losses": History,
 		"checkpoints/": Checkpoints, "pack/index.json": Data, "features.npy": Data,
 	} {
 		if got, rest := Of(name); got != want || got.Join(rest).Name != name {

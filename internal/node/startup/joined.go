@@ -34,7 +34,7 @@ func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
 	j := job.Default()
 	j.Maths, j.MinNodes = *maths, max(inv.MinNodes, 1)
 	j.Checkpoint.EverySteps, j.Checkpoint.Keep, j.Checkpoint.Replicas = max(inv.EverySteps, 0), max(inv.Keep, 0), max(inv.Replicas, 1)
-	j.Checkpoint.EveryMinutes = max(inv.EveryMinutes, 0)
+	j.Checkpoint.EveryMinutes, j.Checkpoint.SharedBase = max(inv.EveryMinutes, 0), inv.SharedBase
 	return j, nil
 }
 
@@ -49,6 +49,7 @@ func (n *node) setJoinedTask() error {
 		n.Log.Warn("cannot read the initial state of the run; copying it again", "dir", n.Checkpoints)
 	}
 	spec, kept := n.Job.Data.(dataset.Spec), n.Loader.Env.KeepDir
+	n.Joined.Cache.Limit = n.Loader.Env.KeepBytes
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Joined: n.Joined, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
 		Forget: func() error { return dataset.ForgetPeers(kept) },

@@ -77,6 +77,7 @@ func ForkStart(store *checkpoint.Store, run [32]byte) (*checkpoint.Snapshot, err
 	if err != nil || !slices.Contains(versions, 0) {
 		return nil, err
 	}
+	store.Decoder.Narrow = true
 	snap, err := store.LoadVersion(run, 0)
 	if err != nil {
 		return nil, StateError{fmt.Errorf("the initial state of the fork: %w (remove it, and repeat the command with --fork)", err)}

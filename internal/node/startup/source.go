@@ -54,7 +54,7 @@ func sourceOf(j *job.Job, from *checkpoint.Snapshot) (_ *source, err error) {
 // of a checkpoint has them in the same directory.
 func describeFile(path string) (job, preprocessing []byte, err error) {
 	dir, name := filepath.Split(path)
-	if job, err = os.ReadFile(dir + "job.json"); err == nil && name == modelFile {
+	if job, err = os.ReadFile(dir + "job.json"); err == nil && (name == modelFile || name == trainedFile) {
 		if preprocessing, err = os.ReadFile(dir + "data.json"); !errors.Is(err, fs.ErrNotExist) {
 			return job, preprocessing, err
 		}

@@ -60,6 +60,9 @@ func WeightsFile(path string) (string, error) {
 		if e.Err != nil {
 			continue
 		}
+		if _, base, _ := found.Store.Stored(e); base.Path != "" { // reading the weights reports an error
+			return filepath.Join(e.Path, trainedFile), nil
+		}
 		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
 			return "", fmt.Errorf("the checkpoint %s shares its frozen tensors with the start of its run; use a complete copy, "+
 				"which this command makes in the current directory:\n  dlnode checkpoint tar '%[1]s' | tar x", e.Path)

@@ -1,0 +1,141 @@
+package checkpoint
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/floats"
+	format "github.com/dlnode/dlnode/internal/format/safetensors"
+)
+
+// assembled reads the modelFile of a checkpoint that shares its frozen tensors. Both of its sources are sorted by name, so it reads each
+// once, from start to end.
+//
+//	version 0, or a base   │ frozen │ initial, if any │ frozen │
+//	trainedFile                     │ trained         │        │ trained │
+type assembled struct {
+	io.Reader
+	size   int64
+	files  [2]*tensorFile  // with the frozen tensors, and with the trained ones
+	base   string          // name of the shared base; "" for version 0
+	frozen map[string]bool // the tensors that trainedFile lacks
+}
+
+// assemble opens the modelFile of the checkpoint in dir. The error wraps fs.ErrNotExist only if that has no trainedFile.
+func (s *Store) assemble(dir string) (*assembled, error) {
+	trained, size, err := s.fs.Open(join(dir, trainedFile))
+	if err != nil {
+		return nil, err
+	}
+	a := &assembled{files: [2]*tensorFile{{ReadCloser: io.NopCloser(nil)}, {ReadCloser: trained, size: size}}, frozen: map[string]bool{}}
+	if err := a.open(s.fs, dir); err != nil {
+		_ = a.Close() // read-only
+		return nil, fmt.Errorf("combining %s with the frozen tensors: %v", trainedFile, err)
+	}
+	return a, nil
+}
+
+func (a *assembled) open(fsys FS, dir string) error {
+	frozen, trained := a.files[0], a.files[1]
+	if err := trained.readHeader(); err != nil {
+		return err
+	}
+	metadata, err := format.ReadMetadata(bytes.NewReader(trained.header.Bytes()), trained.size)
+	if err != nil {
+		return err
+	}
+	from := join(join(parentOf(dir), versionName(0)), modelFile)
+	if base, ok := metadata[format.BaseKey]; ok {
+		match := format.BasePath.FindStringSubmatch(base)
+		if match == nil {
+			return fmt.Errorf("invalid base %q", base)
+		}
+		a.base = match[1]
+		from = join(join(parentOf(parentOf(dir)), a.base), baseFile)
+	}
+	r, size, err := fsys.Open(from)
+	if err != nil {
+		return fmt.Errorf("%w (to copy a single checkpoint, use 'dlnode checkpoint tar')", err)
+	}
+	frozen.ReadCloser, frozen.size = r, size
+	if err := frozen.readHeader(); err != nil {
+		return fmt.Errorf("%s: %w", from, err)
+	}
+	a.merge(slices.Concat(frozen.tensors, trained.tensors))
+	return nil
+}
+
+// merge sets the content: the tensors by name, and the later one of two with the same name.
+func (a *assembled) merge(all []*storedTensor) {
+	slices.SortStableFunc(all, func(x, y *storedTensor) int { return strings.Compare(x.Name, y.Name) })
+	var entries []format.Entry
+	readers := []io.Reader{nil}
+	for i, t := range all {
+		if t.skip = i+1 < len(all) && all[i+1].Name == t.Name; !t.skip {
+			entries = append(entries, format.Entry{Name: t.Name, Shape: t.Shape, DType: floats.F32})
+			a.frozen[t.Name] = t.from == a.files[0]
+		}
+		readers = append(readers, t)
+	}
+	prefix, size := format.Prefix(entries, nil)
+	readers[0] = bytes.NewReader(prefix)
+	a.Reader, a.size = io.MultiReader(readers...), size
+}
+
+func (a *assembled) Close() error { return errors.Join(a.files[0].Close(), a.files[1].Close()) }
+
+// tensorFile is an open safetensors file.
+type tensorFile struct {
+	io.ReadCloser
+	size    int64
+	header  bytes.Buffer // the bytes before the data
+	tensors []*storedTensor
+}
+
+func (f *tensorFile) readHeader() error {
+	entries, err := format.ReadHeader(io.TeeReader(f, &f.header), f.size, false)
+	for _, e := range entries {
+		if e.DType.Size() == 0 {
+			return fmt.Errorf("tensor %q has the dtype %s", e.Name, e.DType)
+		}
+		f.tensors = append(f.tensors, &storedTensor{Entry: e, from: f})
+	}
+	return err
+}
+
+// storedTensor reads the next tensor of a file as float32. Its Size counts the bytes that are left in the file.
+type storedTensor struct {
+	format.Entry
+	from *tensorFile
+	skip bool // it is passed over, and reads as empty
+
+	stored, wide floats.Values // the current chunk
+	unread       []byte        // of wide
+}
+
+func (t *storedTensor) Read(b []byte) (int, error) {
+	if len(t.unread) == 0 {
+		n := int(min(t.Size/int64(t.DType.Size()), floats.ChunkLen))
+		if t.skip || n == 0 {
+			t.stored, t.wide, t.unread = floats.Values{}, floats.Values{}, nil
+			_, err := io.CopyN(io.Discard, t.from, t.Size)
+			return 0, cmp.Or(err, io.EOF)
+		}
+		if t.wide.Len() != n {
+			t.stored, t.wide = floats.Make(t.DType, n), floats.Make(floats.F32, n)
+		}
+		if err := t.stored.Read(t.from); err != nil {
+			return 0, fmt.Errorf("tensor %q: %w", t.Name, err)
+		}
+		t.stored.CopyTo(t.wide)
+		t.unread, t.Size = t.wide.Bytes(), t.Size-int64(n*t.DType.Size())
+	}
+	n := copy(b, t.unread)
+	t.unread = t.unread[n:]
+	return n, nil
+}

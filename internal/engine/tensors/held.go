@@ -1,0 +1,82 @@
+package tensors
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Frozen tensors are never modified, so a process needs each only once: its models, its snapshots and the checkpoints that it reads all
+// share the same memory, which has 16 bits per value if that is exact.
+
+// Held lists the frozen tensors that a model holds outside its parameter vector, without copying.
+func Held(m *nn.Model) []checkpoint.Tensor {
+	all := heldShapes(m)
+	for i, t := range all {
+		all[i] = t.With(floats.Values(m.HeldValues(i)))
+	}
+	return all
+}
+
+func heldShapes(m *nn.Model) (all []checkpoint.Tensor) {
+	for _, t := range m.HeldTensors() {
+		all = append(all, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
+	}
+	return all
+}
+
+// Hold makes a model hold the tensors of the same names in src, whose memory it shares. It fails as Copy does.
+func Hold(m *nn.Model, src []checkpoint.Tensor) error {
+	return eachPair(heldShapes(m), src, func(i int, v floats.Values) { m.Hold(i, nn.HeldValues(v)) })
+}
+
+// Take is like Hold for tensors that may be parts of a larger vector. It moves those in float32 to memory of their own, in 16 bits if that
+// is exact, and leaves src undefined.
+func Take(m *nn.Model, src []checkpoint.Tensor) error {
+	return eachPair(heldShapes(m), src, func(i int, v floats.Values) {
+		if from := v; v.Type() == floats.F32 {
+			v = floats.Make(floats.Narrowest(v), v.Len())
+			move(v, from)
+		}
+		m.Hold(i, nn.HeldValues(v))
+	})
+}
+
+// Load returns a model with the tensors of src, and its parameters. m is the model that build returns for spec. If src has frozen tensors
+// in 16 bits, the result is another model, which holds all frozen tensors.
+func Load(m *nn.Model, spec nn.Spec, build func(nn.Spec) (*nn.Model, error), src []checkpoint.Tensor) (_ *nn.Model, params []float32, err error) {
+	narrow := func(t nn.Tensor) bool {
+		x, _ := checkpoint.Find(src, t.Name)
+		return t.Use == nn.Frozen && x.Half.Bits != nil
+	}
+	if spec.HoldFrozen = slices.ContainsFunc(m.Tensors(), narrow); spec.HoldFrozen {
+		if m, err = build(spec); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := Hold(m, src); err != nil {
+		return nil, nil, err
+	}
+	if params = vectorOf(m, src); params != nil {
+		return m, params, nil
+	}
+	params = make([]float32, m.NumParams())
+	return m, params, Copy(Of(m, "", params), src)
+}
+
+// vectorOf returns the parameter vector of a model if the tensors are the parts of one, as those of a published model are. Otherwise
+// it returns nil.
+func vectorOf(m *nn.Model, all []checkpoint.Tensor) []float32 {
+	if len(all) == 0 || cap(all[0].Data) < m.NumParams() {
+		return nil
+	}
+	params := all[0].Data[:m.NumParams()]
+	if !slices.EqualFunc(all, m.Tensors(), func(a checkpoint.Tensor, t nn.Tensor) bool {
+		return a.Name == t.Name && slices.Equal(a.Shape, t.Shape) && len(a.Data) > 0 && &a.Data[0] == &params[t.Off]
+	}) {
+		return nil
+	}
+	return params
+}
