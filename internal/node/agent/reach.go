@@ -88,8 +88,11 @@ func (r *reachCheck) delays(ctx context.Context, a *agent, found *view.Fact) boo
 	return true
 }
 
-// diagnoseNetwork reports what keeps a running node and the members from calling each other.
+// diagnoseNetwork reports what keeps a waiting node and the members from calling each other, unless they have done so before.
 func (a *agent) diagnoseNetwork() {
+	if a.trained || a.host.Node().Views().Admitted() {
+		return
+	}
 	a.calls.Go(func() {
 		if obstacle := a.findObstacle(a.ctx, nil); obstacle != "" {
 			a.queue.post(func() { a.reportObstacle(obstacle) })

@@ -138,10 +138,10 @@ func (a *agent) Record(e report.Event) { a.report.record(e) }
 func (a *agent) Report(e report.Event) {
 	a.report.event(e)
 	switch e.EventKind() {
-	case report.EventCopied:
+	case report.EventCopied, report.EventRollback:
 		a.freeMemory()
-	case report.EventRollback:
-		a.freeMemory()
+	case report.EventWaiting:
+		a.diagnoseNetwork()
 	case report.EventStandbySync:
 		a.catchUpOnStandby(e.Time)
 	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft:

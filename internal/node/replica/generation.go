@@ -56,7 +56,6 @@ type generation struct {
 	closing  bool // the group is being closed; no attempt begins
 	cause    view.Cause
 	leaving  []view.Node // members that announced their exit
-	resting  []view.Node // members that went on standby; known when the next view starts
 	ended    time.Time   // when the end was known
 	lastStep uint64      // the step at the end, before a rollback
 }

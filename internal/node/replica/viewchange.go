@@ -23,19 +23,28 @@ func (n *Node) reportView(now time.Time) {
 		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
+	var c memberChange
 	for _, m := range old.view.Members {
-		if n.views.Leaves(m.Node()) { // it may have abandoned a step, or been asked to leave since the view ended
-			old.leaving = append(old.leaving, m.Node())
-		}
-		if g.view.Rank(m.Node()) < 0 && n.views.StandsBy(m.Node()) {
-			old.resting = append(old.resting, m.Node())
+		switch {
+		case g.view.Rank(m.Node()) >= 0:
+		case n.views.StandsBy(m.Node()):
+			c.resting = append(c.resting, m.Node())
+		case n.views.Leaves(m.Node()), slices.Contains(old.leaving, m.Node()): // it may have abandoned a step, or been asked to leave since
+			c.left = append(c.left, m.Node())
+		default:
+			c.lost = append(c.lost, m.Node())
 		}
 	}
-	if old.resting != nil {
-		g.meter.before, g.meter.rested = old.meter.all.price(), old.resting
+	for _, m := range g.view.Members {
+		if old.view.Rank(m.Node()) < 0 {
+			c.joined = append(c.joined, m.Node())
+		}
 	}
-	n.changes.count(old, g.view)
-	kind, about, what := old.changeTo(g.view)
+	if c.resting != nil {
+		g.meter.before, g.meter.rested = old.meter.all.price(), c.resting
+	}
+	n.changes = memberChanges{n.changes.lost + uint64(len(c.lost)), n.changes.left + uint64(len(c.left)), n.changes.joined + uint64(len(c.joined))}
+	kind, about, what := old.changeTo(g.view, c)
 	took := now.Sub(old.ended)
 	n.report(now, kind, about, fmt.Sprintf("%s; %s %s with step %d after %d ms", what, nodes, goOn, n.state.Step, took.Milliseconds()), took)
 }
@@ -43,28 +52,11 @@ func (n *Node) reportView(now time.Time) {
 // memberChanges counts nodes that were lost, left or joined, from one view of this node to the next.
 type memberChanges struct{ lost, left, joined uint64 }
 
-func (c *memberChanges) count(old *generation, next *view.View) {
-	for _, m := range old.view.Members {
-		switch {
-		case next.Rank(m.Node()) >= 0, slices.Contains(old.resting, m.Node()):
-		case slices.Contains(old.leaving, m.Node()):
-			c.left++
-		default:
-			c.lost++
-		}
-	}
-	for _, m := range next.Members {
-		if old.view.Rank(m.Node()) < 0 {
-			c.joined++
-		}
-	}
-}
+// memberChange is the difference between two views.
+type memberChange struct{ lost, left, resting, joined []view.Node }
 
 // changeTo returns the kind, the affected nodes and the text of the event for the change from this view to the next.
-func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, what string) {
-	gone := func(m view.Member) bool { return next.Rank(m.Node()) < 0 }
-	left := func(m view.Member) bool { return gone(m) && slices.Contains(g.leaving, m.Node()) }
-	rests := func(m view.Member) bool { return slices.Contains(g.resting, m.Node()) }
+func (g *generation) changeTo(next *view.View, change memberChange) (kind report.EventKind, about, what string) {
 	if g.faults != nil {
 		var names []string
 		for _, f := range g.faults {
@@ -73,16 +65,16 @@ func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, wh
 		about = strings.Join(names, ", ")
 		return report.EventLost, about, fmt.Sprintf("%s expelled at step %d", about, g.lastStep)
 	}
-	if about, named := namesOf(g.view, func(m view.Member) bool { return gone(m) && !left(m) && !rests(m) }); about != "" {
+	if about, named := namesOf(g.view, change.lost); about != "" {
 		return report.EventLost, about, fmt.Sprintf("%s lost at step %d: %s", named, g.lastStep, cmp.Or(g.cause.Reason, "no answer"))
 	}
-	if about, named := namesOf(g.view, left); about != "" {
+	if about, named := namesOf(g.view, change.left); about != "" {
 		return report.EventLeft, about, fmt.Sprintf("%s left at step %d", named, g.lastStep)
 	}
-	if about, named := namesOf(g.view, rests); about != "" {
+	if about, named := namesOf(g.view, change.resting); about != "" {
 		return report.EventView, about, fmt.Sprintf("%s on standby since step %d", named, g.lastStep)
 	}
-	if about, named := namesOf(next, func(m view.Member) bool { return g.view.Rank(m.Node()) < 0 }); about != "" {
+	if about, named := namesOf(next, change.joined); about != "" {
 		return report.EventJoined, about, fmt.Sprintf("%s joined at step %d", named, g.lastStep)
 	}
 	switch c := g.cause; {
@@ -94,15 +86,12 @@ func (g *generation) changeTo(next *view.View) (kind report.EventKind, about, wh
 	return report.EventView, "", fmt.Sprintf("generation %d starts at step %d", next.Generation, g.lastStep)
 }
 
-// namesOf lists the members that match. named also marks the coordinator, for display.
-func namesOf(v *view.View, match func(view.Member) bool) (names, named string) {
+// namesOf lists some members of v. named also marks the coordinator, for display.
+func namesOf(v *view.View, nodes []view.Node) (names, named string) {
 	var ids, marked []string
-	for _, m := range v.Members {
-		if !match(m) {
-			continue
-		}
+	for _, m := range nodes {
 		ids, marked = append(ids, m.ID), append(marked, m.ID)
-		if m.Node() == v.Proposer && v.World() > 1 {
+		if m == v.Proposer && v.World() > 1 {
 			marked[len(marked)-1] += " (coordinator)"
 		}
 	}
