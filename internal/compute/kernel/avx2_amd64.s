@@ -30769,7 +30769,7 @@ row:
 	MOVQ BX, R10
 
 loop:
-	CMPQ      R10, $0x00000020
+	CMPQ      R10, $0x00000010
 	JL        underloop
 	VPMOVZXWD (R9), Y0
 	VPSLLD    $0x10, Y0, Y0
@@ -30777,15 +30777,9 @@ loop:
 	VPMOVZXWD 16(R9), Y0
 	VPSLLD    $0x10, Y0, Y0
 	VMOVUPS   Y0, 32(R8)
-	VPMOVZXWD 32(R9), Y0
-	VPSLLD    $0x10, Y0, Y0
-	VMOVUPS   Y0, 64(R8)
-	VPMOVZXWD 48(R9), Y0
-	VPSLLD    $0x10, Y0, Y0
-	VMOVUPS   Y0, 96(R8)
-	ADDQ      $0x00000080, R8
-	ADDQ      $0x00000040, R9
-	SUBQ      $0x00000020, R10
+	ADDQ      $0x00000040, R8
+	ADDQ      $0x00000020, R9
+	SUBQ      $0x00000010, R10
 	JMP       loop
 
 underloop:
@@ -30814,19 +30808,15 @@ row:
 	MOVQ BX, R10
 
 loop:
-	CMPQ      R10, $0x00000020
+	CMPQ      R10, $0x00000010
 	JL        underloop
 	VCVTPH2PS (R9), Y0
 	VMOVUPS   Y0, (R8)
 	VCVTPH2PS 16(R9), Y0
 	VMOVUPS   Y0, 32(R8)
-	VCVTPH2PS 32(R9), Y0
-	VMOVUPS   Y0, 64(R8)
-	VCVTPH2PS 48(R9), Y0
-	VMOVUPS   Y0, 96(R8)
-	ADDQ      $0x00000080, R8
-	ADDQ      $0x00000040, R9
-	SUBQ      $0x00000020, R10
+	ADDQ      $0x00000040, R8
+	ADDQ      $0x00000020, R9
+	SUBQ      $0x00000010, R10
 	JMP       loop
 
 underloop:

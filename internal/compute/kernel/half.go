@@ -39,7 +39,7 @@ func (h Half) widenRows(dst []float32, dstStride, at, stride, rows, n int) {
 }
 
 // widenUnit divides the n of the kernels that widen.
-const widenUnit = 32
+const widenUnit = 16
 
 var (
 	widenBFloat16Kernel = define[func(dst *float32, src *uint16, rows, n, dstStride, srcStride int)]("widenBFloat16", nil)

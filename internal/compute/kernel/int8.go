@@ -28,10 +28,10 @@ const (
 	stripRows  = 24 // lanes in a strip of a
 )
 
-// The sizes of the parts of a product. A strip of a and one of b stay in the L1 cache, and all packed columns of b in L2.
+// The sizes of the parts of a product. A strip of b stays in the L1 cache, and a strip of a and all packed columns of b in L2.
 const (
-	int8Deep    = 9 * Int8Block
-	int8Columns = 256
+	int8Deep    = 16 * Int8Block
+	int8Columns = 128
 	int8Rows    = 86 * stripRows
 )
 
@@ -134,30 +134,5 @@ func (p *int8Part) tile(s *Scratch, i, j, rows, cols int) {
 	p.code.run(t)
 	for r := range rows {
 		copy(c[r*p.Stride:][:cols], edge[r*maxCols:])
-	}
-}
-
-// lookahead prefetches a part of a factor row by row.
-type lookahead struct {
-	bytes                []byte // from the next row on
-	rows, length, stride int    // in bytes
-}
-
-func (f *Factor) lookahead(p patch) lookahead {
-	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
-	switch at := f.at(p.i0, p.j0); {
-	case rows == 0 || cols == 0:
-		return lookahead{}
-	case f.Half.Bits != nil:
-		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride}
-	default:
-		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride}
-	}
-}
-
-func (l *lookahead) step() {
-	if l.rows > 0 {
-		PrefetchNow(l.bytes[:l.length])
-		l.rows, l.bytes = l.rows-1, l.bytes[min(l.stride, len(l.bytes)):]
 	}
 }

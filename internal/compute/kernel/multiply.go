@@ -1,9 +1,6 @@
 package kernel
 
-import (
-	"fmt"
-	"unsafe"
-)
+import "fmt"
 
 // Values is a vector in one of two forms: Float32, unless Half has elements.
 type Values struct {
@@ -100,7 +97,6 @@ func (s *Scratch) halfProduct(p Product) {
 			s.halfRow(&p, at)
 			return
 		}
-		const width = 64
 		v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
 		tall, deep := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, widenUnit)
 		w.crs, w.runs = p.Stride, 1
@@ -117,8 +113,11 @@ func (s *Scratch) halfProduct(p Product) {
 					end = epilogue{p.Bias, p.ReLU}
 				}
 				s.chooseA(v, a, i, q, high, at.j1-at.j0)
-				for j := at.j0; j < at.j1; j += width {
-					j1 := min(j+width, at.j1)
+				for j, width := at.j0, 0; j < at.j1; j += width {
+					if width = min(2*maxCols, at.j1-j); p.B.Transposed { // otherwise, narrow parts would touch each page too often
+						width = v.width(s.height, width)
+					}
+					j1 := j + width
 					next := patch{q, q + w.k, j1, j1 + width}
 					if j1 == at.j1 {
 						next = patch{q + w.k, q + 2*w.k, at.j0, at.j0 + width}
@@ -137,37 +136,25 @@ func (s *Scratch) halfProduct(p Product) {
 func (s *Scratch) halfRow(p *Product, at patch) {
 	deep, width := p.B.stored(8, 768)
 	a, c := p.A.matrix(), p.C[at.i0*p.Stride:]
-	part := func(q, j int) {
-		k, n := min(deep, p.K-q), min(width, at.j1-j)
-		r := rowProduct{n, k, matrix{a.from(at.i0, q), a.rs, a.cs}, s.widened(&p.B, patch{q, q + k, j, j + n}), c[j : j+n], p.Accumulate || q > 0, epilogue{}}
+	down, across := (p.K+deep-1)/deep, (at.j1-at.j0+width-1)/width
+	part := func(i int) patch {
+		q, j := i/across*deep, at.j0+i%across*width
+		if p.B.Transposed {
+			q, j = i%down*deep, at.j0+i/down*width
+		}
+		return patch{q, min(q+deep, p.K), j, min(j+width, at.j1)}
+	}
+	for i := range down * across {
+		b := part(i)
+		r := rowProduct{b.j1 - b.j0, b.i1 - b.i0, matrix{a.from(at.i0, b.i0), a.rs, a.cs}, s.widened(&p.B, b), c[b.j0:b.j1], p.Accumulate || b.i0 > 0, epilogue{}}
 		if p.B.Transposed {
 			r.transposed(s)
-		} else {
-			r.alongRows(s)
+			continue
 		}
-	}
-	down, across := (p.K+deep-1)/deep, (at.j1-at.j0+width-1)/width
-	for i := range down * across {
-		if p.B.Transposed {
-			part(i%down*deep, at.j0+i/down*width)
-		} else {
-			part(i/across*deep, at.j0+i%across*width)
+		for next := p.B.lookahead(part(min(i+1, down*across-1))); next.rows > 0; {
+			next.step()
 		}
+		r.alongRows(s)
 	}
 	epilogue{p.Bias, p.ReLU}.columns(at.j0, at.j1).apply(c[at.j0:at.j1], at.j1-at.j0)
-}
-
-// ofHalf returns the list for a part of a factor with 16-bit values, which may lie beyond its end.
-func (w *prefetchLists) ofHalf(v *variant, f *Factor, p patch) *uintptr {
-	if !v.packs {
-		return nil
-	}
-	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
-	at, step := uintptr(unsafe.Pointer(&f.Half.Bits[0]))+2*uintptr(f.at(p.i0, p.j0)), 2*v.cols
-	list := w.column[:]
-	for i := range rows {
-		list = progression(list, (cols+step-1)/step, at+2*uintptr(i*f.Stride), 2*uintptr(step))
-	}
-	list[0] = 0
-	return &w.column[0]
 }

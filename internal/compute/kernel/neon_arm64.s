@@ -48231,7 +48231,7 @@ row:
 	MOVD R3, R8
 
 loop:
-	CMP $32, R8
+	CMP $16, R8
 	BLT underloop
 	FMOVQ 0(R7), F0
 	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
@@ -48245,21 +48245,9 @@ loop:
 	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
 	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
 	FSTPQ (F1, F0), 32(R6)
-	FMOVQ 32(R7), F0
-	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
-	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
-	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
-	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
-	FSTPQ (F1, F0), 64(R6)
-	FMOVQ 48(R7), F0
-	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
-	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
-	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
-	WORD $0x4f305400 // shl v0.4s, v0.4s, #16
-	FSTPQ (F1, F0), 96(R6)
-	ADD $128, R6, R6
-	ADD $64, R7, R7
-	SUB $32, R8, R8
+	ADD $64, R6, R6
+	ADD $32, R7, R7
+	SUB $16, R8, R8
 	JMP loop
 
 underloop:
@@ -48285,7 +48273,7 @@ row:
 	MOVD R3, R8
 
 loop:
-	CMP $32, R8
+	CMP $16, R8
 	BLT underloop
 	FMOVQ 0(R7), F0
 	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
@@ -48295,17 +48283,9 @@ loop:
 	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
 	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
 	FSTPQ (F1, F0), 32(R6)
-	FMOVQ 32(R7), F0
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FSTPQ (F1, F0), 64(R6)
-	FMOVQ 48(R7), F0
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FSTPQ (F1, F0), 96(R6)
-	ADD $128, R6, R6
-	ADD $64, R7, R7
-	SUB $32, R8, R8
+	ADD $64, R6, R6
+	ADD $32, R7, R7
+	SUB $16, R8, R8
 	JMP loop
 
 underloop:

@@ -94,6 +94,49 @@ func PrefetchNow(b []byte) {
 	}
 }
 
+// ofHalf returns the list for a part of a factor with 16-bit values, which may lie beyond its end.
+func (w *prefetchLists) ofHalf(v *variant, f *Factor, p patch) *uintptr {
+	if !v.packs {
+		return nil
+	}
+	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
+	at, step := uintptr(unsafe.Pointer(&f.Half.Bits[0]))+2*uintptr(f.at(p.i0, p.j0)), 2*v.cols
+	if !f.Transposed {
+		at += lineBytes - 2 // as in nextColumn
+	}
+	list := w.column[:]
+	for i := range rows {
+		list = progression(list, (cols+step-1)/step, at+2*uintptr(i*f.Stride), 2*uintptr(step))
+	}
+	list[0] = 0
+	return &w.column[0]
+}
+
+// lookahead prefetches a part of a factor row by row.
+type lookahead struct {
+	bytes                []byte // from the next row on
+	rows, length, stride int    // in bytes
+}
+
+func (f *Factor) lookahead(p patch) lookahead {
+	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
+	switch at := f.at(p.i0, p.j0); {
+	case rows == 0 || cols == 0:
+		return lookahead{}
+	case f.Half.Bits != nil:
+		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride}
+	default:
+		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride}
+	}
+}
+
+func (l *lookahead) step() {
+	if l.rows > 0 {
+		PrefetchNow(l.bytes[:l.length])
+		l.rows, l.bytes = l.rows-1, l.bytes[min(l.stride, len(l.bytes)):]
+	}
+}
+
 func bytesOf[T uint16 | float32](x []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0])))
 }

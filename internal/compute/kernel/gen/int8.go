@@ -8,7 +8,7 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-// widen writes the conversion of rows of 16-bit numbers, 32 at a time.
+// widen writes the conversion of rows of 16-bit numbers, 16 at a time.
 func widen(name string, convert func(from Mem, to VecVirtual)) {
 	avx2.function(name)
 	dst, src, rows := integer(Param("dst")), integer(Param("src")), integer(Param("rows"))
@@ -19,8 +19,8 @@ func widen(name string, convert func(from Mem, to VecVirtual)) {
 	MOVQ(dst, to.ptr)
 	MOVQ(src, from.ptr)
 	MOVQ(n, left)
-	repeat("loop", left, 32, []stream{to, from}, func([]*mask) {
-		for i := 0; i < 32; i += 8 {
+	repeat("loop", left, 16, []stream{to, from}, func([]*mask) {
+		for i := 0; i < 16; i += 8 {
 			v := YMM()
 			convert(from.at(i), v)
 			VMOVUPS(v, to.at(i))
