@@ -21,8 +21,8 @@ func newVersionCommand(m *Main) *cobra.Command {
 			"this CPU. New runs use this numerics version; runs that have started keep theirs. Kernels differ\n" +
 			"in speed, not in their results.",
 		RunE: func(*cobra.Command, []string) error {
-			m.stdout.printf("dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\n",
-				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, kernels())
+			m.stdout.printf("dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\nint8 products: %s\n",
+				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, kernels(), kernel.Int8Name())
 			return nil
 		},
 	}
