@@ -40,8 +40,8 @@ var mutants = []mutant{
 		`if g.open {`,
 	}}},
 	{"unverified-copy", "internal/node/replica/learner.go", []edit{{
-		`} else if n.digest() != n.gen.start.Digest {`,
-		`} else if n.state.Transition != n.gen.start.Transition {`,
+		`if v.Digest != n.gen.start.Digest {`,
+		`if n.state.Transition != n.gen.start.Transition {`,
 	}}},
 	{"early-stopping-forgotten", "internal/engine/step/snapshot.go", []edit{{
 		`	s.setMeta(m)`,

@@ -25,6 +25,8 @@ func TestPartsOfAStepAddUpToIt(t *testing.T) {
 	}
 }
 
+func noNode(view.Node) bool { return false }
+
 func TestMembersThatComeAndGoAreCounted(t *testing.T) {
 	member := func(id string, incarnation uint64) view.Member {
 		return view.Member{ID: id, Incarnation: incarnation}
@@ -33,9 +35,8 @@ func TestMembersThatComeAndGoAreCounted(t *testing.T) {
 		view:    &view.View{Members: []view.Member{member("a", 1), member("b", 1), member("c", 1), member("d", 1)}},
 		leaving: []view.Node{member("b", 1).Node()},
 	}
-	var c memberChanges
-	c.count(old, &view.View{Members: []view.Member{member("a", 1), member("c", 2), member("e", 1)}}) // c was started again
-	if want := (memberChanges{lost: 2, left: 1, joined: 2}); c != want {
+	c := old.membersTo(&view.View{Members: []view.Member{member("a", 1), member("c", 2), member("e", 1)}}, noNode, noNode) // c was started again
+	if want := [3]int{2, 1, 2}; [3]int{len(c.lost), len(c.left), len(c.joined)} != want {
 		t.Errorf("got %+v, want %+v", c, want)
 	}
 }
@@ -44,7 +45,8 @@ func TestMembersThatComeAndGoAreCounted(t *testing.T) {
 func TestAnEventNamesNodesWithoutTheirRole(t *testing.T) {
 	members := []view.Member{{ID: "a", Incarnation: 1}, {ID: "b", Incarnation: 1}, {ID: "c", Incarnation: 1}}
 	old := &generation{view: &view.View{Members: members, Proposer: members[0].Node()}, lastStep: 7}
-	kind, about, text := old.changeTo(&view.View{Members: members[2:]})
+	next := &view.View{Members: members[2:]}
+	kind, about, text := old.changeTo(next, old.membersTo(next, noNode, noNode))
 	if kind != "lost" || about != "a, b" || text != "a (coordinator), b lost at step 7: no answer" {
 		t.Errorf("got %s of %q: %s", kind, about, text)
 	}

@@ -23,23 +23,7 @@ func (n *Node) reportView(now time.Time) {
 		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
-	var c memberChange
-	for _, m := range old.view.Members {
-		switch {
-		case g.view.Rank(m.Node()) >= 0:
-		case n.views.StandsBy(m.Node()):
-			c.resting = append(c.resting, m.Node())
-		case n.views.Leaves(m.Node()), slices.Contains(old.leaving, m.Node()): // it may have abandoned a step, or been asked to leave since
-			c.left = append(c.left, m.Node())
-		default:
-			c.lost = append(c.lost, m.Node())
-		}
-	}
-	for _, m := range g.view.Members {
-		if old.view.Rank(m.Node()) < 0 {
-			c.joined = append(c.joined, m.Node())
-		}
-	}
+	c := old.membersTo(g.view, n.views.StandsBy, n.views.Leaves)
 	if c.resting != nil {
 		g.meter.before, g.meter.rested = old.meter.all.price(), c.resting
 	}
@@ -54,6 +38,27 @@ type memberChanges struct{ lost, left, joined uint64 }
 
 // memberChange is the difference between two views.
 type memberChange struct{ lost, left, resting, joined []view.Node }
+
+// membersTo returns the difference between this view and the next.
+func (g *generation) membersTo(next *view.View, standsBy, leaves func(view.Node) bool) (c memberChange) {
+	for _, m := range g.view.Members {
+		switch {
+		case next.Rank(m.Node()) >= 0:
+		case standsBy(m.Node()):
+			c.resting = append(c.resting, m.Node())
+		case leaves(m.Node()), slices.Contains(g.leaving, m.Node()): // it may have abandoned a step, or been asked to leave since
+			c.left = append(c.left, m.Node())
+		default:
+			c.lost = append(c.lost, m.Node())
+		}
+	}
+	for _, m := range next.Members {
+		if g.view.Rank(m.Node()) < 0 {
+			c.joined = append(c.joined, m.Node())
+		}
+	}
+	return c
+}
 
 // changeTo returns the kind, the affected nodes and the text of the event for the change from this view to the next.
 func (g *generation) changeTo(next *view.View, change memberChange) (kind report.EventKind, about, what string) {
