@@ -39,7 +39,7 @@ type Tensor struct {
 	Shape []int     // dimensions, outermost first; empty for a scalar
 	Data  []float32 // row-major; its length is the product of Shape
 
-	// Half replaces Data in a tensor that is stored in 16 bits. Other programs get such a tensor only if they set [Decoder.Narrow].
+	// Half replaces Data in a tensor that is stored in 16 bits. Callers get such a tensor only if they set [Decoder.Narrow].
 	Half kernel.Half
 }
 

@@ -31,7 +31,7 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 const minSharedBytes = 4 << 20
 
 // sharedTensors returns the frozen tensors that the checkpoint of s shares: all, if the job has a shared base. Otherwise it shares them
-// with the stored initial state. The final one then shares none, so that other programs can read it. Nor do those of older numerics
+// with the stored initial state. The final one then shares none, so that other frameworks can read it. Nor do those of older numerics
 // versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
 	always := t.Job.Checkpoint.SharedBase
