@@ -164,7 +164,9 @@ func cancelled() context.Context {
 func withOtherStart(t *testing.T, task *step.Task) *step.Task {
 	from := task.Start()
 	from.Params()[0]++
-	return must(task.WithStart(step.Snapshot(task, from)))(t)
+	start := step.Snapshot(task, from)
+	start.Model = task.ModelTensors(from.Params()) // a task that waits for its weights stores none
+	return must(task.WithStart(start))(t)
 }
 
 // Machines without the checkpoint of a fork get its starting state from the others. The first of two that have not started is by
