@@ -71,11 +71,14 @@ func newJoinCommand(m *Main) *cobra.Command {
 	fl.Lookup("bind").DefValue, fl.Lookup("bind").Usage = "", "`host:port` for gossip (default port 7946 on all interfaces, or a free port if that is in use)"
 	fl.Lookup("name").DefValue, fl.Lookup("name").Usage = "", "`name` of this node, unique in the cluster and stable across restarts (default HOST@IP)"
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
-	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, such as 100GiB (default 16GiB)"
+	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, and of the models that --stay keeps, such as 100GiB (default 16GiB each)"
 	fl.StringVar(&j.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
 	fl.BoolVar(&j.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS, and switch to it as soon as it starts")
 	return c
 }
+
+// baseCacheDir is the part of --dir in which a node with --stay keeps pretrained weights for later runs.
+const baseCacheDir = ".base"
 
 const (
 	askInterval = time.Second      // between two requests for an invitation
@@ -233,6 +236,9 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 			j.log.Warn("cannot record the addresses of the other nodes", "error", err)
 		}
 	}}
+	if j.stay {
+		n.joined.Cache.Dir = filepath.Join(j.runs, baseCacheDir)
+	}
 	if run.resumed { // the others may have finished and exited
 		n.expectFor = expectFor
 	}

@@ -21,6 +21,8 @@ type method struct {
 	perEpoch     int     // steps; 0 means one pass
 	validation   float64 // the fraction that is held out
 	stopsEarly   bool    // if there is a validation set
+	frozen       bool    // most of the published weights are not trained
+	int8         bool    // bench/pretrained/precision.py shows a gain without a loss
 	use          string  // the command that uses the result, with a verb for the run directory
 }
 
@@ -42,7 +44,7 @@ func Validates(d Data) bool {
 // those of a frozen backbone are computed only once. Other encoders must learn to summarize a text, and are small enough to be trained
 // as a whole.
 func methodFor(d Data, m *family.Model) method {
-	how := method{use: "predict %s FILE..."}
+	how := method{use: "predict %s FILE...", frozen: true}
 	if Validates(d) {
 		how.validation = 0.1
 	}
@@ -64,6 +66,7 @@ func methodFor(d Data, m *family.Model) method {
 	default:
 		how.name, how.rate, how.batch, how.micro, how.epochs, how.steps = "full fine-tuning", "0.00005", 16, 8, 3, 150
 		how.fields, how.stopsEarly = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001", true
+		how.frozen = false
 		how.shrink(d)
 	}
 	return how
@@ -132,6 +135,12 @@ func (m method) job(d Data, from string, h head) string {
 	}
 	b.data(d)
 	b.line("%s", m.fields)
+	if m.frozen {
+		b.line("checkpoint: {shared_base: true} # the run directory holds the frozen weights once, as they were published")
+	}
+	if m.int8 {
+		b.line("precision: int8 # of the matrix products in training; the weights are never quantized")
+	}
 	rest := h.rareClasses(d)
 	b.line("loss: %s\nmetrics: [%s]", h.loss, h.metrics)
 	for _, line := range rest {

@@ -21,7 +21,7 @@ const (
 // LanguageTuning returns the text of a job that fine-tunes a published language model with LoRA. from is its name or directory, and
 // untrained lists the tokens whose embeddings must be trained too. If d.Samples is 0, the data is a placeholder.
 func LanguageTuning(d Data, from string, untrained []int) string {
-	how := method{name: "LoRA", use: "generate %s --prompt 'The'", rate: "0.001", batch: 8, micro: 2, epochs: minLoraEpochs}
+	how := method{name: "LoRA", use: "generate %s --prompt 'The'", rate: "0.001", batch: 8, micro: 2, epochs: minLoraEpochs, frozen: true, int8: true}
 	if _, ok := d.Spec.(*dataset.Chats); ok {
 		how.use = "generate %s --chat 'Hello'"
 	}
