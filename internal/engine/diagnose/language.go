@@ -55,7 +55,7 @@ func (s Subject) assessEnd(ctx context.Context, a *report.Assessment) error {
 	if err != nil {
 		return err
 	}
-	w := m.NewLossWorkspace(1)
+	w := m.NewLimitedWorkspace(1, 1, 0) // without a backward pass, keeping no activations costs nothing
 	w.Cancelled = func() bool { return ctx.Err() != nil }
 	ends, measured, labels, sum, flops := text.Ends(), 0, 0, 0.0, int64(0)
 	for i := 0; i < chats.N && flops < maxEndFLOPs; i++ {
