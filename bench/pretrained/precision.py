@@ -130,7 +130,8 @@ def main() -> None:
                         results[precision].append((loss(run), took))
         for precision, runs in results.items():
             losses, times = zip(*runs, strict=True)
-            print(f"| {name} | {precision} | {', '.join(f'{x:.4f}' for x in losses)} | {statistics.mean(losses):.4f} | {statistics.median(times):.0f} s |", flush=True)
+            each = ", ".join(f"{x:.4f}" for x in losses)
+            print(f"| {name} | {precision} | {each} | {statistics.mean(losses):.4f} | {statistics.median(times):.0f} s |", flush=True)
 
 
 if __name__ == "__main__":
