@@ -52,7 +52,7 @@ func rejectUploads(ts *testscript.TestScript, service *fakes3.Server) {
 	}
 }
 
-// await FILE waits until a file exists.
+// await FILE waits until a file exists. Its name may be a pattern.
 func await(ts *testscript.TestScript, args []string) {
-	poll(ts, args[0], func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil })
+	poll(ts, args[0], func() bool { found, _ := filepath.Glob(ts.MkAbs(args[0])); return len(found) > 0 })
 }
