@@ -283,6 +283,11 @@ func (e *elementwise) borrow(work []float32, n int) (used int) {
 	return used
 }
 
+// gates reports whether the merge is a plain product of two operands, which needs no copy.
+func (e *elementwise) gates() bool {
+	return e.how == multiplying && len(e.operands) == 2 && e.operands[0].middle == 1 && e.operands[1].middle == 1 && !e.replaces(0) && !e.replaces(1)
+}
+
 func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	size := w.n * e.width
 	if e.operands[0].middle == 1 { // it may be packed
@@ -290,7 +295,11 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	}
 	y := w.output(size)
 	e.y = y
-	e.borrow(w.work, size)
+	if e.borrow(w.work, size); e.gates() {
+		w.apply2(kernel.MulRows, y, sources[0].y, sources[1].y)
+		e.clearPadding(w, y)
+		return y
+	}
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {
 		switch x := e.operand(w, sources, i+1); e.how {
@@ -335,6 +344,9 @@ func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
 		}
 		d := dy
 		switch {
+		case e.gates():
+			d = e.d[:len(dy)]
+			w.apply2(kernel.MulRows, d, dy, sources[1-i].y)
 		case e.how == multiplying:
 			d = e.d[:len(dy)]
 			w.copy(d, dy)
