@@ -67,6 +67,7 @@ func BenchmarkAdapters(b *testing.B) {
 		}
 		params, grads := smallWeights(make([]float32, m.NumParams())), make([]float32, m.NumParams())
 		w, batch := m.NewLossWorkspace(2), unevenBatch(smolVocabulary, steps, 120, 240)
+		w.Quantized = m.Quantize(math.MaxInt)
 		b.Run(precision, func(b *testing.B) {
 			for b.Loop() {
 				w.Forward(params, batch, Key{}, true)

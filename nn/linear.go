@@ -20,15 +20,54 @@ type linear struct {
 func (b *builder) linear(weights, bias Tensor, in int, transposed bool) linear {
 	weights.mayStayHalf()
 	units := weights.Len / in
-	return linear{in, units, weights, bias, transposed, b.int8 && min(in, units) >= kernel.Int8Block}
+	l := linear{in, units, weights, bias, transposed, b.int8 && min(in, units) >= kernel.Int8Block}
+	if l.int8 && weights.held != nil {
+		b.m.quantizable = append(b.m.quantizable, l)
+	}
+	return l
+}
+
+// QuantizedWeights are held tensors in the form that [Int8] products read. Workspaces may share them.
+type QuantizedWeights map[heldFactor]kernel.Quantized
+
+// heldFactor is a held tensor, or its transpose.
+type heldFactor struct {
+	held       *heldTensor
+	transposed bool
+}
+
+// QuantizedBytes returns the most memory that [Model.Quantize] can use.
+func (m *Model) QuantizedBytes() (bytes int) {
+	for _, l := range m.quantizable {
+		bytes += l.quantizedBytes()
+	}
+	return bytes
+}
+
+func (l *linear) quantizedBytes() int {
+	return kernel.QuantizedBytes(l.in, l.units) + kernel.QuantizedBytes(l.units, l.in)
+}
+
+// Quantize prepares as many held tensors for [Workspace.Quantized] as fit into maxBytes, each for the forward and the backward pass.
+func (m *Model) Quantize(maxBytes int) QuantizedWeights {
+	var s kernel.Scratch
+	all := QuantizedWeights{}
+	for _, l := range m.quantizable {
+		if bytes := l.quantizedBytes(); bytes <= maxBytes {
+			maxBytes -= bytes
+			all[heldFactor{l.kernel.held, l.transposed}] = s.Quantize(l.factor(nil, false), l.in, l.units)
+			all[heldFactor{l.kernel.held, !l.transposed}] = s.Quantize(l.factor(nil, true), l.units, l.in)
+		}
+	}
+	return all
 }
 
 // factor returns W, or its transpose.
-func (l *linear) factor(w *Workspace, transpose bool) kernel.Factor {
+func (l *linear) factor(params []float32, transpose bool) kernel.Factor {
 	if l.transposed {
-		return kernel.Factor{Values: l.kernel.values(w.params), Stride: l.in, Transposed: !transpose}
+		return kernel.Factor{Values: l.kernel.values(params), Stride: l.in, Transposed: !transpose}
 	}
-	return kernel.Factor{Values: l.kernel.values(w.params), Stride: l.units, Transposed: transpose}
+	return kernel.Factor{Values: l.kernel.values(params), Stride: l.units, Transposed: transpose}
 }
 
 func factorOf(x []float32, stride int, transposed bool) kernel.Factor {
@@ -38,16 +77,16 @@ func factorOf(x []float32, stride int, transposed bool) kernel.Factor {
 // output computes y, optionally with relu.
 func (l *linear) output(w *Workspace, rows int, x, y []float32, stride int, relu bool) {
 	w.scratch.Multiply(&kernel.Product{
-		M: rows, N: l.units, K: l.in, A: factorOf(x, l.in, false), B: l.factor(w, false), C: y, Stride: stride,
-		Bias: l.bias.orNil(w.params), ReLU: relu, Int8: l.int8 && w.train,
+		M: rows, N: l.units, K: l.in, A: factorOf(x, l.in, false), B: l.factor(w.params, false), C: y, Stride: stride,
+		Bias: l.bias.orNil(w.params), ReLU: relu, Int8: l.int8 && w.train, Quantized: w.Quantized[heldFactor{l.kernel.held, l.transposed}],
 	})
 }
 
 // inputGradient computes dx = dy·Wᵀ, or adds that.
 func (l *linear) inputGradient(w *Workspace, rows int, dy []float32, stride int, dx []float32, add bool) {
 	w.scratch.Multiply(&kernel.Product{
-		M: rows, N: l.in, K: l.units, A: factorOf(dy, stride, false), B: l.factor(w, true), C: dx, Stride: l.in,
-		Accumulate: add, Int8: l.int8 && w.train,
+		M: rows, N: l.in, K: l.units, A: factorOf(dy, stride, false), B: l.factor(w.params, true), C: dx, Stride: l.in,
+		Accumulate: add, Int8: l.int8 && w.train, Quantized: w.Quantized[heldFactor{l.kernel.held, !l.transposed}],
 	})
 }
 

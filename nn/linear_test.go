@@ -1,13 +1,21 @@
 package nn
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // languagePass returns the losses and the gradient of a batch of uneven texts. hold converts the values of each held tensor.
 func languagePass(t *testing.T, spec Spec, train bool, hold func(x []float32) HeldValues) (losses []float64, grads []float32) {
+	return languagePassIn(t, spec, train, hold, func(m *Model) *Workspace { return m.NewLossWorkspace(2) })
+}
+
+func languagePassIn(t *testing.T, spec Spec, train bool, hold func([]float32) HeldValues, workspace func(*Model) *Workspace) (losses []float64, grads []float32) {
 	const vocabulary, steps = 70, 60
 	spec.Layers, spec.Loss, spec.Padded = llamaLike(vocabulary, 64, 96, 2, 1, 2, 0), sparseCE, true
 	m := mustBuild(t, spec, []int{steps}, Target{Len: steps, Classes: vocabulary, Sequence: true})
@@ -20,7 +28,7 @@ func languagePass(t *testing.T, spec Spec, train bool, hold func(x []float32) He
 	for i, x := range m.Tensors() {
 		copy(x.of(params), shrunk(someFloats(uint64(100+i), x.Len), len(x.Shape)))
 	}
-	w := m.NewLossWorkspace(2)
+	w := workspace(m)
 	if w.Forward(params, unevenBatch(vocabulary, steps, 50, 31), Key{}, train); train {
 		w.Backward(params, grads, nil)
 	}
@@ -43,6 +51,25 @@ func TestHolding16BitWeightsChangesNoBit(t *testing.T) {
 		wantLosses, want := languagePass(t, spec, true, inFloat32)
 		if losses, got := languagePass(t, spec, true, truncated); !slices.Equal(losses, wantLosses) || !sameBits(got, want) {
 			t.Errorf("precision %q: the losses are %v, want %v, or the gradients differ", precision, losses, wantLosses)
+		}
+	}
+}
+
+// The digest is the same with each instruction set, with any share of the weights quantized in advance, and with recomputation.
+func TestInt8LanguageModelHasTheRecordedGradient(t *testing.T) {
+	const want = "63c765f79a3214db"
+	spec := Spec{Lora: &Lora{Rank: 2, Layers: []string{"*"}}, HoldFrozen: true, Precision: Int8}
+	for _, c := range []struct{ halves, workspace int }{{0, math.MaxInt}, {1, 0}, {2, math.MaxInt}} {
+		_, grads := languagePassIn(t, spec, true, truncated, func(m *Model) *Workspace {
+			w := m.NewLimitedWorkspace(2, math.MaxInt, c.workspace)
+			w.Quantized = m.Quantize(m.QuantizedBytes() * c.halves / 2)
+			if got, all := len(w.Quantized), 2*len(m.quantizable); (got > 0) != (c.halves > 0) || (got == all) != (c.halves == 2) {
+				t.Errorf("%+v: %d of %d factors are quantized", c, got, all)
+			}
+			return w
+		})
+		if got := fmt.Sprintf("%.8x", sha256.Sum256(pages.BytesOf(grads))); got != want {
+			t.Errorf("%+v: the digest is %s, want %s", c, got, want)
 		}
 	}
 }

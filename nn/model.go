@@ -30,6 +30,7 @@ type Model struct {
 	params       int
 	frozen       int      // how many of the params are
 	held         []Tensor // tensors outside the parameter vector: see Spec.HoldFrozen
+	quantizable  []linear // the 8-bit products of those
 	adapted      []adapted
 }
 

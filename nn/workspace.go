@@ -33,6 +33,8 @@ type Workspace struct {
 	// Sparse, if set, may receive the gradient of an embedding table in place of the ready function of Backward. Only the listed rows, which
 	// ascend, are written to grads. The gradient of all other rows is zero.
 	Sparse func(table Tensor, rows []int)
+	// Quantized, if set, saves the time of quantizing frozen weights in each pass: see [Model.Quantize]. It does not affect results.
+	Quantized QuantizedWeights
 
 	m        *Model
 	maxBatch int

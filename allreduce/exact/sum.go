@@ -57,7 +57,7 @@ func NewSum(windows []Window, terms int) *Sum {
 		bits:    Bits(terms),
 		exps:    make([]int16, len(windows)),
 		scale:   make([]float64, len(windows)),
-		acc:     pages.Float64s(length(windows)),
+		acc:     pages.Make[float64](length(windows)),
 		seen:    make([]int16, len(windows)),
 	}
 	for i, w := range windows {

@@ -1,5 +1,7 @@
 package kernel
 
+import "github.com/dlnode/dlnode/internal/compute/pages"
+
 // A product with Product.Int8 multiplies 8-bit integers. Each row of a and each column of b is cut into blocks of 64 elements along k,
 // the last of which is filled with zeros, and each block is quantized to integers q and a scale (see int8_quantize.go). Then
 //
@@ -9,7 +11,7 @@ package kernel
 //	c[i,j] = s
 //
 // The sum of integers is exact in any order, so all instruction sets give the same bits. A product may be cut anywhere along m and n,
-// and along k at multiples of Int8Block. Both factors are quantized as they are packed, so no second copy of a weight matrix exists.
+// and along k at multiples of Int8Block. Both factors are quantized as they are packed, unless b was quantized in advance.
 
 // Int8Block is the number of elements that share a scale.
 const Int8Block = 64
@@ -46,6 +48,24 @@ type int8Buffers struct {
 	codeOf *variant
 }
 
+// Quantized is a factor b that is packed for 8-bit products, as strips of all its blocks.
+type Quantized struct {
+	words []uint32
+	cols  int // of a strip
+}
+
+// QuantizedBytes returns the most memory that [Scratch.Quantize] allocates.
+func QuantizedBytes(k, n int) int {
+	return 4 * stripWords * ((k + Int8Block - 1) / Int8Block) * ((n + maxCols - 1) / maxCols * maxCols)
+}
+
+// Quantize packs b[k,n] for [Product.Quantized].
+func (s *Scratch) Quantize(b Factor, k, n int) Quantized {
+	q := Quantized{pages.Make[uint32](QuantizedBytes(k, n) / 4), s.int8Code().cols}
+	s.int8.code.pack(s, q.words, &b, patch{0, k, 0, n}, q.cols, false)
+	return q
+}
+
 // int8Part is a part of a product whose rows of a are packed by one loop and multiplied by the next.
 type int8Part struct {
 	Product
@@ -74,23 +94,22 @@ func (s *Scratch) int8Product(p Product) {
 // packRows packs strips lo to hi of a.
 func (p int8Part) packRows(s *Scratch, lo, hi int) {
 	lanes := patch{p.rows.j0, p.rows.j1, p.rows.i0 + lo*stripRows, min(p.rows.i0+hi*stripRows, p.rows.i1)}
-	s.packInt8(p.packed[lo*p.blocks*stripWords*stripRows:], &p.A, lanes, stripRows, p.code.unsigned)
+	p.code.pack(s, p.packed[lo*p.blocks*stripWords*stripRows:], &p.A, lanes, stripRows, p.code.unsigned)
 }
 
 // multiply computes the columns from lo to hi times maxCols.
 func (p int8Part) multiply(s *Scratch, lo, hi int) {
 	cols, size := p.code.cols, p.blocks*stripWords
 	lo, hi = lo*maxCols, min(hi*maxCols, p.N)
-	b, t := grow(&s.int8.b, size*int8Columns), &s.int8.tile
+	t := &s.int8.tile
 	t.blocks, t.sums = p.blocks, grow(&s.int8.sums, maxTileRows*maxCols)
 	for j0 := lo; j0 < hi; j0 += int8Columns {
 		j1 := min(j0+int8Columns, hi)
-		s.packInt8(b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, cols, false)
-		next := p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, min(j1+int8Columns, hi)})
+		b, stride, next := p.columns(s, j0, j1, hi)
 		for i0 := p.rows.i0; i0 < p.rows.i1; i0 += stripRows {
 			a, i1 := p.packed[(i0-p.rows.i0)*size:], min(i0+stripRows, p.rows.i1)
 			for j := j0; j < j1; j += cols {
-				t.b = b[(j-j0)*size:]
+				t.b = b[(j-j0)*stride:]
 				for i := i0; i < i1; i += p.code.rows {
 					t.a = a[i-i0:]
 					next.step()
@@ -104,6 +123,22 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 		}
 	}
 	*t = int8Tile{} // drop the references to the caller's memory
+}
+
+// columns returns the strips of b from column j0 to j1, the words per column between them, and what prefetches the following ones.
+func (p *int8Part) columns(s *Scratch, j0, j1, end int) (b []uint32, stride int, next lookahead) {
+	cols, size, end := p.code.cols, p.blocks*stripWords, min(j1+int8Columns, end)
+	if q := p.Quantized; q.cols == cols {
+		stride = (p.K + Int8Block - 1) / Int8Block * stripWords
+		b = q.words[j0*stride+p.rows.j0/Int8Block*stripWords*cols:]
+		if end > j1 {
+			next = lookahead{bytes: bytesOf(b[(j1-j0)*stride:]), rows: (end - j1 + cols - 1) / cols, length: 4 * size * cols, stride: 4 * stride * cols}
+		}
+		return b, stride, next
+	}
+	b = grow(&s.int8.b, size*int8Columns)
+	p.code.pack(s, b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, cols, false)
+	return b, size, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, end})
 }
 
 // zeroRow is the row from which a product without a bias starts.

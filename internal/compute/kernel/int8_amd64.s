@@ -18,8 +18,9 @@ DATA offset<>+4(SB)/4, $(-2*4096*128)
 GLOBL offset<>(SB), RODATA|NOPTR, $8
 
 // ROWS applies a macro to each row of the tile: to its number, and to the registers of its sums.
-#define ROWS(F, row) \
+#define SIX(F, row) \
 	F(row, 0, V0, V1); F(row, 1, V2, V3); F(row, 2, V4, V5); F(row, 3, V6, V7); F(row, 4, V8, V9); F(row, 5, V10, V11)
+#define ROWS(F, row) SIX(F, row)
 
 #define LOAD(row, i, left, right) \
 	PREFETCHT0 (DX);                \
@@ -145,6 +146,11 @@ TEXT ·int8TileAVXVNNI(SB), NOSPLIT, $0-8
 #define V14 Z14
 #undef V15
 #define V15 Z15
+
+// Twice the registers hold twice the rows, which covers the latency of VPDPBUSD on two ports.
+#undef ROWS
+#define ROWS(F, row) \
+	SIX(F, row); F(row, 6, Z16, Z17); F(row, 7, Z18, Z19); F(row, 8, Z20, Z21); F(row, 9, Z22, Z23); F(row, 10, Z24, Z25); F(row, 11, Z26, Z27)
 #undef QUIET
 #define QUIET(x) VCMPPS $3, x, x, K1; VMOVAPS V14, K1, x
 #undef DOT

@@ -33,11 +33,14 @@ const stagedStride = 72
 // signedBytes makes the bytes of a word signed, if they are their value plus 128.
 const signedBytes = 0x80808080
 
-// packInt8 packs a part of a factor, whose columns are the lanes, into strips. Their bytes are signed, or their values plus 128.
-func (s *Scratch) packInt8(dst []uint32, f *Factor, p patch, width int, unsigned bool) {
-	flip, group := uint32(signedBytes), 64/width*width
+// pack packs a part of a factor, whose columns are the lanes, into strips. Their bytes are signed, or their values plus 128.
+func (c *int8Code) pack(s *Scratch, dst []uint32, f *Factor, p patch, width int, unsigned bool) {
+	flip, group, quantize := uint32(signedBytes), 64/width*width, quantizeInt8Kernel.run
 	if unsigned {
 		flip = 0
+	}
+	if c.variants == nil { // the other codes are checked against it
+		quantize = quantizeInt8Generic
 	}
 	blocks, groups := (p.i1-p.i0+Int8Block-1)/Int8Block, (p.j1-p.j0+group-1)/group
 	for i := range blocks * groups {
@@ -49,7 +52,7 @@ func (s *Scratch) packInt8(dst []uint32, f *Factor, p patch, width int, unsigned
 		x, lanes := s.stage(f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)}), min(group, p.j1-j)
 		for lane := first; lane < first+lanes; lane += 8 {
 			at := (lane/width*blocks+block)*stripWords*width + lane%width
-			quantizeInt8Kernel.run(dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
+			quantize(dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
 		}
 	}
 }

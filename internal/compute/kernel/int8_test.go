@@ -135,3 +135,19 @@ func TestInt8CodeThatDiffersFromThePortableOneIsNotUsed(t *testing.T) {
 		t.Errorf("products use %s, want %s", got, fastest.name)
 	}
 }
+
+func TestQuantizingInAdvanceChangesNoBit(t *testing.T) {
+	eachInt8Code(t, func(t *testing.T, s *Scratch) {
+		src := source(56)
+		for kind := range 4 {
+			p, _ := randomProduct(t, &src, 13, 2*int8Columns+9, int8Deep+70, kind)
+			p.Int8 = true
+			want := multiplied(t, s, p)
+			p.Quantized = s.Quantize(p.B, p.K, p.N)
+			p.B.Values = Values{Float32: make([]float32, p.B.Len())} // it is not read
+			if !slices.Equal(multiplied(t, s, p), want) {
+				t.Errorf("kind %d: the products differ", kind)
+			}
+		}
+	})
+}

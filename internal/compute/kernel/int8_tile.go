@@ -20,13 +20,13 @@ type int8Tile struct {
 // int8Code computes tiles with one set of instructions. They differ too much for one description, so their assembly is written by hand.
 type int8Code struct {
 	name       string
-	variants   []string // that use it
+	variants   []string // that use it; nil for the portable code
 	rows, cols int      // of a tile; cols is also the width of a strip of b
 	unsigned   bool     // it takes the integers of a plus 128
 	run        func(t *int8Tile)
 }
 
-const maxTileRows = 6
+const maxTileRows = 12
 
 // int8Codes lists those that this CPU can run, the fastest first.
 var int8Codes = append(nativeInt8(), int8Code{name: "generic", rows: 2, cols: 8, run: int8TileGeneric})

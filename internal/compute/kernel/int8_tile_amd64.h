@@ -1,4 +1,4 @@
-// The body of a function that computes an int8Tile of six rows and two vectors. int8_amd64.s includes it once for each instruction set.
+// The body of a function that computes an int8Tile of ROWS and two vectors. int8_amd64.s includes it once for each instruction set.
 //
 //	V0 to V11   the integer sums of a block      SI  a
 //	V12, V13    a row of b                       DI  b

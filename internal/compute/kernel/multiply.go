@@ -37,7 +37,8 @@ type Product struct {
 	Accumulate bool      // add to C
 	Bias       []float32 // [N], added to each row; may be nil, and must be with Accumulate
 	ReLU       bool
-	Int8       bool // quantize both factors: see int8.go
+	Int8       bool      // quantize both factors: see int8.go
+	Quantized  Quantized // of B, which saves time with Int8; optional
 }
 
 // Multiply computes a product. Without Int8, it has the bits of [Gemm] and [Affine] for the float32 values of the factors.

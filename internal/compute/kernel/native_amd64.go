@@ -51,7 +51,7 @@ func lacks() string {
 // nativeInt8 returns the codes for 8-bit products that this CPU supports.
 func nativeInt8() (codes []int8Code) {
 	if cpu.X86.HasAVX512VNNI {
-		codes = append(codes, int8Code{"avx512vnni", []string{"avx512"}, 6, 32, true, int8TileAVX512VNNI})
+		codes = append(codes, int8Code{"avx512vnni", []string{"avx512"}, 12, 32, true, int8TileAVX512VNNI})
 	}
 	if cpu.X86.HasAVXVNNI {
 		codes = append(codes, int8Code{"avxvnni", []string{"avx512", "avx2"}, 6, 16, true, int8TileAVXVNNI})

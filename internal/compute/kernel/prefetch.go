@@ -116,6 +116,7 @@ func (w *prefetchLists) ofHalf(v *variant, f *Factor, p patch) *uintptr {
 type lookahead struct {
 	bytes                []byte // from the next row on
 	rows, length, stride int    // in bytes
+	done                 int    // of the next row
 }
 
 func (f *Factor) lookahead(p patch) lookahead {
@@ -124,19 +125,26 @@ func (f *Factor) lookahead(p patch) lookahead {
 	case rows == 0 || cols == 0:
 		return lookahead{}
 	case f.Half.Bits != nil:
-		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride}
+		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride, 0}
 	default:
-		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride}
+		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride, 0}
 	}
 }
+
+// lookaheadBytes is the most that a step prefetches.
+const lookaheadBytes = 2048
 
 func (l *lookahead) step() {
-	if l.rows > 0 {
-		PrefetchNow(l.bytes[:l.length])
-		l.rows, l.bytes = l.rows-1, l.bytes[min(l.stride, len(l.bytes)):]
+	if l.rows == 0 {
+		return
+	}
+	end := min(l.done+lookaheadBytes, l.length)
+	PrefetchNow(l.bytes[l.done:end])
+	if l.done = end; end == l.length {
+		l.rows, l.done, l.bytes = l.rows-1, 0, l.bytes[min(l.stride, len(l.bytes)):]
 	}
 }
 
-func bytesOf[T uint16 | float32](x []T) []byte {
+func bytesOf[T uint16 | uint32 | float32](x []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0])))
 }

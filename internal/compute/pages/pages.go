@@ -9,33 +9,15 @@ import (
 	"unsafe"
 )
 
-// Bytes returns n zeros.
-func Bytes(n int) []byte {
-	x := make([]byte, n)
-	advise(unsafe.Pointer(unsafe.SliceData(x)), uintptr(n))
+// Make returns n zeros.
+func Make[T byte | uint16 | uint32 | float32 | float64](n int) []T {
+	x := make([]T, n)
+	advise(unsafe.Pointer(unsafe.SliceData(x)), uintptr(n)*unsafe.Sizeof(x[0]))
 	return x
 }
 
-// Uint16s returns n zeros.
-func Uint16s(n int) []uint16 {
-	x := make([]uint16, n)
-	advise(unsafe.Pointer(unsafe.SliceData(x)), 2*uintptr(n))
-	return x
-}
-
-// Float32s returns n zeros.
-func Float32s(n int) []float32 {
-	x := make([]float32, n)
-	advise(unsafe.Pointer(unsafe.SliceData(x)), 4*uintptr(n))
-	return x
-}
-
-// Float64s returns n zeros.
-func Float64s(n int) []float64 {
-	x := make([]float64, n)
-	advise(unsafe.Pointer(unsafe.SliceData(x)), 8*uintptr(n))
-	return x
-}
+// Float32s is Make for the most common type.
+func Float32s(n int) []float32 { return Make[float32](n) }
 
 var littleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 

@@ -7,7 +7,7 @@ import (
 
 func TestVectorsAreZerosOfTheirLength(t *testing.T) {
 	for _, n := range []int{0, 1, 1000, 1<<20 - 1, 3<<20 + 5} {
-		x, y := Float32s(n), Float64s(n)
+		x, y := Float32s(n), Make[float64](n)
 		if len(x) != n || len(y) != n {
 			t.Fatalf("%d and %d elements, want %d", len(x), len(y), n)
 		}

@@ -79,7 +79,7 @@ func readCopy(path string, want trailer) (*IDX, error) {
 	if size := info.Size(); size > MaxIDXBytes || uint32(size) != want.size {
 		return nil, fmt.Errorf("%s: %d bytes, want %d", path, size, want.size)
 	}
-	b := pages.Bytes(int(want.size))
+	b := pages.Make[byte](int(want.size))
 	if _, err := io.ReadFull(f, b); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

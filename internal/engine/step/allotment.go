@@ -6,19 +6,20 @@ import (
 )
 
 // allotment is how an engine divides its memory. Threads without a worker help the others, which costs little, while recomputing
-// activations costs up to half as much again. So an engine first gives up workers, and recomputes only if a single one doesn't fit. Neither
-// affects a result.
+// activations costs up to half as much again. So an engine first gives up workers, and recomputes only if a single one doesn't fit. With
+// int8, half of what the workers leave may hold quantized copies of the frozen weights. None of this affects a result.
 type allotment struct {
 	workers   int
 	workspace int    // the most bytes of each worker's workspace
+	quantized int    // the most bytes of quantized weights
 	note      string // for users, if memory limits the speed
 }
 
 // allot divides the memory that spare returns: what the process may allocate beyond its data and its state.
 func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	m := t.Memory()
-	if int64(threads)*m.Worker <= programBytes/4 { // the estimate of the program has room for that
-		return allotment{workers: threads, workspace: math.MaxInt}
+	if int64(threads)*m.Worker+int64(t.Trained.QuantizedBytes()) <= programBytes/4 { // the estimate of the program has room for that
+		return allotment{workers: threads, workspace: math.MaxInt, quantized: math.MaxInt}
 	}
 	_, training := t.besideWorkers(nodes)
 	_, workspace := t.workspaceBytes()
@@ -26,6 +27,7 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	room := max(0, spare()-toCome)
 	workers := max(1, min(int64(threads), room/m.Worker))
 	a := allotment{workers: int(workers), workspace: int(min(room/workers-(m.Worker-workspace), math.MaxInt))}
+	a.quantized = int(max(0, room-workers*m.Worker) / 2)
 	const short = "%.2f GB of memory are left for microbatches, and the longest needs %.2f GB: "
 	switch left, each := float64(room)/1e9, float64(m.Worker)/1e9; {
 	case room < m.Worker && t.leastWorker() < m.Worker:

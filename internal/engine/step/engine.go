@@ -97,8 +97,10 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 		}
 		b.hi = part.Hi
 	}
+	quantized := t.Trained.Quantize(a.quantized)
 	for i := range a.workers {
 		e.workers = append(e.workers, newWorker(e, i, a.workspace))
+		e.workers[i].ws.Quantized = quantized
 	}
 	return e
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -26,7 +27,10 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 	e := t.withoutBackbone()
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: data.Len(), Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
-	p := newPool(NewEngine(e, min(threads, e.EvalPlan.Microbatches())), team.Config{Threads: threads})
+	workers := min(threads, e.EvalPlan.Microbatches())
+	memory := e.allot(workers, 1, memlimit.Spare)
+	memory.quantized = 0 // only training reads them
+	p := newPool(newEngine(e, workers, memory), team.Config{Threads: threads})
 	defer p.Close()
 	a := &Attempt{Kind: Evaluate, ScalarExps: t.startExponents(Evaluate)}
 	for {

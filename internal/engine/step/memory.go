@@ -95,7 +95,7 @@ const linkBytes, maxBusyLinks = 8 << 20, 8
 // Resident returns the peak memory of a process that is one of some nodes, excluding the dataset. It differs from Memory.Total because pages
 // use no memory until they are written. It is safe as a limit: a node may get all of a step, since the others may be slow or fail.
 func (t *Task) Resident(threads, nodes int) int64 {
-	return t.resident(nodes, int64(min(threads, UpdateUnits(t, 0)))*t.Memory().Worker)
+	return t.resident(nodes, int64(min(threads, UpdateUnits(t, 0)))*t.Memory().Worker+int64(t.Trained.QuantizedBytes()))
 }
 
 // LeastResident is Resident for a process that has no memory to spare, with any number of threads: see allotment.

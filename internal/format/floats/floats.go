@@ -46,7 +46,7 @@ func Make(t Type, n int) Values {
 	if t == F32 {
 		return Values{Float32: pages.Float32s(n)}
 	}
-	return Values{Half: kernel.Half{Bits: pages.Uint16s(n), Float16: t == F16}}
+	return Values{Half: kernel.Half{Bits: pages.Make[uint16](n), Float16: t == F16}}
 }
 
 // Len returns the number of elements.
