@@ -22,7 +22,7 @@ type assembled struct {
 	io.Reader
 	size   int64
 	files  [2]*tensorFile  // with the frozen tensors, and with the trained ones
-	base   string          // name of the shared base; "" for version 0
+	base   Entry           // the shared base; zero for version 0
 	frozen map[string]bool // the tensors that trainedFile lacks
 }
 
@@ -35,7 +35,7 @@ func (s *Store) assemble(dir string) (*assembled, error) {
 	a := &assembled{files: [2]*tensorFile{{ReadCloser: io.NopCloser(nil)}, {ReadCloser: trained, size: size}}, frozen: map[string]bool{}}
 	if err := a.open(s.fs, dir); err != nil {
 		_ = a.Close() // read-only
-		return nil, fmt.Errorf("combining %s with the frozen tensors: %v", trainedFile, err)
+		return nil, &Damage{Path: dir, File: trainedFile, Reason: "cannot be combined with the frozen tensors: " + err.Error()}
 	}
 	return a, nil
 }
@@ -55,14 +55,17 @@ func (a *assembled) open(fsys FS, dir string) error {
 		if match == nil {
 			return fmt.Errorf("invalid base %q", base)
 		}
-		a.base = match[1]
-		from = join(join(parentOf(parentOf(dir)), a.base), baseFile)
+		a.base = Entry{Path: join(parentOf(parentOf(dir)), match[1]), Manifest: Manifest{Files: []FileSum{{Name: baseFile}}}}
+		_ = a.base.Manifest.Files[0].SHA256.UnmarshalText([]byte(match[1][len(basePrefix):])) // it has matched
+		from = join(a.base.Path, baseFile)
 	}
 	r, size, err := fsys.Open(from)
 	if err != nil {
 		return fmt.Errorf("%w (to copy a single checkpoint, use 'dlnode checkpoint tar')", err)
 	}
-	frozen.ReadCloser, frozen.size = r, size
+	if frozen.ReadCloser, frozen.size = r, size; a.base.Path != "" {
+		a.base.Manifest.Files[0].Size = size
+	}
 	if err := frozen.readHeader(); err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}

@@ -62,7 +62,7 @@ type Manifest struct {
 
 // Describe returns the manifest of a snapshot. It reads the tensors once and panics as Digest does.
 func Describe(s *Snapshot) Manifest {
-	return newManifest(s, sumParts(parts(s)))
+	return newManifest(s, sumParts(discard{}, parts(s)))
 }
 
 // newManifest returns the sealed manifest of a snapshot whose files are known.

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -15,7 +16,7 @@ var ErrNone = errors.New("no usable checkpoint")
 
 // Damage is the error for a corrupt checkpoint.
 type Damage struct {
-	Path   string // the checkpoint's directory
+	Path   string // the checkpoint's directory, or that of its shared base
 	File   string // the corrupt file
 	Reason string // missing, truncated, digest mismatch, …
 	Err    error  // the underlying file system or decoder error, if any
@@ -68,7 +69,7 @@ func (s *Store) latest(dir string, fingerprint [32]byte) (*Snapshot, []Skipped, 
 		if there, lookErr := s.exists(path); !there {
 			return nil, skipped, errors.Join(errPruned, lookErr)
 		}
-		skipped = append(skipped, Skipped{Path: path, Reason: reason(err)})
+		skipped = append(skipped, Skipped{Path: path, Reason: reason(path, err)})
 	}
 	return nil, skipped, fmt.Errorf("%w (%d corrupt)", ErrNone, len(skipped))
 }
@@ -102,9 +103,9 @@ func (s *Store) loadOf(path string, fingerprint [32]byte) (*Snapshot, error) {
 }
 
 // reason returns the text of an error without the checkpoint's path.
-func reason(err error) string {
+func reason(path string, err error) string {
 	var d *Damage
-	if errors.As(err, &d) {
+	if errors.As(err, &d) && d.Path == path {
 		return d.File + ": " + d.Reason
 	}
 	return err.Error()
@@ -146,10 +147,10 @@ func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error)
 		if err != nil {
 			return nil, err
 		}
-		if a, ok := r.(*assembled); ok && a.base != "" {
+		if a, ok := r.(*assembled); ok && a.base.Path != "" {
 			snap.Frozen, snap.SharedBase = a.frozen, true
 		}
-		if err := readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) }); err != nil {
+		if err := s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) }); err != nil {
 			return nil, err
 		}
 	}
@@ -213,12 +214,12 @@ func (s *Store) readFile(path string, f FileSum, use func(io.Reader) error) erro
 	if err != nil {
 		return err
 	}
-	return readChecked(r, path, f, use)
+	return s.readChecked(r, path, f, use)
 }
 
 // readChecked is readFile for an open file, which it closes. A digest mismatch has precedence over an error from use, which it probably
 // caused.
-func readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) error) error {
+func (s *Store) readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) error) error {
 	defer r.Close()
 	h := sha256.New()
 	tee := io.TeeReader(r, h)
@@ -227,6 +228,10 @@ func readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) er
 		return unreadable(path, f.Name, err)
 	}
 	if got := Hash(h.Sum(nil)); got != f.SHA256 {
+		if a, ok := r.(*assembled); ok && a.base.Path != "" { // one of its two files is corrupt
+			baseErr := s.readFile(a.base.Path, a.base.Manifest.Files[0], func(io.Reader) error { return nil })
+			return cmp.Or[error](baseErr, &Damage{Path: path, File: trainedFile, Reason: "with its base, " + wrongDigest(got, f.SHA256)})
+		}
 		return &Damage{Path: path, File: f.Name, Reason: wrongDigest(got, f.SHA256)}
 	}
 	if used != nil {
@@ -236,6 +241,9 @@ func readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) er
 }
 
 func unreadable(path, name string, err error) error {
+	if errors.As(err, new(*Damage)) {
+		return err
+	}
 	d := &Damage{Path: path, File: name, Reason: "unreadable: " + err.Error(), Err: err}
 	if errors.Is(err, fs.ErrNotExist) {
 		d.Reason = "missing"

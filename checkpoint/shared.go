@@ -5,9 +5,11 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"slices"
+	"sync"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
@@ -32,19 +34,18 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 	if len(snap.Frozen) == 0 {
 		return s.writeFile(dir, p)
 	}
-	only := func(frozen bool) []Tensor {
-		return slices.DeleteFunc(slices.Clone(snap.Model), func(t Tensor) bool { return snap.Frozen[t.Name] != frozen })
-	}
+	sum := sync.OnceValues(func() (FileSum, error) { return writePart(discard{s.fs}, p) })
 	var metadata map[string]string
 	if snap.SharedBase {
-		frozen := safetensors.NewNarrowEncoder(only(true))
-		name, err := s.keepBase(part{baseFile, frozen.Size(), frozen})
+		go sum()    // while the files are written
+		defer sum() // the caller may modify the snapshot afterwards
+		name, err := s.keepBase(snap)
 		if err != nil {
 			return FileSum{}, err
 		}
 		metadata = map[string]string{format.BaseKey: basePath(name)}
 	}
-	trained, err := safetensors.NewEncoderWithMetadata(only(false), metadata)
+	trained, err := safetensors.NewEncoderWithMetadata(snap.only(false), metadata)
 	if err == nil {
 		_, err = s.writeFile(dir, part{trainedFile, trained.Size(), trained})
 	}
@@ -52,7 +53,7 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 		return FileSum{}, err
 	}
 	if snap.SharedBase || s.has(dir, p) {
-		return writePart(io.Discard, p)
+		return sum()
 	}
 	if err := s.fs.RemoveAll(join(dir, trainedFile)); err != nil {
 		return FileSum{}, err
@@ -60,8 +61,52 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 	return s.writeFile(dir, p)
 }
 
-// keepBase returns the name of the directory that has a base. It writes the base unless the store has an intact copy.
-func (s *Store) keepBase(p part) (name string, err error) {
+// only returns either the frozen or the other tensors of the model.
+func (s *Snapshot) only(frozen bool) []Tensor {
+	return slices.DeleteFunc(slices.Clone(s.Model), func(t Tensor) bool { return s.Frozen[t.Name] != frozen })
+}
+
+// baseStamp identifies a base that was found intact, without reading it again.
+type baseStamp struct {
+	name           string
+	content        uint32 // CRC of the tensors in memory
+	size, modified int64  // of the file; zero if the FS doesn't report both
+}
+
+func (s *Store) stamp(name string, content uint32) baseStamp {
+	b := baseStamp{name: name, content: content}
+	r, _, err := s.fs.Open(join(join(s.dir, name), baseFile))
+	if err != nil {
+		return b
+	}
+	defer r.Close() // read-only
+	if w, ok := r.(*watchedReader); ok {
+		r = w.ReadCloser
+	}
+	if f, ok := r.(fs.File); ok {
+		if info, err := f.Stat(); err == nil {
+			b.size, b.modified = info.Size(), info.ModTime().UnixNano()
+		}
+	}
+	return b
+}
+
+// keepBase returns the name of the directory that has the base of a snapshot. It looks at the stored tensors only if they or those in
+// memory have changed since its last call.
+func (s *Store) keepBase(snap *Snapshot) (name string, err error) {
+	frozen, crc := safetensors.NewNarrowEncoder(snap.only(true)), crc32.NewIEEE()
+	_, _ = frozen.WriteTo(io.MultiWriter(crc, discard{s.fs})) // neither fails
+	if last := s.base.Load(); last != nil && last.size > 0 && *last == s.stamp(last.name, crc.Sum32()) {
+		return last.name, nil
+	}
+	if name, err = s.writeBase(part{baseFile, frozen.Size(), frozen}); err == nil {
+		s.base.Store(new(s.stamp(name, crc.Sum32())))
+	}
+	return name, err
+}
+
+// writeBase writes a base unless the store has an intact copy, and returns the name of its directory.
+func (s *Store) writeBase(p part) (name string, err error) {
 	names, err := s.fs.ReadDir(s.dir)
 	if err != nil {
 		return "", err
@@ -140,12 +185,10 @@ func (s *Store) Stored(e Entry) (own, base Entry, err error) {
 	}
 	defer r.Close() // read-only
 	a, ok := r.(*assembled)
-	if !ok || a.base == "" {
+	if !ok || a.base.Path == "" {
 		return e, base, nil
 	}
-	frozen := FileSum{Name: baseFile, Size: a.files[0].size}
-	_ = frozen.SHA256.UnmarshalText([]byte(a.base[len(basePrefix):])) // assemble has checked the name
-	base = Entry{Path: join(s.dir, a.base), Manifest: Manifest{Files: []FileSum{frozen}}}
+	base = a.base
 
 	trained, h := a.files[1], sha256.New()
 	if _, err := io.Copy(h, io.MultiReader(&trained.header, trained)); err != nil {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/memfs"
@@ -75,6 +77,73 @@ func TestASharedBaseIsStoredOnceIn16Bits(t *testing.T) {
 	copied := memfs.NewDisk()
 	if save(t, open(t, copied.Process()), got); !slices.Equal(bases(copied), bases(d)) {
 		t.Errorf("a copy has the files %v", copied.Paths())
+	}
+}
+
+func TestHashingCountsAsProgress(t *testing.T) {
+	const chunks = 64 // of 64 KiB
+	counted := func(base bool) (first, again uint64) {
+		snap := snapshot(7)
+		snap.Model = append(snap.Model, checkpoint.Tensor{Name: "large", Shape: []int{chunks << 14}, Data: make([]float32, chunks<<14)})
+		snap.Frozen, snap.SharedBase = map[string]bool{"large": true}, base
+		p := memfs.NewDisk().Process()
+		fsys, progress := checkpoint.Watch(p)
+		store, ops := open(t, fsys), uint64(0)
+		p.Before = func(memfs.Op) error { ops++; return nil }
+		save(t, store, snap)
+		first = progress.Load() - ops
+		save(t, store, snap)
+		return first, progress.Load() - ops - first
+	}
+	plain, again := counted(false)
+	if shared, _ := counted(true); shared < plain+chunks || again < chunks {
+		t.Errorf("progress beside file operations: %d with a base, %d without, %d for an existing checkpoint", shared, plain, again)
+	}
+}
+
+func TestABaseIsReadAgainOnlyIfItHasChanged(t *testing.T) {
+	fsys, _ := checkpoint.Watch(checkpoint.OS())
+	store, err := checkpoint.Open(fsys, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	save(t, store, withBase(0))
+	files, _ := filepath.Glob(filepath.Join(store.Dir(), "base-*", "*"))
+	info, _ := os.Stat(files[0])
+	if err := os.WriteFile(files[0], make([]byte, info.Size()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for i, read := range []bool{false, true} {
+		if err := os.Chtimes(files[0], time.Time{}, info.ModTime().Add(time.Duration(i)*time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		if err := store.Verify(save(t, store, withBase(uint64(1+i))).Path); (err == nil) != read {
+			t.Errorf("modified %d hours later: %v", i, err)
+		}
+	}
+	other := withBase(3)
+	frozen, _ := checkpoint.Find(other.Model, "brain")
+	frozen.Data[0]++
+	if err := store.Verify(save(t, store, other).Path); err != nil {
+		t.Errorf("other frozen tensors of the same size: %v", err)
+	}
+}
+
+func TestACorruptBaseIsNamedAndKeepStartRepairsIt(t *testing.T) {
+	d := memfs.NewDisk()
+	store := open(t, d.Process())
+	save(t, store, withBase(0))
+	path := save(t, store, withBase(7)).Path
+	for _, file := range []string{bases(d)[0], filepath.Join(path, "trained.safetensors")} {
+		if err := errors.Join(store.Verify(path), d.FlipBit(file, 8*10_000)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := store.Load(path); err == nil || !strings.Contains(err.Error(), file+": ") {
+			t.Errorf("%s is corrupt: %v", file, err)
+		}
+		if err := store.KeepStart(withBase(0)); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -180,7 +249,7 @@ func TestDamageToSharedTensorsIsFound(t *testing.T) {
 	}{
 		{"digest mismatch", func(d *memfs.Disk) error { return d.FlipBit(base, 8*10_000) }},
 		{"digest mismatch", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*10_000) }},
-		{"combining trained.safetensors", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*8) }},
+		{"trained.safetensors: cannot be combined", func(d *memfs.Disk) error { return d.FlipBit(trained, 8*8) }},
 		{"use 'dlnode checkpoint tar'", func(d *memfs.Disk) error { return d.Process().RemoveAll(filepath.Dir(base)) }},
 		{"missing", func(d *memfs.Disk) error { return d.Process().RemoveAll(trained) }},
 	} {

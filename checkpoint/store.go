@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
@@ -31,8 +32,9 @@ type Store struct {
 	// Decoder reads the tensors of models. Set it before the store is used.
 	Decoder safetensors.Decoder
 
-	fs  FS
-	dir string
+	fs   FS
+	dir  string
+	base atomic.Pointer[baseStamp] // the shared base that was last written or verified
 
 	mu      sync.Mutex
 	readers map[string]int  // number of readers by checkpoint; Prune keeps checkpoints that are being read
@@ -89,7 +91,7 @@ func (s *Store) save(snap *Snapshot, target string) (m Manifest, kept bool, err 
 	if there, err := s.exists(target); err != nil {
 		return m, false, err
 	} else if there {
-		m = Describe(snap)
+		m = newManifest(snap, sumParts(discard{s.fs}, parts(snap)))
 		if kept, err = s.checkExisting(target, m); err != nil {
 			return m, false, err
 		}
@@ -233,13 +235,15 @@ func (s *Store) writeFile(dir string, p part) (FileSum, error) {
 }
 
 // KeepStart saves the initial state of a run unless it already exists. Prune never removes it, because it distinguishes the run from
-// other runs of the same job.
+// other runs of the same job. KeepStart also repairs a shared base that is missing or corrupt.
 func (s *Store) KeepStart(start *Snapshot) error {
 	there, err := s.exists(join(s.runDir(start.Trajectory), versionName(0)))
-	if there || err != nil {
-		return err
+	switch {
+	case err == nil && !there:
+		_, err = s.Save(start)
+	case err == nil && start.SharedBase && len(start.Frozen) > 0:
+		_, err = s.keepBase(start)
 	}
-	_, err = s.Save(start)
 	return err
 }
 

@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// Watch wraps fsys with a progress counter that increases with each completed operation and each MiB read or written. File operations
-// can't be interrupted, and a network disk may block indefinitely; the counter lets a caller detect a stall.
+// Watch wraps fsys with a progress counter that increases with each completed operation and each MiB read or written, and while a
+// Store on it computes digests. File operations can't be interrupted, and a network disk may block indefinitely; the counter lets a caller
+// detect a stall.
 func Watch(fsys FS) (FS, *atomic.Uint64) {
 	w := &watchedFS{fs: fsys}
 	return w, &w.progress
@@ -21,6 +22,16 @@ type watchedFS struct {
 }
 
 func (w *watchedFS) count() { w.progress.Add(1) }
+
+// discard is a writer for content that a Store only hashes, which can take as long as writing it. It counts as progress for Watch.
+type discard struct{ fs FS }
+
+func (d discard) Write(b []byte) (int, error) {
+	if w, ok := d.fs.(*watchedFS); ok {
+		w.count()
+	}
+	return len(b), nil
+}
 
 func (w *watchedFS) Mkdir(path string) error {
 	defer w.count()
