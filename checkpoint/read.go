@@ -224,7 +224,7 @@ func (s *Store) readChecked(r io.ReadCloser, path string, f FileSum, use func(io
 	h := sha256.New()
 	tee := io.TeeReader(r, h)
 	used := use(tee)
-	if _, err := io.Copy(onlyWriter{io.Discard}, tee); err != nil {
+	if _, err := io.Copy(discard{}, tee); err != nil {
 		return unreadable(path, f.Name, err)
 	}
 	if got := Hash(h.Sum(nil)); got != f.SHA256 {
@@ -271,9 +271,6 @@ func (s *Store) openSized(path string, f FileSum) (io.ReadCloser, error) {
 func wrongDigest(got, want Hash) string {
 	return fmt.Sprintf("digest mismatch: sha256 is %s, the manifest says %s", got, want)
 }
-
-// onlyWriter hides the ReadFrom method of io.Discard, which uses a small buffer.
-type onlyWriter struct{ io.Writer }
 
 // Entry is a checkpoint in a listing. Only its manifest is verified.
 type Entry struct {

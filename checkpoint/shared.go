@@ -188,13 +188,11 @@ func (s *Store) Stored(e Entry) (own, base Entry, err error) {
 	if !ok || a.base.Path == "" {
 		return e, base, nil
 	}
-	base = a.base
-
 	trained, h := a.files[1], sha256.New()
 	if _, err := io.Copy(h, io.MultiReader(&trained.header, trained)); err != nil {
 		return e, base, fmt.Errorf("%s: %w", join(e.Path, trainedFile), err)
 	}
 	e.Manifest.Files = slices.Clone(e.Manifest.Files)
 	e.Manifest.Files[slices.IndexFunc(e.Manifest.Files, func(f FileSum) bool { return f.Name == modelFile })] = FileSum{trainedFile, trained.size, Hash(h.Sum(nil))}
-	return e, base, nil
+	return e, a.base, nil
 }

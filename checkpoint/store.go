@@ -238,10 +238,9 @@ func (s *Store) writeFile(dir string, p part) (FileSum, error) {
 // other runs of the same job. KeepStart also repairs a shared base that is missing or corrupt.
 func (s *Store) KeepStart(start *Snapshot) error {
 	there, err := s.exists(join(s.runDir(start.Trajectory), versionName(0)))
-	switch {
-	case err == nil && !there:
+	if err == nil && !there {
 		_, err = s.Save(start)
-	case err == nil && start.SharedBase && len(start.Frozen) > 0:
+	} else if err == nil && start.SharedBase && len(start.Frozen) > 0 {
 		_, err = s.keepBase(start)
 	}
 	return err

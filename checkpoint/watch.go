@@ -5,9 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Watch wraps fsys with a progress counter that increases with each completed operation and each MiB read or written, and while a
-// Store on it computes digests. File operations can't be interrupted, and a network disk may block indefinitely; the counter lets a caller
-// detect a stall.
+// Watch wraps fsys with a progress counter that increases with each completed operation and each MiB read, written or hashed by a Store.
+// File operations can't be interrupted, and a network disk may block indefinitely; the counter lets a caller detect a stall.
 func Watch(fsys FS) (FS, *atomic.Uint64) {
 	w := &watchedFS{fs: fsys}
 	return w, &w.progress
