@@ -2,11 +2,19 @@
 
 package memlimit
 
-import "math"
+import (
+	"cmp"
+	"math"
 
-// Limits are known only on Linux.
+	"github.com/pbnjay/memory"
+)
 
-func residentLimit() limit { return limit{bytes: math.MaxInt64} }
-func addressLimit() limit  { return limit{bytes: math.MaxInt64} }
-func addressSpace() int64  { return 0 }
-func available() int64     { return math.MaxInt64 }
+// Outside Linux, the only known limit is the physical memory.
+
+func residentLimit() limit {
+	return limit{cmp.Or(int64(memory.TotalMemory()), math.MaxInt64), "the memory of this machine"}
+}
+
+func addressLimit() limit { return limit{bytes: math.MaxInt64} }
+func addressSpace() int64 { return 0 }
+func available() int64    { return math.MaxInt64 }

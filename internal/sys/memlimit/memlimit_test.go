@@ -1,6 +1,10 @@
 package memlimit
 
-import "testing"
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+)
 
 func TestGarbageIsLimitedOnlyInLargeHeapsWithoutPointers(t *testing.T) {
 	for _, c := range []struct {
@@ -10,5 +14,22 @@ func TestGarbageIsLimitedOnlyInLargeHeapsWithoutPointers(t *testing.T) {
 		if got := garbagePercent(c.live, c.scanned); got != c.want {
 			t.Errorf("%d live bytes, %d scanned: GOGC is %d, want %d", c.live, c.scanned, got, c.want)
 		}
+	}
+}
+
+func TestSpareIsWhatTheHeapLeavesOfTheSoftLimit(t *testing.T) {
+	const limit, held = 128 << 20, 32 << 20
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
+	before := Spare()
+	b := make([]byte, held)
+	if after := Spare(); before > limit || before < limit-held || before-after < held/2 {
+		t.Errorf("%d bytes are spare, and %d after allocating %d", before, after, held)
+	}
+	runtime.KeepAlive(b)
+}
+
+func TestThePhysicalMemoryIsKnown(t *testing.T) {
+	if n := Bytes(); n <= 0 || n > 1<<50 {
+		t.Errorf("the limit is %d bytes", n)
 	}
 }

@@ -89,6 +89,7 @@ var libraries = map[string][]string{
 	"github.com/mitsuhiko/minijinja":   {"internal/data/chat/"},
 	"github.com/parquet-go/jsonlite":   {"dataset/table/json.go", "dataset/table/parquet*.go"},
 	"github.com/parquet-go/parquet-go": {"dataset/table/parquet*.go"},
+	"github.com/pbnjay/memory":         {"internal/sys/memlimit/"},
 	"github.com/prometheus":            {"observe/metrics/"},
 	"github.com/xuri/excelize/v2":      {"dataset/table/workbook*.go"},
 }
