@@ -25,14 +25,15 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	_, workspace := t.workspaceBytes()
 	toCome := programBytes + max(training, m.Total(0)) - m.State - m.Start + t.Backbone.Memory(t.Model.TargetLen())
 	room := max(0, spare()-toCome)
-	workers := max(1, min(int64(threads), room/m.Worker))
+	useful := min(threads, UpdateUnits(t, 0)) // as in Resident; validation would fill further workers
+	workers := max(1, min(int64(useful), room/m.Worker))
 	a := allotment{workers: int(workers), workspace: int(min(room/workers-(m.Worker-workspace), math.MaxInt))}
 	a.quantized = int(max(0, room-workers*m.Worker) / 2)
 	const short = "%.2f GB of memory are left for microbatches, and the longest needs %.2f GB: "
 	switch left, each := float64(room)/1e9, float64(m.Worker)/1e9; {
 	case room < m.Worker && t.leastWorker() < m.Worker:
 		a.note = fmt.Sprintf(short+"computing one at a time, and recomputing the activations that don't fit", left, each)
-	case a.workers < min(threads, UpdateUnits(t, 0)):
+	case a.workers < useful:
 		a.note = fmt.Sprintf(short+"computing %d at a time on %d threads", left, each, a.workers, threads)
 	}
 	return a

@@ -78,7 +78,7 @@ const (
 func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 1) }
 
 // NewNodeEngine returns the engine of one of some nodes, which has its data and its state already. Each thread gets a worker, as far as
-// memory allows.
+// memory allows and an update has work for it.
 func NewNodeEngine(t *Task, threads, nodes int) *Engine {
 	return newEngine(t, threads, t.allot(threads, nodes, memlimit.Spare))
 }

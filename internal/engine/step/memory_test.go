@@ -139,6 +139,9 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 	task := testTask(t, testjobs.File{Name: "transformer", Text: []byte(text + "loss: sparse_categorical_crossentropy\n")})
 	m, s := task.Memory(), task.Start()
 	attempt, beside := NextAttempt(task, s), programBytes+m.Copy+m.Sum+m.Mean
+	if a := task.allot(8, 1, func() int64 { return beside + 8*m.Worker }); a.workers != 4 || a.note != "" {
+		t.Errorf("for the 4 microbatches that Resident counts: %+v", a)
+	}
 	var want []float64
 	for _, c := range []struct {
 		room    int64
