@@ -27,6 +27,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -52,6 +53,7 @@ type testCluster struct {
 	mu     sync.Mutex
 	out    map[string]outcome // by name of the node
 	events []string           // texts
+	copied bool               // a node has reported progress in copying the initial state
 }
 
 type outcome struct {
@@ -84,6 +86,7 @@ func (f *testCluster) start(ctx context.Context, c Config) (ended <-chan struct{
 		if l.Ready != nil && first {
 			f.seed <- l.Ready.Gossip
 		}
+		f.copied = f.copied || l.Progress != nil && strings.HasPrefix(l.Progress.Doing, "copying the model")
 		if l.Event != nil {
 			f.events = append(f.events, l.Event.Text)
 		}
@@ -187,6 +190,20 @@ func TestANodeWithoutTheCheckpointJoinsAFork(t *testing.T) {
 		return r.Kind == "fork" && r.Run == hex.EncodeToString(plain.Trajectory[:])
 	}) {
 		t.Error("the journal of a does not join its two starts to one run")
+	}
+}
+
+func TestCopyingTheStartOfAForkReportsProgress(t *testing.T) {
+	t.Parallel()
+	plain := changedTask(t, testjobs.Stopping, func(j *job.Job) {
+		j.Model = append([]job.Section{nn.NewDense(1024, "relu"), nn.NewDense(1024, "relu")}, j.Model...) // several pieces
+		j.Epochs, j.StepsPerEpoch = 1, 1
+	})
+	f := newCluster(t, plain)
+	b := f.config("b", "", 2)
+	b.Task = withOtherStart(t, plain)
+	if f.run(t.Context(), b, f.config("a", "", 2)); !f.copied {
+		t.Errorf("no progress of the copy among %q", f.events)
 	}
 }
 

@@ -33,10 +33,9 @@ func (a *agent) adoptFork(ended error) {
 		return
 	}
 	start, err := a.copyStart(a.ctx, swarm.Config{
-		Index:    func(ctx context.Context) ([]byte, error) { return startIndex.Get(ctx, a.client, other.Addr, 0, 0) },
-		Peers:    func() []string { return []string{other.Addr} },
-		Progress: func(_, _ int64) {},
-	})
+		Index: func(ctx context.Context) ([]byte, error) { return startIndex.Get(ctx, a.client, other.Addr, 0, 0) },
+		Peers: func() []string { return []string{other.Addr} },
+	}, a.task.Job.Name)
 	if err != nil {
 		a.log.Warn("cannot copy the initial state of the fork; pass the same checkpoint to this node with --fork", "from", other.Node, "error", err)
 		return

@@ -24,8 +24,10 @@ func (a *agent) cutStart() *swarm.State {
 	return nil
 }
 
-// copyStart copies an initial state, and serves its pieces meanwhile. It sets Get and Log of cfg.
-func (a *agent) copyStart(ctx context.Context, cfg swarm.Config) (*checkpoint.Snapshot, error) {
+// copyStart copies the initial state of a job, and serves its pieces meanwhile. It sets Get, Log and Progress of cfg.
+func (a *agent) copyStart(ctx context.Context, cfg swarm.Config, job string) (*checkpoint.Snapshot, error) {
+	began := time.Now()
+	cfg.Progress = func(done, total int64) { a.reportCopy(job, done, total, time.Since(began)) }
 	index, err := cfg.Index(ctx)
 	if err != nil {
 		return nil, err
@@ -51,7 +53,7 @@ type peerSource struct {
 // CopyStart copies the initial state from the nodes of the run, for a job whose pretrained weights are not on this machine. others must be
 // the argument of [FromPeers.Open].
 func CopyStart(ctx context.Context, others dataset.Source) (*checkpoint.Snapshot, error) {
-	a, began := others.(*peerSource).agent, time.Now()
+	a := others.(*peerSource).agent
 	var cache swarm.Cache
 	if j := a.joined(); j != nil {
 		cache = j.Cache
@@ -68,9 +70,8 @@ func CopyStart(ctx context.Context, others dataset.Source) (*checkpoint.Snapshot
 			}
 			return addrs
 		},
-		Progress: func(done, total int64) { a.reportCopy(done, total, time.Since(began)) },
-		Cache:    cache,
-	})
+		Cache: cache,
+	}, a.cfg.FromPeers.Job.Name)
 }
 
 // withPeersStart returns t with the initial state of the other nodes.
@@ -82,8 +83,8 @@ func withPeersStart(ctx context.Context, t *step.Task, others dataset.Source) (*
 	return t.WithStart(start)
 }
 
-// reportCopy reports the progress of CopyStart, which takes minutes for a large model on a slow link.
-func (a *agent) reportCopy(done, total int64, took time.Duration) {
+// reportCopy reports the progress of copyStart, which takes minutes for a large model on a slow link.
+func (a *agent) reportCopy(job string, done, total int64, took time.Duration) {
 	if total <= swarm.PieceBytes {
 		return
 	}
@@ -92,6 +93,6 @@ func (a *agent) reportCopy(done, total int64, took time.Duration) {
 		p.Doing, p.Part = fmt.Sprintf("copying the model (%d MB)", total/1e6), float64(done)/float64(total)
 		p.Left = took.Seconds() * (1/p.Part - 1)
 	}
-	a.server.status.Store(&report.Status{Ready: a.ready(), Job: a.cfg.FromPeers.Job.Name, State: "starting", Since: a.started, Progress: p})
+	a.server.status.Store(&report.Status{Ready: a.ready(), Job: job, State: "starting", Since: a.started, Progress: p})
 	a.report.parent.send(report.Line{Progress: &p})
 }
