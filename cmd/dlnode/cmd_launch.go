@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"time"
@@ -118,6 +119,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	if err = errors.Join(err, cmd.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
 	}
+	debug.FreeOSMemory() // the model that prepareData has loaded; an idle process would keep it for minutes
 	if data.forked {
 		cmd.fork = ""
 	}
