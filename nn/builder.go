@@ -422,10 +422,10 @@ func (b *builder) draw() uint64 {
 
 // finish adds the outputs. It fails if the model has no trainable parameters.
 func (b *builder) finish(spec Spec, target Target) error {
-	if b.m.params == 0 {
+	if b.m.params == 0 && !spec.Frozen {
 		return errors.New("this is the last layer, and the model has no parameters: add a layer with weights, such as dense")
 	}
-	if !slices.ContainsFunc(b.m.stages, (*stage).learns) {
+	if !slices.ContainsFunc(b.m.stages, (*stage).learns) && !spec.Frozen {
 		return errors.New("this is the last layer, and the model has no trainable parameters: at least one layer must have trainable: true")
 	}
 	return b.addHeads(spec, target)

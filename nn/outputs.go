@@ -12,7 +12,7 @@ func (s *Spec) OutputLen(input []int) (int, error) {
 
 // OutputShape returns the output shape of the last layer for one sample of the given shape.
 func (s *Spec) OutputShape(input []int) ([]int, error) {
-	b, _, err := buildLayers(Spec{Layers: s.Layers, Inputs: s.Inputs}, input)
+	b, _, err := buildLayers(Spec{Layers: s.Layers, Inputs: s.Inputs, Frozen: s.Frozen || s.Lora != nil}, input)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,8 @@ type Spec struct {
 	// empty, each layer's own setting applies.
 	TrainableFrom string
 	Lora          *Lora // LoRA adapters to train instead of the layers; nil for none
+	// Frozen builds a model for inference: it needs no trainable layer and, unless Lora is set, has none.
+	Frozen bool
 	// HoldFrozen keeps frozen tensors out of the parameter vector, so that gradients and optimizer state cover only the trainable
 	// parameters. The values of the frozen tensors are in [Model.Held].
 	HoldFrozen bool
@@ -271,6 +273,9 @@ func (s *Spec) named() ([]namedLayer, error) {
 	}
 	if err == nil && s.Lora != nil {
 		err = s.Lora.freeze(layers)
+	}
+	for i := 0; i < len(layers) && s.Frozen && s.Lora == nil; i++ {
+		layers[i].freeze()
 	}
 	if err != nil || s.TrainableFrom == "" {
 		return layers, err

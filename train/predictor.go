@@ -26,7 +26,7 @@ func (p *Predictor) built() *inference.Predictor { return *bridge.Of(p) }
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape, which excludes the batch dimension.
 func NewPredictor(from *checkpoint.Snapshot, input []int) (*Predictor, error) {
-	p, err := inference.NewPredictor(from, input)
+	p, err := inference.Build(from, input, false)
 	return publicPredictor(p), err
 }
 

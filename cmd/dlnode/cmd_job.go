@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,6 +90,7 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	if err != nil {
 		return err
 	}
+	t.WeightBytes = cmp.Or(t.WeightBytes, 4) // the estimate must be safe
 	m.stdout.printf("%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
 		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, manyNodes)), byteCount(t.Memory().Worker))
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {

@@ -28,7 +28,7 @@ func adaptedRun(t *testing.T, dir string, lora nn.Lora) *Run {
 	model, random := tensorsOf(net, make([]float32, net.NumParams())), rand.New(rand.NewPCG(1, 2))
 	for i, x := range model {
 		published, _ := checkpoint.Find(snap.Model, x.Name)
-		copy(x.Data, published.Data)
+		copy(x.Data, published.Widened().Data)
 		for j := 0; j < len(x.Data) && net.Tensors()[i].Use != nn.Frozen; j++ {
 			x.Data[j] = random.Float32() - 0.5
 		}

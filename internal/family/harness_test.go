@@ -58,6 +58,7 @@ func checkOutputs(t *testing.T, dir string, cases ...recorded) (*Model, *checkpo
 	must(t, err)
 	snap, err := m.Snapshot(filepath.Join(dir, weightsFile))
 	must(t, err)
+	snap = snap.Widened()
 	for _, c := range cases {
 		x, shape := c.input(t, m)
 		net, err := Build(m.Layers, shape)

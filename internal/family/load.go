@@ -93,16 +93,15 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 		types := map[string]floats.Type{}
 		for _, t := range p.table {
 			source, _ := f.Find(t.source()) // read reports a missing one
-			keeps := !slices.ContainsFunc(t.Ours, func(name string) bool { return !narrow[name] })
-			for _, name := range t.Ours {
-				if types[name] = floats.F32; keeps {
-					types[name] = cmp.Or(narrowTypes[source.Type], floats.F32)
+			if !slices.ContainsFunc(t.Ours, func(name string) bool { return !narrow[name] }) {
+				for _, name := range t.Ours {
+					types[name] = narrowTypes[source.Type]
 				}
 			}
 		}
 		for _, t := range p.net.Tensors() {
 			if p.Filled[t.Name] {
-				model = append(model, checkpoint.Tensor{Name: t.Name, Shape: t.Shape}.With(floats.Make(types[t.Name], t.Len)))
+				model = append(model, checkpoint.Tensor{Name: t.Name, Shape: t.Shape}.With(floats.Make(cmp.Or(types[t.Name], floats.F32), t.Len)))
 			}
 		}
 		return read(f, p.table, model)
@@ -118,6 +117,18 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 
 // narrowTypes are the dtypes with 16 bits.
 var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
+
+// WeightBytes returns the memory that a frozen weight from a file takes, judging by the largest tensor. It is 0 if the file can't be read.
+func WeightBytes(path string) (n int) {
+	_ = withFile(path, func(f *weights.File) error { // loading reports the error
+		if all := f.Tensors(); len(all) > 0 {
+			largest := slices.MaxFunc(all, func(a, b weights.Tensor) int { return a.Elements() - b.Elements() })
+			n = cmp.Or(narrowTypes[largest.Type], floats.F32).Size()
+		}
+		return nil
+	})
+	return n
+}
 
 // outputLabels returns the names of the classes, labels or numeric targets of some data, or nil.
 func outputLabels(data *dataset.Preprocessing) []string {

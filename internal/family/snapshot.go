@@ -13,9 +13,17 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Snapshot returns the model with the weights in a file as a checkpoint, for inference. It sets Dropped.
+// Snapshot returns the model with the weights in a file as a checkpoint, for inference. Weights of 16 bits stay so. It sets Dropped.
 func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
-	net, params, err := m.Load(weightsPath)
+	net, err := m.matchAll(weightsPath)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]bool{}
+	for _, t := range net.Tensors() {
+		all[t.Name] = true
+	}
+	model, err := (&Plan{Filled: all, table: m.Tensors, net: net}).Load(weightsPath, all)
 	if err != nil {
 		return nil, err
 	}
@@ -29,30 +37,38 @@ func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 	case j.Loss == classLoss:
 		j.Metrics = []string{"accuracy"}
 	}
-	return &checkpoint.Snapshot{Job: j.Canonical(), Data: m.Preprocessing.Encode(), Model: tensorsOf(net, params)}, nil
+	return &checkpoint.Snapshot{Job: j.Canonical(), Data: m.Preprocessing.Encode(), Model: model}, nil
 }
 
 // Load returns the model's network for a short input, and its parameters from a weights file. They are the same for every input size.
 func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err error) {
-	if net, err = Build(m.Layers, shortInput(m.Preprocessing)); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", ConfigFile, err)
+	if net, err = m.matchAll(weightsPath); err != nil {
+		return nil, nil, err
 	}
-	err = withFile(weightsPath, func(f *weights.File) error {
+	params = make([]float32, net.NumParams())
+	return net, params, withFile(weightsPath, func(f *weights.File) error { return read(f, m.Tensors, tensorsOf(net, params)) })
+}
+
+// matchAll returns the model's network for a short input, after checking that a weights file has all of its tensors.
+func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
+	net, err := Build(m.Layers, shortInput(m.Preprocessing))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", ConfigFile, err)
+	}
+	return net, withFile(weightsPath, func(f *weights.File) error {
 		if err := m.match(f); err != nil {
 			return err
 		}
 		if i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Shape == nil }); i >= 0 {
 			return fmt.Errorf("the tensor %s of the head is missing", m.Tensors[i].Name)
 		}
-		params = make([]float32, net.NumParams())
-		return read(f, m.Tensors, tensorsOf(net, params))
+		return nil
 	})
-	return net, params, err
 }
 
 // Build returns the network of some layers for inference.
 func Build(layers []nn.LayerSpec, input []int) (*nn.Model, error) {
-	return build(nn.Spec{Layers: layers}, input)
+	return build(nn.Spec{Layers: layers, Frozen: true}, input)
 }
 
 func build(spec nn.Spec, input []int) (*nn.Model, error) {

@@ -31,8 +31,13 @@ type Predictor struct {
 	text    *dataset.Windows // nil unless the model is a language model
 }
 
-// NewPredictor builds the model of a checkpoint for samples of the given shape.
+// NewPredictor builds the model of a checkpoint for samples of the given shape. The model is frozen and shares the checkpoint's memory.
 func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
+	return Build(snap, input, true)
+}
+
+// Build is NewPredictor if frozen is set. Otherwise the model has the parameter vector that it has in training, and a copy of the values.
+func Build(snap *checkpoint.Snapshot, input []int, frozen bool) (*Predictor, error) {
 	m, err := job.Restore(snap.Job)
 	if err != nil {
 		return nil, fmt.Errorf("the job in the checkpoint: %w", err)
@@ -49,6 +54,7 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 	if err != nil {
 		return nil, err
 	}
+	spec.Frozen, spec.HoldFrozen = frozen, frozen
 	labels, err := labelsOf(spec, input, pre != nil && pre.Sequence)
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
@@ -80,7 +86,7 @@ func NewPredictor(snap *checkpoint.Snapshot, input []int) (*Predictor, error) {
 
 // setLanguage keeps what Generate needs to build a decoder, which shares the tensors that the model holds.
 func (p *Predictor) setLanguage(spec nn.Spec, text *dataset.Windows) {
-	spec.HoldFrozen, spec.HeldBy = len(p.Model.HeldTensors()) > 0, p.Model
+	spec.Frozen, spec.HoldFrozen, spec.HeldBy = p.Model.NumParams() == 0, len(p.Model.HeldTensors()) > 0, p.Model
 	p.spec, p.text = spec, text
 }
 

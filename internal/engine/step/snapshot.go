@@ -101,7 +101,7 @@ func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
 }
 
 // WithWeights returns a task for Evaluate and Predict, and its parameters, with the weights in a checkpoint. Unlike LoadModel, it shares
-// the frozen tensors that the checkpoint has in 16 bits.
+// the memory of tensors with the checkpoint.
 func (t *Task) WithWeights(snap *checkpoint.Snapshot) (*Task, []float32, error) {
 	whole, params, err := t.WithTensors(snap.Model)
 	loaded := *t

@@ -138,10 +138,12 @@ func (t *Task) Runnable(params []float32) (*Task, []float32) {
 	return &whole, whole.WholeParams(params)
 }
 
-// WithTensors is like Runnable for the tensors of a checkpoint. See [tensors.Load].
+// WithTensors is like Runnable for the tensors of a checkpoint. See [tensors.Load]. The model is frozen, unless it has moving
+// statistics, which package diagnose compares with those of a batch.
 func (t *Task) WithTensors(src []checkpoint.Tensor) (_ *Task, params []float32, err error) {
-	whole := *t
-	whole.Model, params, err = tensors.Load(t.Model, t.spec, t.build, src)
+	whole, spec := *t, t.spec
+	spec.HoldFrozen, spec.Frozen = true, !slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Statistic })
+	whole.Model, params, err = tensors.Load(t.Model, spec, t.build, src)
 	return &whole, params, err
 }
 
@@ -169,13 +171,15 @@ func must(err error) {
 	}
 }
 
-// HeldBytes returns the size of the frozen tensors that the trained part holds outside the state. Until the task has their values, it is a
-// lower bound, which assumes that pretrained weights have 16 bits.
+// HeldBytes returns the size of the frozen tensors that the trained part holds outside the state. If the task has neither their values nor
+// WeightBytes, it is a lower bound, which assumes that pretrained weights have 16 bits.
 func (t *Task) HeldBytes() (n int64) {
 	for i, x := range t.Trained.HeldTensors() {
 		size := 4
-		if v := t.Trained.HeldValues(i); v.Half.Bits != nil || v.Len() == 0 && t.Job.Weights != nil {
+		if v := t.Trained.HeldValues(i); v.Half.Bits != nil {
 			size = 2
+		} else if v.Len() == 0 && t.Job.Weights != nil {
+			size = cmp.Or(t.WeightBytes, 2)
 		}
 		n += int64(size) * int64(x.Len)
 	}

@@ -36,6 +36,8 @@ type Task struct {
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained
 
+	WeightBytes int // of a frozen pretrained weight that is not loaded yet; 0 if unknown
+
 	spec      nn.Spec       // of Model
 	threshold float64       // of the metrics, as in nn.Decision
 	decisions []nn.Decision // by output
@@ -52,6 +54,7 @@ func New(j *job.Job, train, test dataset.Dataset) (_ *Task, err error) {
 	}
 	if j.Pretrained != nil {
 		t.Job = family.FitHead(t.Job, t.Train.Info())
+		t.WeightBytes = family.WeightBytes(t.weightRules().From)
 	}
 	if err := t.splitValidation(); err != nil {
 		return nil, err

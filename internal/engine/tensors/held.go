@@ -44,14 +44,14 @@ func Take(m *nn.Model, src []checkpoint.Tensor) error {
 	})
 }
 
-// Load returns a model with the tensors of src, and its parameters. m is the model that build returns for spec. If src has frozen tensors
-// in 16 bits, the result is another model, which holds all frozen tensors.
+// Load returns a model with the tensors of src, and its parameters. m is the model that build returns for spec. With spec.HoldFrozen, or
+// if src has frozen tensors in 16 bits, the result is another model, which shares the memory of all frozen tensors with src.
 func Load(m *nn.Model, spec nn.Spec, build func(nn.Spec) (*nn.Model, error), src []checkpoint.Tensor) (_ *nn.Model, params []float32, err error) {
 	narrow := func(t nn.Tensor) bool {
 		x, _ := checkpoint.Find(src, t.Name)
 		return t.Use == nn.Frozen && x.Half.Bits != nil
 	}
-	if spec.HoldFrozen = slices.ContainsFunc(m.Tensors(), narrow); spec.HoldFrozen {
+	if spec.HoldFrozen = spec.HoldFrozen || slices.ContainsFunc(m.Tensors(), narrow); spec.HoldFrozen {
 		if m, err = build(spec); err != nil {
 			return nil, nil, err
 		}
@@ -59,24 +59,6 @@ func Load(m *nn.Model, spec nn.Spec, build func(nn.Spec) (*nn.Model, error), src
 	if err := Hold(m, src); err != nil {
 		return nil, nil, err
 	}
-	if params = vectorOf(m, src); params != nil {
-		return m, params, nil
-	}
 	params = make([]float32, m.NumParams())
 	return m, params, Copy(Of(m, "", params), src)
-}
-
-// vectorOf returns the parameter vector of a model if the tensors are the parts of one, as those of a published model are. Otherwise
-// it returns nil.
-func vectorOf(m *nn.Model, all []checkpoint.Tensor) []float32 {
-	if len(all) == 0 || cap(all[0].Data) < m.NumParams() {
-		return nil
-	}
-	params := all[0].Data[:m.NumParams()]
-	if !slices.EqualFunc(all, m.Tensors(), func(a checkpoint.Tensor, t nn.Tensor) bool {
-		return a.Name == t.Name && slices.Equal(a.Shape, t.Shape) && len(a.Data) > 0 && &a.Data[0] == &params[t.Off]
-	}) {
-		return nil
-	}
-	return params
 }
