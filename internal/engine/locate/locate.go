@@ -102,8 +102,11 @@ func listWithin(dir, path string) (*Checkpoints, error) {
 	return Within(store, entries, path), err
 }
 
-// standalone returns a checkpoint that was moved or copied out of its store.
+// standalone returns a checkpoint that was moved or copied out of its store, or that a symbolic link points to.
 func standalone(path string) (*Checkpoints, error) {
+	if target, err := filepath.EvalSymlinks(path); err == nil { // shared tensors are found relative to it
+		path = target
+	}
 	store, err := checkpoint.Open(checkpoint.OS(), filepath.Dir(path))
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -14,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/exchange/weights/fit"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -76,22 +78,31 @@ func (t *Task) ReadWeights(path string) (all []checkpoint.Tensor, notes []datase
 	return tensors.Of(t.Model, "", params), notes, nil
 }
 
-// checkDigest returns an error unless want is empty or the SHA-256 of the file.
+// checkDigest returns an error unless want is empty or the SHA-256 of the weights.
 func checkDigest(path, want string) error {
 	if want == "" {
 		return nil
 	}
+	got, err := digestOf(path)
+	if err == nil && !strings.EqualFold(got.String(), want) {
+		return fmt.Errorf("checksum mismatch: %s has SHA-256 %s; it is corrupt or a different file", path, got)
+	}
+	return err
+}
+
+// digestOf returns the SHA-256 of a file. For the trained tensors of a checkpoint, it is that of the whole model, as the run prints it.
+func digestOf(path string) (checkpoint.Hash, error) {
+	if filepath.Base(path) == "trained.safetensors" {
+		if found, err := locate.Find(filepath.Dir(path)); err == nil && found.Single {
+			return found.Entries[0].Manifest.ModelDigest(), found.Store.Verify(found.Entries[0].Path)
+		}
+	}
 	f, err := os.Open(path)
 	if err != nil {
-		return err
+		return checkpoint.Hash{}, err
 	}
 	defer f.Close() // read-only
 	h := sha256.New()
-	if _, err := io.Copy(h, f); err != nil {
-		return err
-	}
-	if got := fmt.Sprintf("%x", h.Sum(nil)); !strings.EqualFold(got, want) {
-		return fmt.Errorf("checksum mismatch: %s has SHA-256 %s; it is corrupt or a different file", path, got)
-	}
-	return nil
+	_, err = io.Copy(h, f)
+	return checkpoint.Hash(h.Sum(nil)), err
 }

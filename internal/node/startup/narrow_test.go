@@ -2,17 +2,22 @@ package startup
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // convertModel rewrites the published weights in a dtype.
@@ -43,6 +48,68 @@ func (w *workspace) exported(snap *checkpoint.Snapshot) (content []byte) {
 		content = append(content, b...)
 	}
 	return content
+}
+
+func TestTheEstimateKnowsTheDTypeBeforeTheWeightsAreLoaded(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	for _, c := range []struct {
+		dtype string
+		bytes int64
+	}{{"float32", 4}, {"bfloat16", 2}} {
+		w.convertModel(c.dtype)
+		task, err := w.loader.TaskWithoutWeights(t.Context(), w.job(labeled("known"), "lora: 2", pretrained, classLoss), nil)
+		w.must(err)
+		closeData(task)
+		var want int64
+		for _, x := range task.Trained.HeldTensors() {
+			want += c.bytes * int64(x.Len)
+		}
+		if got := task.HeldBytes(); got != want || want == 0 {
+			t.Errorf("%s: %d frozen bytes, want %d", c.dtype, got, want)
+		}
+	}
+}
+
+func TestInferenceSharesThePublishedWeightsIn16Bits(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	w.convertModel("bfloat16")
+	m, err := family.Open(w.at("model"), family.Options{})
+	w.must(err)
+	snap, err := m.Snapshot(w.at("model/model.safetensors"))
+	w.must(err)
+	for dtype, s := range map[string]*checkpoint.Snapshot{"BF16": snap, "F32": snap.Widened()} {
+		p, err := inference.NewPredictor(s, []int{4})
+		w.must(err)
+		got, want := floats.Values(p.Model.HeldValues(0)), s.Model[0].Values()
+		if p.Model.NumParams() > 0 || string(got.Type()) != dtype || &got.Bytes()[0] != &want.Bytes()[0] {
+			t.Errorf("%s: the model has %d parameters of its own, and embeddings in %s", dtype, p.Model.NumParams(), got.Type())
+		}
+	}
+	if _, err := family.Build([]nn.LayerSpec{nn.NewDense(1<<16, "linear")}, []int{1 << 16}); err != nil {
+		t.Errorf("2^32 parameters: %v", err)
+	}
+}
+
+func TestASharedBaseRunIsAWeightsFileWithItsPrintedDigest(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	task := w.task(nil, labeled("known"), "lora: 2", pretrained, classLoss, "checkpoint: {shared_base: true}")
+	start := task.ForkStart()
+	saveIn(t, w.at("run"), start)
+	if err := os.Symlink(w.at("run/"+checkpoint.Name(start.Trajectory, 0)), w.at("link")); err != nil {
+		t.Skip(err)
+	}
+	task.Job.Pretrained, task.Job.Weights.SHA256 = nil, fmt.Sprintf("%x", checkpoint.ModelDigest(start))
+	for _, from := range []string{"run", "link"} {
+		path, err := WeightsFile(w.at(from))
+		w.must(err)
+		_, _, err = task.ReadWeights(path)
+		w.must(err)
+	}
+	bases, _ := filepath.Glob(w.at("run/base-*"))
+	w.must(os.RemoveAll(bases[0]))
+	if _, err := WeightsFile(w.at("run")); err == nil || !strings.Contains(err.Error(), "frozen.safetensors") {
+		t.Errorf("without its base: %v", err)
+	}
 }
 
 func TestA16BitBaseChangesNoBit(t *testing.T) {

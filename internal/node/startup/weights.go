@@ -60,7 +60,9 @@ func WeightsFile(path string) (string, error) {
 		if e.Err != nil {
 			continue
 		}
-		if _, base, _ := found.Store.Stored(e); base.Path != "" { // reading the weights reports an error
+		if _, base, err := found.Store.Stored(e); err != nil {
+			return "", err
+		} else if base.Path != "" {
 			return filepath.Join(e.Path, trainedFile), nil
 		}
 		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
