@@ -69,7 +69,8 @@ func listCheckpoints(dir string, quick bool) (rows []checkpointRow, err error) {
 	for _, e := range found.Entries {
 		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick)}
 		if e.Err == nil {
-			r.Run, r.Step, r.Epoch, r.Bytes = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch, e.Manifest.Bytes()
+			own, _, _ := found.Store.Stored(e) // without a shared base; e itself after an error, which verifying reports
+			r.Run, r.Step, r.Epoch, r.Bytes = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch, own.Manifest.Bytes()
 			r.StateSHA256, r.ModelSHA256 = fmt.Sprintf("%x", e.Manifest.Digest()), fmt.Sprintf("%x", e.Manifest.ModelDigest())
 		}
 		rows = append(rows, r)

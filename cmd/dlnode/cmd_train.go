@@ -137,11 +137,15 @@ const warmUp = 5 * time.Second
 
 // announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, and the time that it needs
 // when the first steps are done.
-func announceNeeds(c *startup.Config, log *slog.Logger) {
+func announceNeeds(c *startup.Config, log *slog.Logger, listen bool) {
 	built, line, threads := c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
 	c.Built = func(t *step.Task) {
 		built(t)
-		log.Info(fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread")))
+		text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread"))
+		if listen {
+			text += fmt.Sprintf("; up to %.1f GB in a cluster", float64(t.Resident(threads, manyNodes))/1e9)
+		}
+		log.Info(text)
 	}
 	var began time.Time
 	first, said := uint64(0), false

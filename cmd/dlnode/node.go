@@ -179,7 +179,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 			c.BaseName = n.name
 		}
 		if n.solo {
-			announceNeeds(c, n.out.log)
+			announceNeeds(c, n.out.log, n.listen)
 		}
 		if err := n.configureFlips(&c.Config); err != nil {
 			return usage("DLNODE_FLIP: %w", err)
