@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -312,4 +313,33 @@ func TestTheHistoryShowsLikelyCauses(t *testing.T) {
 	}
 	s.History[1] = epoch(0.5, 0.6)
 	wantTexts(t, diagnose.Assess(t.Context(), s).Warnings, "does not beat the baseline")
+}
+
+func TestAssessingAChatModelKeepsNoActivations(t *testing.T) {
+	const length, layers = 32, 24
+	llama, _ := filepath.Abs("../../family/testdata/llama")
+	chats := filepath.Join(t.TempDir(), "chats.jsonl")
+	if err := os.WriteFile(chats, []byte(`{"prompt": "`+strings.Repeat(" the", 6)+`", "completion": " soup"}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	data := fmt.Sprintf("data: {chats: {path: '%s', sequence_length: %d}}\nloss: sparse_categorical_crossentropy\nbatch: 1\n", chats, length)
+	tiny := taskOf(t, "", data+"pretrained: '"+llama+"'")
+	j, err := job.Parse("job.yaml", fmt.Appendf(nil, "%smodel:\n- embedding: {input_dim: %d, output_dim: 64}\n%s- dense: {units: %[2]d, activation: softmax}", data,
+		tiny.Train.Info().Classes, strings.Repeat("- transformer_decoder: {intermediate_dim: 256, num_heads: 2}\n", layers)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	deep, err := step.NewTask(j, tiny.Train, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	subject := onTrain(deep)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	a := diagnose.Assess(t.Context(), subject)
+	runtime.ReadMemStats(&after)
+	_, all := deep.Model.WorkspaceBytes(1, tiny.Train.Info().Longest)
+	if used := int(after.TotalAlloc - before.TotalAlloc); len(a.Comparisons) != 1 || used > all/2 {
+		t.Errorf("%v takes %d bytes, and the activations of all layers %d", a, used, all)
+	}
 }
