@@ -30752,77 +30752,165 @@ DATA c7800100078001000<>+0(SB)/8, $0x7800100078001000
 GLOBL c7800100078001000<>(SB), RODATA|NOPTR, $8
 
 // func widenBFloat16Vec256(dst *float32, src *uint16, rows int, n int, dstStride int, srcStride int)
-// Requires: AVX, AVX2
+// Requires: AVX, AVX2, MMX+
 TEXT ·widenBFloat16Vec256(SB), $0-48
 	MOVQ dst+0(FP), AX
-	MOVQ src+8(FP), CX
-	MOVQ rows+16(FP), DX
-	MOVQ n+24(FP), BX
-	MOVQ dstStride+32(FP), SI
-	SHLQ $0x02, SI
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ rows+16(FP), BX
+	MOVQ n+24(FP), SI
 	MOVQ srcStride+40(FP), DI
 	SHLQ $0x01, DI
 
 row:
 	MOVQ AX, R8
-	MOVQ CX, R9
-	MOVQ BX, R10
+	MOVQ DX, R9
+	MOVQ SI, R10
 
 loop:
-	CMPQ      R10, $0x00000010
-	JL        underloop
-	VPMOVZXWD (R9), Y0
-	VPSLLD    $0x10, Y0, Y0
-	VMOVUPS   Y0, (R8)
-	VPMOVZXWD 16(R9), Y0
-	VPSLLD    $0x10, Y0, Y0
-	VMOVUPS   Y0, 32(R8)
-	ADDQ      $0x00000040, R8
-	ADDQ      $0x00000020, R9
-	SUBQ      $0x00000010, R10
-	JMP       loop
+	CMPQ       R10, $0x00000010
+	JL         underloop
+	PREFETCHT0 (R9)(DI*4)
+	VPMOVZXWD  (R9), Y0
+	VPSLLD     $0x10, Y0, Y0
+	VMOVUPS    Y0, (R8)
+	VPMOVZXWD  16(R9), Y0
+	VPSLLD     $0x10, Y0, Y0
+	VMOVUPS    Y0, 32(R8)
+	ADDQ       $0x00000040, R8
+	ADDQ       $0x00000020, R9
+	SUBQ       $0x00000010, R10
+	JMP        loop
 
 underloop:
-	ADDQ SI, AX
-	ADDQ DI, CX
-	DECQ DX
+	ADDQ CX, AX
+	ADDQ DI, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addRowsBFloat16Vec256(dst *float32, a *float32, src *uint16, rows int, n int, aStride int, srcStride int)
+// Requires: AVX, AVX2, FMA3, MMX+
+TEXT ·addRowsBFloat16Vec256(SB), $0-56
+	MOVQ dst+0(FP), AX
+	MOVQ aStride+40(FP), CX
+	SHLQ $0x02, CX
+	MOVQ a+8(FP), DX
+	MOVQ src+16(FP), BX
+	MOVQ rows+24(FP), SI
+	MOVQ n+32(FP), DI
+	MOVQ srcStride+48(FP), R8
+	SHLQ $0x01, R8
+
+row:
+	VBROADCASTSS (DX), Y0
+	MOVQ         AX, R9
+	MOVQ         BX, R10
+	MOVQ         DI, R11
+
+loop:
+	CMPQ        R11, $0x00000010
+	JL          underloop
+	PREFETCHT0  (R10)(R8*4)
+	VPMOVZXWD   (R10), Y1
+	VPSLLD      $0x10, Y1, Y1
+	VFMADD213PS (R9), Y0, Y1
+	VMOVUPS     Y1, (R9)
+	VPMOVZXWD   16(R10), Y1
+	VPSLLD      $0x10, Y1, Y1
+	VFMADD213PS 32(R9), Y0, Y1
+	VMOVUPS     Y1, 32(R9)
+	ADDQ        $0x00000040, R9
+	ADDQ        $0x00000020, R10
+	SUBQ        $0x00000010, R11
+	JMP         loop
+
+underloop:
+	ADDQ CX, DX
+	ADDQ R8, BX
+	DECQ SI
 	JNZ  row
 	VZEROUPPER
 	RET
 
 // func widenFloat16Vec256(dst *float32, src *uint16, rows int, n int, dstStride int, srcStride int)
-// Requires: AVX, F16C
+// Requires: AVX, F16C, MMX+
 TEXT ·widenFloat16Vec256(SB), $0-48
 	MOVQ dst+0(FP), AX
-	MOVQ src+8(FP), CX
-	MOVQ rows+16(FP), DX
-	MOVQ n+24(FP), BX
-	MOVQ dstStride+32(FP), SI
-	SHLQ $0x02, SI
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ rows+16(FP), BX
+	MOVQ n+24(FP), SI
 	MOVQ srcStride+40(FP), DI
 	SHLQ $0x01, DI
 
 row:
 	MOVQ AX, R8
-	MOVQ CX, R9
-	MOVQ BX, R10
+	MOVQ DX, R9
+	MOVQ SI, R10
 
 loop:
-	CMPQ      R10, $0x00000010
-	JL        underloop
-	VCVTPH2PS (R9), Y0
-	VMOVUPS   Y0, (R8)
-	VCVTPH2PS 16(R9), Y0
-	VMOVUPS   Y0, 32(R8)
-	ADDQ      $0x00000040, R8
-	ADDQ      $0x00000020, R9
-	SUBQ      $0x00000010, R10
-	JMP       loop
+	CMPQ       R10, $0x00000010
+	JL         underloop
+	PREFETCHT0 (R9)(DI*4)
+	VCVTPH2PS  (R9), Y0
+	VMOVUPS    Y0, (R8)
+	VCVTPH2PS  16(R9), Y0
+	VMOVUPS    Y0, 32(R8)
+	ADDQ       $0x00000040, R8
+	ADDQ       $0x00000020, R9
+	SUBQ       $0x00000010, R10
+	JMP        loop
 
 underloop:
-	ADDQ SI, AX
-	ADDQ DI, CX
-	DECQ DX
+	ADDQ CX, AX
+	ADDQ DI, DX
+	DECQ BX
+	JNZ  row
+	VZEROUPPER
+	RET
+
+// func addRowsFloat16Vec256(dst *float32, a *float32, src *uint16, rows int, n int, aStride int, srcStride int)
+// Requires: AVX, F16C, FMA3, MMX+
+TEXT ·addRowsFloat16Vec256(SB), $0-56
+	MOVQ dst+0(FP), AX
+	MOVQ aStride+40(FP), CX
+	SHLQ $0x02, CX
+	MOVQ a+8(FP), DX
+	MOVQ src+16(FP), BX
+	MOVQ rows+24(FP), SI
+	MOVQ n+32(FP), DI
+	MOVQ srcStride+48(FP), R8
+	SHLQ $0x01, R8
+
+row:
+	VBROADCASTSS (DX), Y0
+	MOVQ         AX, R9
+	MOVQ         BX, R10
+	MOVQ         DI, R11
+
+loop:
+	CMPQ        R11, $0x00000010
+	JL          underloop
+	PREFETCHT0  (R10)(R8*4)
+	VCVTPH2PS   (R10), Y1
+	VFMADD213PS (R9), Y0, Y1
+	VMOVUPS     Y1, (R9)
+	VCVTPH2PS   16(R10), Y1
+	VFMADD213PS 32(R9), Y0, Y1
+	VMOVUPS     Y1, 32(R9)
+	ADDQ        $0x00000040, R9
+	ADDQ        $0x00000020, R10
+	SUBQ        $0x00000010, R11
+	JMP         loop
+
+underloop:
+	ADDQ CX, DX
+	ADDQ R8, BX
+	DECQ SI
 	JNZ  row
 	VZEROUPPER
 	RET

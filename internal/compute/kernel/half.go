@@ -38,12 +38,33 @@ func (h Half) widenRows(dst []float32, dstStride, at, stride, rows, n int) {
 	}
 }
 
+// addRows adds a[i*aStride] times each row i to dst, in ascending order and by fused multiply-adds. It returns how many of the first
+// elements of dst it has computed.
+func (h Half) addRows(dst, a []float32, aStride, at, stride, rows int) int {
+	const perCall = 64
+	run, n := addRowsBFloat16Kernel.run, len(dst)-len(dst)%widenUnit
+	if h.Float16 {
+		run = addRowsFloat16Kernel.run
+	}
+	if run == nil || n == 0 {
+		return 0
+	}
+	_, _ = a[(rows-1)*aStride], h.Bits[at+(rows-1)*stride+n-1]
+	for i := 0; i < rows; i += perCall {
+		run(&dst[0], &a[i*aStride], &h.Bits[at+i*stride], min(perCall, rows-i), n, aStride, stride)
+	}
+	return n
+}
+
 // widenUnit divides the n of the kernels that widen.
 const widenUnit = 16
 
 var (
 	widenBFloat16Kernel = define[func(dst *float32, src *uint16, rows, n, dstStride, srcStride int)]("widenBFloat16", nil)
 	widenFloat16Kernel  = define[func(dst *float32, src *uint16, rows, n, dstStride, srcStride int)]("widenFloat16", nil)
+
+	addRowsBFloat16Kernel = define[func(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)]("addRowsBFloat16", nil)
+	addRowsFloat16Kernel  = define[func(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)]("addRowsFloat16", nil)
 )
 
 func fromBFloat16(h uint16) float32 { return math.Float32frombits(uint32(h) << 16) }

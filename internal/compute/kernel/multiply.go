@@ -135,27 +135,18 @@ func (s *Scratch) halfProduct(p Product) {
 
 // halfRow computes one row of c. That takes as long as reading b, so it reads b in the order of its memory.
 func (s *Scratch) halfRow(p *Product, at patch) {
-	deep, width := p.B.stored(8, 768)
-	a, c := p.A.matrix(), p.C[at.i0*p.Stride:]
-	down, across := (p.K+deep-1)/deep, (at.j1-at.j0+width-1)/width
-	part := func(i int) patch {
-		q, j := i/across*deep, at.j0+i%across*width
-		if p.B.Transposed {
-			q, j = i%down*deep, at.j0+i/down*width
-		}
-		return patch{q, min(q+deep, p.K), j, min(j+width, at.j1)}
+	const deep, width = 768, 8 // of the parts that are widened
+	a, c, first := p.A.matrix(), p.C[at.i0*p.Stride:], at.j0
+	if !p.B.Transposed {
+		start(c[at.j0:at.j1], p.Accumulate)
+		first += p.B.Half.addRows(c[at.j0:at.j1], a.from(at.i0, 0), a.cs, at.j0, p.B.Stride, p.K)
+		start(c[at.j0:first], true) // for its canonical NaN
 	}
-	for i := range down * across {
-		b := part(i)
-		r := rowProduct{b.j1 - b.j0, b.i1 - b.i0, matrix{a.from(at.i0, b.i0), a.rs, a.cs}, s.widened(&p.B, b), c[b.j0:b.j1], p.Accumulate || b.i0 > 0, epilogue{}}
-		if p.B.Transposed {
-			r.transposed(s)
-			continue
+	for j := first; j < at.j1; j += width {
+		for q := 0; q < p.K; q += deep {
+			b := patch{q, min(q+deep, p.K), j, min(j+width, at.j1)}
+			s.gemv(rowProduct{b.j1 - j, b.i1 - q, matrix{a.from(at.i0, q), a.rs, a.cs}, s.widened(&p.B, b), c[j:b.j1], p.Accumulate || q > 0, epilogue{}})
 		}
-		for next := p.B.lookahead(part(min(i+1, down*across-1))); next.rows > 0; {
-			next.step()
-		}
-		r.alongRows(s)
 	}
 	epilogue{p.Bias, p.ReLU}.columns(at.j0, at.j1).apply(c[at.j0:at.j1], at.j1-at.j0)
 }

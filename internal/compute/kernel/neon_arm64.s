@@ -48217,22 +48217,24 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 
 TEXT ·widenBFloat16Vec256(SB), $0-48
 	MOVD dst+0(FP), R0
-	MOVD src+8(FP), R1
-	MOVD rows+16(FP), R2
-	MOVD n+24(FP), R3
-	MOVD dstStride+32(FP), R4
-	LSL $2, R4, R4
+	MOVD dstStride+32(FP), R1
+	LSL $2, R1, R1
+	MOVD src+8(FP), R2
+	MOVD rows+16(FP), R3
+	MOVD n+24(FP), R4
 	MOVD srcStride+40(FP), R5
 	LSL $1, R5, R5
 
 row:
 	MOVD R0, R6
-	MOVD R1, R7
-	MOVD R3, R8
+	MOVD R2, R7
+	MOVD R4, R8
 
 loop:
 	CMP $16, R8
 	BLT underloop
+	ADD R5<<2, R7, R9
+	PRFM 0(R9), PLDL1KEEP
 	FMOVQ 0(R7), F0
 	WORD $0x2f10a401 // uxtl v1.4s, v0.4h
 	WORD $0x6f10a400 // uxtl2 v0.4s, v0.8h
@@ -48251,30 +48253,85 @@ loop:
 	JMP loop
 
 underloop:
-	ADD R4, R0, R0
-	ADD R5, R1, R1
-	SUBS $1, R2, R2
+	ADD R1, R0, R0
+	ADD R5, R2, R2
+	SUBS $1, R3, R3
+	BNE row
+	RET
+
+TEXT ·addRowsBFloat16Vec256(SB), $0-56
+	MOVD dst+0(FP), R0
+	MOVD aStride+40(FP), R1
+	LSL $2, R1, R1
+	MOVD a+8(FP), R2
+	MOVD src+16(FP), R3
+	MOVD rows+24(FP), R4
+	MOVD n+32(FP), R5
+	MOVD srcStride+48(FP), R6
+	LSL $1, R6, R6
+
+row:
+	FMOVS 0(R2), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	MOVD R0, R7
+	MOVD R3, R8
+	MOVD R5, R9
+
+loop:
+	CMP $16, R9
+	BLT underloop
+	ADD R6<<2, R8, R10
+	PRFM 0(R10), PLDL1KEEP
+	FMOVQ 0(R8), F1
+	WORD $0x2f10a422 // uxtl v2.4s, v1.4h
+	WORD $0x6f10a421 // uxtl2 v1.4s, v1.8h
+	WORD $0x4f305442 // shl v2.4s, v2.4s, #16
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	FLDPQ 0(R7), (F3, F4)
+	WORD $0x4e20cc43 // fmla v3.4s, v2.4s, v0.4s
+	WORD $0x4e20cc24 // fmla v4.4s, v1.4s, v0.4s
+	FSTPQ (F3, F4), 0(R7)
+	FMOVQ 16(R8), F1
+	WORD $0x2f10a422 // uxtl v2.4s, v1.4h
+	WORD $0x6f10a421 // uxtl2 v1.4s, v1.8h
+	WORD $0x4f305442 // shl v2.4s, v2.4s, #16
+	WORD $0x4f305421 // shl v1.4s, v1.4s, #16
+	FLDPQ 32(R7), (F3, F4)
+	WORD $0x4e20cc43 // fmla v3.4s, v2.4s, v0.4s
+	WORD $0x4e20cc24 // fmla v4.4s, v1.4s, v0.4s
+	FSTPQ (F3, F4), 32(R7)
+	ADD $64, R7, R7
+	ADD $32, R8, R8
+	SUB $16, R9, R9
+	JMP loop
+
+underloop:
+	ADD R1, R2, R2
+	ADD R6, R3, R3
+	SUBS $1, R4, R4
 	BNE row
 	RET
 
 TEXT ·widenFloat16Vec256(SB), $0-48
 	MOVD dst+0(FP), R0
-	MOVD src+8(FP), R1
-	MOVD rows+16(FP), R2
-	MOVD n+24(FP), R3
-	MOVD dstStride+32(FP), R4
-	LSL $2, R4, R4
+	MOVD dstStride+32(FP), R1
+	LSL $2, R1, R1
+	MOVD src+8(FP), R2
+	MOVD rows+16(FP), R3
+	MOVD n+24(FP), R4
 	MOVD srcStride+40(FP), R5
 	LSL $1, R5, R5
 
 row:
 	MOVD R0, R6
-	MOVD R1, R7
-	MOVD R3, R8
+	MOVD R2, R7
+	MOVD R4, R8
 
 loop:
 	CMP $16, R8
 	BLT underloop
+	ADD R5<<2, R7, R9
+	PRFM 0(R9), PLDL1KEEP
 	FMOVQ 0(R7), F0
 	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
 	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
@@ -48289,9 +48346,58 @@ loop:
 	JMP loop
 
 underloop:
-	ADD R4, R0, R0
-	ADD R5, R1, R1
-	SUBS $1, R2, R2
+	ADD R1, R0, R0
+	ADD R5, R2, R2
+	SUBS $1, R3, R3
+	BNE row
+	RET
+
+TEXT ·addRowsFloat16Vec256(SB), $0-56
+	MOVD dst+0(FP), R0
+	MOVD aStride+40(FP), R1
+	LSL $2, R1, R1
+	MOVD a+8(FP), R2
+	MOVD src+16(FP), R3
+	MOVD rows+24(FP), R4
+	MOVD n+32(FP), R5
+	MOVD srcStride+48(FP), R6
+	LSL $1, R6, R6
+
+row:
+	FMOVS 0(R2), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	MOVD R0, R7
+	MOVD R3, R8
+	MOVD R5, R9
+
+loop:
+	CMP $16, R9
+	BLT underloop
+	ADD R6<<2, R8, R10
+	PRFM 0(R10), PLDL1KEEP
+	FMOVQ 0(R8), F1
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FLDPQ 0(R7), (F3, F4)
+	WORD $0x4e20cc43 // fmla v3.4s, v2.4s, v0.4s
+	WORD $0x4e20cc24 // fmla v4.4s, v1.4s, v0.4s
+	FSTPQ (F3, F4), 0(R7)
+	FMOVQ 16(R8), F1
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FLDPQ 32(R7), (F3, F4)
+	WORD $0x4e20cc43 // fmla v3.4s, v2.4s, v0.4s
+	WORD $0x4e20cc24 // fmla v4.4s, v1.4s, v0.4s
+	FSTPQ (F3, F4), 32(R7)
+	ADD $64, R7, R7
+	ADD $32, R8, R8
+	SUB $16, R9, R9
+	JMP loop
+
+underloop:
+	ADD R1, R2, R2
+	ADD R6, R3, R3
+	SUBS $1, R4, R4
 	BNE row
 	RET
 

@@ -109,7 +109,9 @@ var vec256Functions = map[string]any{
 	"quantize":           quantizeVec256,
 	"quantizeInt8":       quantizeInt8Vec256,
 	"widenBFloat16":      widenBFloat16Vec256,
+	"addRowsBFloat16":    addRowsBFloat16Vec256,
 	"widenFloat16":       widenFloat16Vec256,
+	"addRowsFloat16":     addRowsFloat16Vec256,
 }
 
 func productVec256(w *panel)
@@ -215,4 +217,6 @@ func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)
 func quantizeInt8Vec256(dst []uint32, x []float32, width int, flip uint32)
 func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
+func addRowsBFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)
 func widenFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
+func addRowsFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)

@@ -8,26 +8,39 @@ import (
 	. "github.com/mmcloughlin/avo/reg"
 )
 
-// widen writes the conversion of rows of 16-bit numbers, 16 at a time.
-func widen(name string, convert func(from Mem, to VecVirtual)) {
-	avx2.function(name)
-	dst, src, rows := integer(Param("dst")), integer(Param("src")), integer(Param("rows"))
-	n, dstStride, srcStride := integer(Param("n")), inBytes(Param("dstStride")), integer(Param("srcStride"))
-	SHLQ(U8(1), srcStride)
+// halfKernels writes the two kernels of a 16-bit format: one converts rows, and one adds their multiples to a single row.
+func halfKernels(format string, convert func(from Mem, to VecVirtual)) {
+	avx2.function("widen" + format)
+	dst, stride := integer(Param("dst")), inBytes(Param("dstStride"))
+	halfRows(dst, convert, func() { ADDQ(stride, dst) }, func() {}, func(VecVirtual, Mem) {})
+
+	avx2.function("addRows" + format)
+	dst, stride = integer(Param("dst")), inBytes(Param("aStride"))
+	a, factor := integer(Param("a")), YMM()
+	halfRows(dst, convert, func() { ADDQ(stride, a) }, func() { VBROADCASTSS(Mem{Base: a}, factor) }, func(v VecVirtual, sum Mem) { VFMADD213PS(sum, factor, v) })
+}
+
+// halfRows writes a loop over rows of 16-bit numbers, 16 at a time, which change may modify before they are stored.
+func halfRows(dst GPVirtual, convert func(from Mem, to VecVirtual), afterRow, beforeRow func(), change func(v VecVirtual, to Mem)) {
+	src, rows, n, stride := integer(Param("src")), integer(Param("rows")), integer(Param("n")), integer(Param("srcStride"))
+	SHLQ(U8(1), stride)
 	Label("row")
+	beforeRow()
 	to, from, left := stream{ptr: GP64(), size: 4}, stream{ptr: GP64(), size: 2}, GP64()
 	MOVQ(dst, to.ptr)
 	MOVQ(src, from.ptr)
 	MOVQ(n, left)
 	repeat("loop", left, 16, []stream{to, from}, func([]*mask) {
+		PREFETCHT0(Mem{Base: from.ptr, Index: stride, Scale: 4})
 		for i := 0; i < 16; i += 8 {
 			v := YMM()
 			convert(from.at(i), v)
+			change(v, to.at(i))
 			VMOVUPS(v, to.at(i))
 		}
 	})
-	ADDQ(dstStride, dst)
-	ADDQ(srcStride, src)
+	afterRow()
+	ADDQ(stride, src)
 	DECQ(rows)
 	JNZ(LabelRef("row"))
 	finish()

@@ -36,8 +36,8 @@ func main() {
 		transpose()
 		quantize()
 		quantizeInt8()
-		widen("widenBFloat16", fromBFloat16)
-		widen("widenFloat16", fromFloat16)
+		halfKernels("BFloat16", fromBFloat16)
+		halfKernels("Float16", fromFloat16)
 	case "avx512":
 		s = avx512
 		functions(s)
