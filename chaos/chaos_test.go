@@ -23,7 +23,6 @@ var (
 	every   = flag.Duration("every", 2500*time.Millisecond, "mean time from one fault to the next")
 	nodes   = flag.Int("nodes", 5, "number of nodes, at least 3")
 	only    = flag.String("kinds", "", "kinds of faults, comma-separated (default all that work here)")
-	connect = flag.String("network", "", "netns or loopback (default the first that works here)")
 	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
 	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
 	standby = flag.Bool("standby", false, "let nodes go on standby")
@@ -39,7 +38,7 @@ func TestChaos(t *testing.T) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cfg := config(t)
-	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s NETWORK=%s LOCAL_STEPS=%d STANDBY=%t\n", *seed, *faults, *every, *nodes, *only, *connect, *local, *standby)
+	fmt.Printf("make chaos SEED=%d FAULTS=%d EVERY=%v NODES=%d KINDS=%s LOCAL_STEPS=%d STANDBY=%t\n", *seed, *faults, *every, *nodes, *only, *local, *standby)
 	report, err := Run(ctx, cfg)
 	if err == nil {
 		err = publish(cfg.Dir, report)
@@ -57,7 +56,7 @@ func TestChaos(t *testing.T) {
 
 func config(t *testing.T) Config {
 	t.Helper()
-	cfg := Config{Options: Options{Seed: *seed, Faults: *faults, Every: *every, Nodes: *nodes}, Network: *connect, Dir: *dir, Job: Synthetic(), Standby: *standby}
+	cfg := Config{Options: Options{Seed: *seed, Faults: *faults, Every: *every, Nodes: *nodes}, Dir: *dir, Job: Synthetic(), Standby: *standby}
 	for _, k := range strings.FieldsFunc(*only, func(r rune) bool { return r == ',' }) {
 		cfg.Kinds = append(cfg.Kinds, Kind(k))
 	}

@@ -3,7 +3,7 @@
 //	make chaos SEED=7 FAULTS=500 EVERY=3s
 //
 // A seed determines a [Script]: which faults happen to which node, when, and for how long. The nodes run in network
-// namespaces joined by veth links and a bridge, or, without root, on loopback behind proxies that lose and delay traffic.
+// namespaces joined by veth links and a bridge. Without root, make chaos creates them in a user namespace.
 //
 //	Draw(seed) ──► Script ──► Run: processes, network ──► journals ──► check, costs
 //	 (pure)                    kill, stop, cut, fill …                  (pure)

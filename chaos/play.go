@@ -43,7 +43,7 @@ func (p *play) at(when time.Time, do func() error) {
 
 // run plays the script, from the start of the nodes to the end of the job.
 func (p *play) run(script Script, bed *testbed) (err error) {
-	p.bed, p.report.Network = bed, bed.name
+	p.bed = bed
 	if err := p.await("all nodes in one view", p.fleet.together); err != nil {
 		return err
 	}

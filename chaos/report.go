@@ -31,7 +31,6 @@ type Usage struct {
 // Report is the result of a run.
 type Report struct {
 	Options
-	Network     string        `json:"network"`
 	Job         Job           `json:"job"`
 	Began       time.Time     `json:"began"`
 	Took        time.Duration `json:"took_ns"`    // of the script
@@ -88,7 +87,7 @@ func (r *Report) joinPauses(alone bool) (all []time.Duration) {
 // Write writes the report as text.
 func (r *Report) Write(w io.Writer) error {
 	pace := r.Took / time.Duration(max(1, len(r.Played)))
-	fmt.Fprintf(w, "%d faults in %s, one per %.1f s, on %d nodes: %s\n", len(r.Played), r.Took.Round(time.Second), pace.Seconds(), r.Nodes, r.Network)
+	fmt.Fprintf(w, "%d faults in %s, one per %.1f s, on %d nodes\n", len(r.Played), r.Took.Round(time.Second), pace.Seconds(), r.Nodes)
 	fmt.Fprintf(w, "%d steps of %.1f ms in the median, %d processes, %d valid checkpoints; all nodes in one view %.1f s after the last fault\n",
 		r.Want.Step, rig.Millis(r.Usual), r.Starts, r.Checkpoints, r.Settled.Seconds())
 	r.writeTable(w, "faults that don't overlap", func(c Cost) bool { return c.Alone })

@@ -19,7 +19,6 @@ type Config struct {
 	Program string   // dlnode
 	Env     []string // of its processes
 	Dir     string   // an empty directory for all that the run writes
-	Network string   // "netns", "loopback", or "" for the first of them that works here
 	Job     Job      // Epochs 0: as many as last longer than the script
 	Standby bool     // nodes may go on standby
 	Log     func(format string, args ...any)

@@ -12,17 +12,9 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
-// network is a rig.Network or a rig.Loopback.
-type network interface {
-	Place(i int) rig.Place
-	Set(i int, l rig.Link) error
-	Close() error
-}
-
 // testbed is a network and a machine for each node, with all that this computer allows.
 type testbed struct {
-	name     string // of the network
-	network  network
+	network  *rig.Network
 	rate     float64 // of a link without faults; 0 if links can't be limited
 	machines []machine
 	cannot   map[Kind]error // why kinds of faults can't be injected
@@ -30,10 +22,11 @@ type testbed struct {
 }
 
 func newTestbed(cfg Config) (*testbed, error) {
-	b := &testbed{rate: linkRate, machines: make([]machine, cfg.Nodes), cannot: map[Kind]error{}}
-	if err := b.connect(cfg); err != nil {
+	network, err := rig.NewNetwork(rig.NetworkConfig{Nodes: cfg.Nodes, Seed: cfg.Seed})
+	if err != nil {
 		return nil, err
 	}
+	b := &testbed{network: network, rate: linkRate, machines: make([]machine, cfg.Nodes), cannot: map[Kind]error{}}
 	b.undo = append(b.undo, b.network.Close)
 	b.cannot[Delay] = errors.Join(b.network.Set(0, rig.Link{Delay: time.Millisecond}), b.network.Set(0, rig.Link{}))
 	b.cannot[Loss] = b.cannot[Delay]
@@ -47,21 +40,6 @@ func newTestbed(cfg Config) (*testbed, error) {
 		b.equip(i, filepath.Join(cfg.Dir, fmt.Sprint("disk-", i+1)))
 	}
 	return b, nil
-}
-
-// connect creates the network.
-func (b *testbed) connect(cfg Config) (err error) {
-	size := rig.NetworkConfig{Nodes: cfg.Nodes, Seed: cfg.Seed}
-	if cfg.Network == "" || cfg.Network == "netns" {
-		b.name = "network namespaces, veth links, a bridge"
-		if b.network, err = rig.NewNetwork(size); err == nil || cfg.Network != "" {
-			return err
-		}
-		cfg.Log("no network namespaces: %v", err)
-	}
-	b.name = "loopback, each node behind a proxy"
-	b.network, err = rig.NewLoopback(size)
-	return err
 }
 
 // diskBytes is enough for a few checkpoints of the job.

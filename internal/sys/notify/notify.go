@@ -62,3 +62,13 @@ func Wait(ctx context.Context, woken <-chan struct{}, timeout time.Duration) boo
 	}
 	return ctx.Err() == nil
 }
+
+// Closed reports whether a channel is closed to which nothing is ever sent.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,9 +1,12 @@
 package rig
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -42,7 +45,7 @@ func (n *Network) newCable(i int) (*cable, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a device for delays and losses: %w", err)
 	}
-	go func() { c.ended <- delay(c.tun, cablePackets, n.hosts[i].pass, c.send) }()
+	go func() { c.ended <- c.carry(n.hosts[i].wire) }()
 	if err := n.Configure(i, "link set "+cableDevice+" txqueuelen 10000 up", "rule add iif "+cableDevice+" lookup 100", "route add "+subnet+" dev eth0 table 100"); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
@@ -66,12 +69,31 @@ func openTun(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// send drops the packet if the device is down.
-func (c *cable) send(packet []byte) error {
-	if _, err := c.tun.Write(packet); !errors.Is(err, unix.EIO) {
-		return err
+// carry reads packets and writes them back in order, delayed or lost as w says. It returns the first error of reading or writing.
+func (c *cable) carry(w *wire) (err error) {
+	type packet struct {
+		due  time.Time
+		data []byte
 	}
-	return nil
+	queue := make(chan packet, cablePackets)
+	var ended error // of reading; set before queue is closed
+	go func() {
+		defer close(queue)
+		buffer := make([]byte, 32<<10)
+		for n := 0; ended == nil; {
+			n, ended = c.tun.Read(buffer)
+			if hold, lost := w.pass(); n > 0 && !lost {
+				queue <- packet{time.Now().Add(hold), slices.Clone(buffer[:n])}
+			}
+		}
+	}()
+	for p := range queue {
+		time.Sleep(time.Until(p.due))
+		if _, failed := c.tun.Write(p.data); !errors.Is(failed, unix.EIO) { // a device that is down drops the packet
+			err = cmp.Or(err, failed)
+		}
+	}
+	return cmp.Or(err, ended)
 }
 
 func (c *cable) close() error {

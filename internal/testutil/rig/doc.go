@@ -1,8 +1,8 @@
 // Package rig runs real processes on one computer as if they were on several, for e2e, chaos and the benchmarks.
 //
 // A [Command] or a [Node] starts a [Process]. A [Network] gives each node a network namespace and a [Link] with a rate, a
-// delay, losses and cuts; without root, [Loopback] approximates the same links with proxies. A [Cgroup] limits CPU time and
-// memory. Namespaces and cgroups are entered through command prefixes, which compose:
+// delay, losses and cuts. A [Cgroup] limits CPU time and memory. Both need root; for a Network, that of a user namespace suffices
+// (scripts/as-root.sh). Namespaces and cgroups are entered through command prefixes, which compose:
 //
 //	argv := slices.Concat(group.Exec(), network.Exec(i), argv)
 //

@@ -130,9 +130,7 @@ func (n *Network) Exec(i int) []string { return []string{"ip", "netns", "exec", 
 
 // Place returns the place of the i-th node, which has the default ports and needs no secret.
 func (n *Network) Place(i int) Place {
-	p := Place{Exec: n.Exec(i), Gossip: n.IP(i) + ":7946", Server: n.IP(i) + ":7947"}
-	p.flags = []string{"--bind", p.Gossip, "--grpc", p.Server, "--insecure"}
-	return p
+	return Place{Exec: n.Exec(i), Gossip: n.IP(i) + ":7946", Server: n.IP(i) + ":7947"}
 }
 
 // Configure runs commands of ip in the i-th node's namespace.

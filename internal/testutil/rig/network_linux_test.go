@@ -23,7 +23,6 @@ type pair struct {
 	t       *testing.T
 	setLink func(int, Link) error
 	udp     [2]net.PacketConn
-	to      [2]net.Addr // at which the other node reaches each of these
 	server  net.Listener
 	dial    func() (net.Conn, error) // from node 0
 }
@@ -37,7 +36,9 @@ func check(t *testing.T, err error) {
 
 func closeLater(t *testing.T, c io.Closer) { t.Cleanup(func() { check(t, c.Close()) }) }
 
-func namespacePair(t *testing.T) *pair {
+func newPair(t *testing.T) *pair {
+	longtest.OnlyOrRaced(t)
+	t.Parallel()
 	n, err := NewNetwork(NetworkConfig{Nodes: 2, Stretch: 1})
 	if err != nil {
 		t.Skip(err)
@@ -57,12 +58,13 @@ func namespacePair(t *testing.T) *pair {
 			p.udp[i], err = net.ListenPacket("udp", n.Place(i).Gossip)
 			return err
 		}))
-		p.to[i] = p.udp[i].LocalAddr()
+		closeLater(t, p.udp[i])
 	}
 	check(t, n.Do(1, func() (err error) {
 		p.server, err = net.Listen("tcp", n.Place(1).Server)
 		return err
 	}))
+	closeLater(t, p.server)
 	p.dial = func() (c net.Conn, err error) {
 		err = n.Do(0, func() error {
 			c, err = net.Dial("tcp", n.Place(1).Server)
@@ -71,38 +73,6 @@ func namespacePair(t *testing.T) *pair {
 		return c, err
 	}
 	return p
-}
-
-func loopbackPair(t *testing.T) *pair {
-	l, err := NewLoopback(NetworkConfig{Nodes: 2})
-	check(t, err)
-	closeLater(t, l)
-	p := &pair{t: t, setLink: l.Set}
-	for i, proxy := range l.proxies {
-		p.udp[i], err = net.ListenPacket("udp", proxy.ownGossip.String())
-		check(t, err)
-		p.to[i] = proxy.gossip.udp.LocalAddr()
-	}
-	p.server, err = net.Listen("tcp", l.Place(1).Server)
-	check(t, err)
-	l.Place(0).started(os.Getpid())
-	p.dial = func() (net.Conn, error) { return net.Dial("tcp", l.proxies[1].grpc.Addr().String()) }
-	return p
-}
-
-// onBothNetworks runs a test on namespaces and on loopback.
-func onBothNetworks(t *testing.T, test func(*testing.T, *pair)) {
-	longtest.OnlyOrRaced(t)
-	t.Parallel()
-	for name, create := range map[string]func(*testing.T) *pair{"namespaces": namespacePair, "loopback": loopbackPair} {
-		t.Run(name, func(t *testing.T) {
-			p := create(t)
-			defer p.udp[0].Close()
-			defer p.udp[1].Close()
-			defer p.server.Close()
-			test(t, p)
-		})
-	}
 }
 
 func (p *pair) set(i int, l Link) {
@@ -115,7 +85,7 @@ func (p *pair) set(i int, l Link) {
 func (p *pair) arrives(from int, within time.Duration) bool {
 	word, got := []byte(time.Now().String()), make([]byte, 100)
 	for began := time.Now(); time.Since(began) < within; {
-		_, _ = p.udp[from].WriteTo(word, p.to[1-from]) // without a route, the datagram doesn't arrive either
+		_, _ = p.udp[from].WriteTo(word, p.udp[1-from].LocalAddr()) // without a route, the datagram doesn't arrive either
 		check(p.t, p.udp[1-from].SetReadDeadline(time.Now().Add(min(within, time.Second))))
 		for n, err := 0, error(nil); err == nil; {
 			if n, _, err = p.udp[1-from].ReadFrom(got); bytes.Equal(got[:n], word) {
@@ -149,91 +119,76 @@ func read(c net.Conn, n int, within time.Duration) ([]byte, error) {
 }
 
 func TestALinkLosesDatagrams(t *testing.T) {
-	onBothNetworks(t, func(t *testing.T, p *pair) {
-		for _, c := range []struct {
-			link Link
-			lost []int // senders
-		}{
-			{Link{Cut: []int{1}}, []int{0}},
-			{Link{Down: true}, []int{0, 1}},
-			{Link{Loss: 1}, []int{0}},
-			{Link{Delay: time.Millisecond, Cut: []int{1}}, []int{0}},
-			{Link{Delay: time.Millisecond}, nil},
-			{Link{}, nil},
-		} {
-			p.set(0, c.link)
-			for from := range 2 {
-				if lost := slices.Contains(c.lost, from); lost && p.arrives(from, never) || !lost && !p.arrives(from, soon) {
-					t.Errorf("%+v: a datagram from node %d arrives: %v", c.link, from, lost)
-				}
+	p := newPair(t)
+	for _, c := range []struct {
+		link Link
+		lost []int // senders
+	}{
+		{Link{Cut: []int{1}}, []int{0}},
+		{Link{Down: true}, []int{0, 1}},
+		{Link{Loss: 1}, []int{0}},
+		{Link{Delay: time.Millisecond, Cut: []int{1}}, []int{0}},
+		{Link{Delay: time.Millisecond}, nil},
+		{Link{}, nil},
+	} {
+		p.set(0, c.link)
+		for from := range 2 {
+			if lost := slices.Contains(c.lost, from); lost && p.arrives(from, never) || !lost && !p.arrives(from, soon) {
+				t.Errorf("%+v: a datagram from node %d arrives: %v", c.link, from, lost)
 			}
 		}
-	})
+	}
 }
 
 func TestACutDelaysTheBytesAndTheEndOfAConnection(t *testing.T) {
-	onBothNetworks(t, func(t *testing.T, p *pair) {
-		near, far := p.connect()
-		p.set(0, Link{Cut: []int{1}})
-		_, err := near.Write([]byte("word"))
-		check(t, errors.Join(err, near.(*net.TCPConn).CloseWrite()))
-		if _, err := read(far, 1, never); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("reading through a cut: %v", err)
-		}
-		p.set(0, Link{})
-		if got, err := read(far, 5, soon); string(got[:4]) != "word" || err != io.ErrUnexpectedEOF {
-			t.Errorf("after the cut: %q, %v; want the word and the end", got, err)
-		}
-		_, err = far.Write([]byte("back"))
-		if got, failed := read(near, 4, soon); err != nil || string(got) != "back" {
-			t.Errorf("in the other direction: %q, %v, %v", got, err, failed)
-		}
-	})
+	p := newPair(t)
+	near, far := p.connect()
+	p.set(0, Link{Cut: []int{1}})
+	_, err := near.Write([]byte("word"))
+	check(t, errors.Join(err, near.(*net.TCPConn).CloseWrite()))
+	if _, err := read(far, 1, never); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("reading through a cut: %v", err)
+	}
+	p.set(0, Link{})
+	if got, err := read(far, 5, soon); string(got[:4]) != "word" || err != io.ErrUnexpectedEOF {
+		t.Errorf("after the cut: %q, %v; want the word and the end", got, err)
+	}
+	_, err = far.Write([]byte("back"))
+	if got, failed := read(near, 4, soon); err != nil || string(got) != "back" {
+		t.Errorf("in the other direction: %q, %v, %v", got, err, failed)
+	}
 }
 
 func TestALinkHasItsRateAndDelay(t *testing.T) {
-	onBothNetworks(t, func(t *testing.T, p *pair) {
-		near, far := p.connect()
-		for _, c := range []struct {
-			node  int
-			link  Link
-			bytes int
-			least time.Duration
-		}{
-			{0, Link{Delay: 80 * time.Millisecond}, 1, 80 * time.Millisecond},
-			{0, Link{Rate: 8e6}, 200e3, 190 * time.Millisecond},
-			{1, Link{Rate: 8e6}, 200e3, 190 * time.Millisecond},
-			{0, Link{Rate: 8e6, Delay: time.Millisecond}, 200e3, 190 * time.Millisecond},
-			{0, Link{}, 30e6, 0}, // would take longer than soon at that rate
-		} {
-			p.set(c.node, c.link)
-			sent, began := bytes.Repeat([]byte("0123456789"), c.bytes/10+1), time.Now()
-			written := make(chan error)
-			go func() {
-				_, err := near.Write(sent)
-				written <- err
-			}()
-			got, err := read(far, len(sent), soon)
-			check(t, err)
-			check(t, <-written)
-			if took := time.Since(began); took < c.least || !bytes.Equal(got, sent) {
-				t.Errorf("%+v: the bytes took %v, want at least %v; unchanged: %v", c, took, c.least, bytes.Equal(got, sent))
-			}
-			p.set(c.node, Link{})
+	p := newPair(t)
+	near, far := p.connect()
+	for _, c := range []struct {
+		node  int
+		link  Link
+		bytes int
+		least time.Duration
+	}{
+		{0, Link{Delay: 80 * time.Millisecond}, 1, 80 * time.Millisecond},
+		{0, Link{Rate: 8e6}, 200e3, 190 * time.Millisecond},
+		{1, Link{Rate: 8e6}, 200e3, 190 * time.Millisecond},
+		{0, Link{Rate: 8e6, Delay: time.Millisecond}, 200e3, 190 * time.Millisecond},
+		{0, Link{}, 30e6, 0}, // would take longer than soon at that rate
+	} {
+		p.set(c.node, c.link)
+		sent, began := bytes.Repeat([]byte("0123456789"), c.bytes/10+1), time.Now()
+		written := make(chan error)
+		go func() {
+			_, err := near.Write(sent)
+			written <- err
+		}()
+		got, err := read(far, len(sent), soon)
+		check(t, err)
+		check(t, <-written)
+		if took := time.Since(began); took < c.least || !bytes.Equal(got, sent) {
+			t.Errorf("%+v: the bytes took %v, want at least %v; unchanged: %v", c, took, c.least, bytes.Equal(got, sent))
 		}
-	})
-}
-
-func TestAConnectionToNoServerEnds(t *testing.T) {
-	onBothNetworks(t, func(t *testing.T, p *pair) {
-		check(t, p.server.Close())
-		if c, err := p.dial(); err == nil { // a proxy accepts it first
-			closeLater(t, c)
-			if _, err := read(c, 1, soon); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("%v, want the connection to end", err)
-			}
-		}
-	})
+		p.set(c.node, Link{})
+	}
 }
 
 func TestAWireLosesItsShareOfPackets(t *testing.T) {

@@ -30,14 +30,11 @@ type Node struct {
 	Env     []string // see Command
 }
 
-// Place is where a node runs in a Network or a Loopback.
+// Place is where a node runs in a Network.
 type Place struct {
 	Exec   []string // command that runs a program there
 	Gossip string   // address at which the other nodes reach the node
 	Server string   // address at which a program in the same place reaches its gRPC server
-
-	flags   []string      // that give the node these addresses
-	started func(pid int) // called with each process of the node; may be nil
 }
 
 // Start starts the node.
@@ -47,6 +44,9 @@ func (n Node) Start() (*Process, error) {
 	}
 	dir := filepath.Join(n.Dir, n.Name)
 	run := []string{n.Program, "run", n.Job, "--name", n.Name, "--dir", dir, "--events", "--supervised", "--threads", strconv.Itoa(max(1, n.Threads))}
+	if n.Place.Gossip != "" {
+		run = append(run, "--bind", n.Place.Gossip, "--grpc", n.Place.Server, "--insecure")
+	}
 	if !n.Standby {
 		run = append(run, "--no-standby")
 	}
@@ -56,9 +56,5 @@ func (n Node) Start() (*Process, error) {
 	if len(n.Join) > 0 {
 		run = append(run, "--join", strings.Join(n.Join, ","))
 	}
-	p, err := Command{Name: n.Name, Argv: slices.Concat(n.Through, n.Place.Exec, run, n.Place.flags, n.Flags), Env: n.Env, Log: dir + ".log"}.Start()
-	if err == nil && n.Place.started != nil {
-		n.Place.started(p.PID())
-	}
-	return p, err
+	return Command{Name: n.Name, Argv: slices.Concat(n.Through, n.Place.Exec, run, n.Flags), Env: n.Env, Log: dir + ".log"}.Start()
 }

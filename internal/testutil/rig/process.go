@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -40,8 +41,8 @@ type Process struct {
 	log string
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at each line
-	killed  time.Time     // when SIGKILL was sent; zero if it wasn't
+	changed notify.Broadcast // at each line
+	killed  time.Time        // when SIGKILL was sent; zero if it wasn't
 	output  Output
 
 	done chan struct{} // closed when the process has ended
@@ -84,7 +85,7 @@ func (c Command) Start() (*Process, error) {
 			return nil, err
 		}
 	}
-	p := &Process{ID: c.Name, Started: time.Now(), cmd: cmd, log: c.Log, changed: make(chan struct{}), done: make(chan struct{})}
+	p := &Process{ID: c.Name, Started: time.Now(), cmd: cmd, log: c.Log, done: make(chan struct{})}
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // Linux kills the child when the thread that started it ends
@@ -134,8 +135,7 @@ func (p *Process) add(l train.Line) {
 	case l.Result != nil:
 		p.output.Result = l.Result
 	}
-	close(p.changed)
-	p.changed = make(chan struct{})
+	p.changed.Send()
 }
 
 // Output returns what the process has printed so far.
@@ -150,7 +150,7 @@ func (p *Process) look() (Output, <-chan struct{}) {
 	defer p.mu.Unlock()
 	o := p.output
 	o.Events = slices.Clip(o.Events)
-	return o, p.changed
+	return o, p.changed.Next()
 }
 
 // Await waits until a condition on the output holds. It fails if the process or ctx ends before.
@@ -244,14 +244,7 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Running reports whether the process has neither ended nor been killed.
-func (p *Process) Running() bool {
-	select {
-	case <-p.done:
-		return false
-	default:
-		return p.Killed().IsZero()
-	}
-}
+func (p *Process) Running() bool { return !notify.Closed(p.done) && p.Killed().IsZero() }
 
 // The following methods may be called when Done is closed.
 
