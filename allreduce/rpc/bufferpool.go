@@ -36,3 +36,12 @@ func (p *bufferPool) Put(b *[]byte) {
 		p.free[class].Put(b)
 	}
 }
+
+// onRelease is the pool of a buffer that is lent to gRPC. gRPC's goroutines call it when they release the buffer, so it must not block.
+type onRelease func(*[]byte)
+
+// Get implements mem.BufferPool. It is never called.
+func (onRelease) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
+
+// Put implements mem.BufferPool.
+func (f onRelease) Put(b *[]byte) { f(b) }

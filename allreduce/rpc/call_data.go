@@ -41,11 +41,11 @@ const (
 func (s *service) Part(m *nodepb.PartRequest, stream grpc.ServerStreamingServer[nodepb.Raw]) error {
 	answer := s.server.cfg.Handlers.Part
 	if answer == nil {
-		return s.rejectStream(stream, errNoHandler)
+		return s.reject(stream.Context(), errNoHandler)
 	}
 	r, err := partRequest(stream.Context(), m)
 	if err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	if err := s.server.parts.enter(stream.Context()); err != nil {
 		return status.FromContextError(err).Err()
@@ -56,7 +56,7 @@ func (s *service) Part(m *nodepb.PartRequest, stream grpc.ServerStreamingServer[
 		return status.Error(codes.NotFound, err.Error())
 	}
 	if err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	caller, done := s.server.parts.track(infoOf(stream.Context()).conn)
 	defer done()

@@ -99,15 +99,15 @@ func (s *service) Follow(m *nodepb.FollowRequest, stream grpc.ServerStreamingSer
 		Transition: m.GetTransition(), Lo: m.GetLo(), Hi: m.GetHi(), Packed: m.GetPacked(),
 	}
 	if len(m.GetTrajectory()) != len(r.Trajectory) || r.Hi < r.Lo {
-		return s.rejectStream(stream, errors.New("malformed request"))
+		return s.reject(stream.Context(), errors.New("malformed request"))
 	}
 	copy(r.Trajectory[:], m.GetTrajectory())
 	if s.server.cfg.Handlers.Follow == nil {
-		return s.rejectStream(stream, errNoHandler)
+		return s.reject(stream.Context(), errNoHandler)
 	}
 	p, err := s.server.cfg.Handlers.Follow(stream.Context(), r)
 	if err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	return sendBlob(stream, nil, encodePieceHead(p), p.Bytes)
 }

@@ -26,17 +26,8 @@ func trackedMessage(b []byte) *message {
 		b = append(make([]byte, 0, minPooled), b...)
 	}
 	gone := make(chan struct{})
-	return &message{bufs: mem.BufferSlice{mem.NewBuffer(&b, releaseSignal(gone))}, released: gone}
+	return &message{bufs: mem.BufferSlice{mem.NewBuffer(&b, onRelease(func(*[]byte) { close(gone) }))}, released: gone}
 }
-
-// releaseSignal is the pool to which gRPC returns the buffer of a tracked message.
-type releaseSignal chan struct{}
-
-// Get implements mem.BufferPool. It is never called.
-func (t releaseSignal) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
-
-// Put implements mem.BufferPool.
-func (t releaseSignal) Put(*[]byte) { close(t) }
 
 // minPooled is a buffer size that gRPC returns to the pool. It leaves buffers below 1 KiB to the garbage collector.
 const minPooled = 2 << 10

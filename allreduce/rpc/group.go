@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // GroupConfig configures one member of the group of a view.
@@ -66,7 +67,7 @@ type Group struct {
 	poller     *poller
 
 	inUse   atomic.Int64  // payloads that gRPC has not released
-	drained chan struct{} // holds a token if inUse has become 0
+	drained notify.Signal // inUse has become 0
 
 	// shared is written after a payload is copied to shared memory, and read before a frame is received. A peer's answer may overwrite
 	// that payload, and Go's memory model does not order what passes through another process.
@@ -101,7 +102,7 @@ func StartGroup(s *Server, cfg GroupConfig) *Group {
 		cfg: cfg, server: s,
 		links:    make([]*link, cfg.Group.Config.World),
 		activity: groupActivity{base: time.Now()},
-		drained:  make(chan struct{}, 1),
+		drained:  notify.NewSignal(),
 		ending:   make(chan struct{}), ended: make(chan struct{}),
 	}
 	g.delivered.L = &g.mu
@@ -296,20 +297,14 @@ func (l *link) inPlace(b []byte) mem.Buffer {
 	}
 	l.inUse.Add(1)
 	l.g.inUse.Add(1)
-	return mem.NewBuffer(&b, release{l})
+	return mem.NewBuffer(&b, l.release)
 }
 
-// release is the pool that gRPC returns such buffers to.
-type release struct{ l *link }
-
-// Get implements mem.BufferPool. It is never called.
-func (r release) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
-
-// Put implements mem.BufferPool. gRPC's goroutines call it, so it must not block.
-func (r release) Put(*[]byte) {
-	r.l.inUse.Add(-1)
-	if r.l.g.inUse.Add(-1) <= 0 {
-		notify(r.l.g.drained)
+// released is called when gRPC has released a buffer of inPlace.
+func (l *link) released(*[]byte) {
+	l.inUse.Add(-1)
+	if l.g.inUse.Add(-1) <= 0 {
+		l.g.drained.Send()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // While an op waits for peers that share memory with this member, the group polls their mailboxes briefly before it sleeps:
@@ -28,7 +29,7 @@ type poller struct {
 	g       *Group
 	links   []*link       // with shared memory; guarded by the group's lock
 	waiting atomic.Bool   // for peers: this member has contributed all its input to the current op, or a link is being measured
-	due     chan struct{} // holds a token if the mailboxes should be read
+	due     notify.Signal // the mailboxes should be read
 	single  bool          // only one goroutine of this process runs at a time
 
 	// The rest belongs to the goroutine.
@@ -38,7 +39,7 @@ type poller struct {
 }
 
 func newPoller(g *Group) *poller {
-	return &poller{g: g, due: make(chan struct{}, 1), single: runtime.GOMAXPROCS(0) == 1}
+	return &poller{g: g, due: notify.NewSignal(), single: runtime.GOMAXPROCS(0) == 1}
 }
 
 // add adds a link with shared memory. The group's lock is held.
@@ -57,7 +58,7 @@ func (p *poller) update() {
 	}
 	waits := p.g.machine.Waiting() || slices.ContainsFunc(p.links, func(l *link) bool { return l.measurement.started != 0 })
 	if p.waiting.Swap(waits) != waits && waits {
-		notify(p.due)
+		p.due.Send()
 	}
 }
 
@@ -65,7 +66,7 @@ func (p *poller) update() {
 func (p *poller) check() {
 	for _, l := range p.links {
 		if l.memory.HasMail() {
-			notify(p.due)
+			p.due.Send()
 		}
 	}
 }
@@ -97,7 +98,7 @@ func (p *poller) run() {
 func (p *poller) poll(links []*link) bool {
 	setReadMode(links, samehost.Polling)
 	readMail(links)
-	for last := p.g.activity.now(); p.waiting.Load() && !isClosed(p.g.ending); {
+	for last := p.g.activity.now(); p.waiting.Load() && !notify.Closed(p.g.ending); {
 		if readMail(links) {
 			last = p.g.activity.now()
 			continue

@@ -2,10 +2,13 @@ package rpc
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // rememberedEnds is the number of ended groups that a registry remembers, so that a late member gets the closing note at once.
@@ -16,18 +19,14 @@ type registry struct {
 	mu      sync.Mutex
 	closed  bool
 	groups  map[allreduce.Fence]*Group
-	ended   []ending      // the last ones, the oldest first
-	changed chan struct{} // closed and replaced when groups, ended or closed change
+	ended   []ending         // the last ones, the oldest first
+	changed notify.Broadcast // groups, ended or closed have changed
 }
 
 // ending is the closing note of a group.
 type ending struct {
 	fence allreduce.Fence
 	note  allreduce.ClosingNote
-}
-
-func newRegistry() registry {
-	return registry{groups: map[allreduce.Fence]*Group{}, changed: make(chan struct{})}
 }
 
 // add adds a group. It returns false if the server is closed, and panics if there is a group of the same view.
@@ -42,7 +41,7 @@ func (r *registry) add(g *Group) bool {
 		return false
 	}
 	r.groups[fence] = g
-	r.announce()
+	r.changed.Send()
 	return true
 }
 
@@ -59,46 +58,27 @@ func (r *registry) remove(g *Group) {
 		r.ended = append(r.ended[:0], r.ended[1:]...)
 	}
 	r.ended = append(r.ended, ending{fence, g.note})
-	r.announce()
-}
-
-// announce wakes all waiters. The lock is held.
-func (r *registry) announce() {
-	close(r.changed)
-	r.changed = make(chan struct{})
+	r.changed.Send()
 }
 
 // close makes add reject further groups, and returns the current ones.
 func (r *registry) close() []*Group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.closed {
-		r.closed = true
-		r.announce()
-	}
-	var groups []*Group
-	for _, g := range r.groups {
-		groups = append(groups, g)
-	}
-	return groups
+	r.closed = true
+	r.changed.Send()
+	return slices.Collect(maps.Values(r.groups))
 }
 
 // wait returns the group with this fence, or its closing note. Both are nil if the group has not appeared within limit, if
 // ctx has ended, or if the server is closed.
 func (r *registry) wait(ctx context.Context, fence allreduce.Fence, limit time.Duration) (*Group, *allreduce.ClosingNote) {
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	for {
 		g, note, changed := r.find(fence)
-		if g != nil || note != nil || changed == nil {
+		if changed == nil || !notify.Wait(ctx, changed, 0) {
 			return g, note
-		}
-		select {
-		case <-changed:
-		case <-timer.C:
-			return nil, nil
-		case <-ctx.Done():
-			return nil, nil
 		}
 	}
 }
@@ -119,5 +99,5 @@ func (r *registry) find(fence allreduce.Fence) (g *Group, note *allreduce.Closin
 	if r.closed {
 		return nil, nil, nil
 	}
-	return nil, nil, r.changed
+	return nil, nil, r.changed.Next()
 }

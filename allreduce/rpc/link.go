@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // ringStream is the stream of a link at the end that opened it.
@@ -39,6 +40,7 @@ type link struct {
 	queue    *sendQueue
 	activity linkActivity
 	inUse    atomic.Int64 // payloads that gRPC has not released
+	release  onRelease    // link.released, which is allocated once
 
 	pieces         [][]byte // for the reader, of the current message
 	measurement    measurement
@@ -59,7 +61,9 @@ type link struct {
 }
 
 func newLink(g *Group, rank int) *link {
-	return &link{g: g, rank: rank, queue: newSendQueue()}
+	l := &link{g: g, rank: rank, queue: newSendQueue()}
+	l.release = l.released
+	return l
 }
 
 func (l *link) name() string { return l.g.cfg.Group.Names[l.rank] }
@@ -175,7 +179,7 @@ func (l *link) read(s stream) error {
 		m := message{piecewise: true}
 		err := s.RecvMsg(&m)
 		l.readMail() // messages posted before this one
-		if l.hasClosed() || isClosed(l.g.ending) && err != nil {
+		if l.hasClosed() || notify.Closed(l.g.ending) && err != nil {
 			return nil
 		} else if err != nil {
 			return err
@@ -364,24 +368,6 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 		l.update(func(m *allreduce.Group) { again = m.Unreached(l.rank, reason) })
 	}
 	return again
-}
-
-// notify sends a token to c, unless c holds one already.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// isClosed reports whether a channel is closed to which nothing is ever sent.
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // serve accepts a stream that another member has opened, and returns when the group has ended. An error means that the

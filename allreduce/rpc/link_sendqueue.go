@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 const (
@@ -55,11 +56,11 @@ type sendQueue struct {
 	inUse   atomic.Int64 // bytes of messages that gRPC has not released
 	backlog atomic.Int64 // large frames that were not passed to gRPC yet
 
-	wakeup chan struct{} // holds a token if the link's goroutine has something to do
+	wakeup notify.Signal // the link's goroutine has something to do
 }
 
 func newSendQueue() *sendQueue {
-	q := &sendQueue{wakeup: make(chan struct{}, 1)}
+	q := &sendQueue{wakeup: notify.NewSignal()}
 	q.idle = sync.NewCond(&q.mu)
 	return q
 }
@@ -136,7 +137,7 @@ func (q *sendQueue) flush(l *link) {
 	}
 	if len(q.messages) > 1 || q.messages[0].small == nil || q.inUse.Load()+int64(messagePrefix+len(*q.messages[0].small)) > directLimit {
 		q.mu.Unlock()
-		notify(q.wakeup)
+		q.wakeup.Send()
 		return
 	}
 	one := q.messages[0]
@@ -145,7 +146,7 @@ func (q *sendQueue) flush(l *link) {
 	q.mu.Unlock()
 	one.send(l, q.stream)
 	if q.done() {
-		notify(q.wakeup)
+		q.wakeup.Send()
 	}
 }
 
@@ -171,7 +172,7 @@ func (q *sendQueue) sendAll(l *link) {
 		q.sending = true
 		q.mu.Unlock()
 		for i := range some {
-			if isClosed(l.g.ending) {
+			if notify.Closed(l.g.ending) {
 				some[i].drop()
 			} else {
 				some[i].send(l, q.stream)
@@ -254,31 +255,19 @@ func (l *link) post(message []byte, s stream) bool {
 	return posted
 }
 
-// sentBuffer is the pool to which gRPC returns the last buffer of a message, after all others.
-type sentBuffer struct {
-	queue   *sendQueue
-	bytes   int64
-	payload mem.Buffer // what the buffer is part of; nil if it is from bulkPool
-}
-
-// buffer returns the last buffer of a message with the given total size.
+// buffer returns the last buffer of a message with the given total size. gRPC releases it after all others. It is part of payload, or
+// from bulkPool if that is nil.
 func (q *sendQueue) buffer(last *[]byte, bytes int, payload mem.Buffer) mem.Buffer {
-	b := &sentBuffer{q, int64(messagePrefix + bytes), payload}
-	q.inUse.Add(b.bytes)
-	return mem.NewBuffer(last, b)
-}
-
-// Get implements mem.BufferPool. It is never called.
-func (b *sentBuffer) Get(int) *[]byte { panic("rpc: unexpected call of Get") }
-
-// Put implements mem.BufferPool.
-func (b *sentBuffer) Put(buf *[]byte) {
-	b.queue.inUse.Add(-b.bytes)
-	if b.payload != nil {
-		b.payload.Free()
-	} else {
-		bulkPool.Put(buf)
-	}
+	size := int64(messagePrefix + bytes)
+	q.inUse.Add(size)
+	return mem.NewBuffer(last, onRelease(func(b *[]byte) {
+		q.inUse.Add(-size)
+		if payload != nil {
+			payload.Free()
+		} else {
+			bulkPool.Put(b)
+		}
+	}))
 }
 
 // lengthen replaces a Short payload, which only shared memory can have, by a Raw one.

@@ -78,7 +78,7 @@ func Serve(cfg ServerConfig) *Server {
 	cfg.AnswerTimeout = cmp.Or(cfg.AnswerTimeout, 10*time.Second)
 	cfg.PingIdle = cmp.Or(cfg.PingIdle, time.Minute)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Server{cfg: cfg, groups: newRegistry(), parts: newDataCalls(partCalls, partGrace), rejected: gate.NewLog(cfg.Log)}
+	s := &Server{cfg: cfg, groups: registry{groups: map[allreduce.Fence]*Group{}}, parts: newDataCalls(partCalls, partGrace), rejected: gate.NewLog(cfg.Log)}
 	s.open, s.shut = context.WithCancel(context.Background())
 	answers := &service{server: s}
 	s.grpc = grpc.NewServer(append(answers.limits(),

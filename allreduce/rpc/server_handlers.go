@@ -26,53 +26,53 @@ var errNoHandler = errors.New("this node has no handler for this call")
 func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Answer, error) {
 	e := Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
 	if len(m.GetTrajectory()) != len(e.Trajectory) || len(m.GetView()) != len(e.View) {
-		return nil, s.rejectCall(ctx, errors.New("malformed envelope"))
+		return nil, s.reject(ctx, errors.New("malformed envelope"))
 	}
 	copy(e.Trajectory[:], m.GetTrajectory())
 	copy(e.View[:], m.GetView())
 	if s.server.cfg.Handlers.Deliver == nil {
-		return nil, s.rejectCall(ctx, errNoHandler)
+		return nil, s.reject(ctx, errNoHandler)
 	}
 	receipt, err := s.server.cfg.Handlers.Deliver(ctx, e)
-	return &nodepb.Answer{Payload: receipt}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: receipt}, s.reject(ctx, err)
 }
 
 func (s *service) Ping(ctx context.Context, m *nodepb.PingRequest) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Ping == nil {
-		return nil, s.rejectCall(ctx, errNoHandler)
+		return nil, s.reject(ctx, errNoHandler)
 	}
 	payload, err := s.server.cfg.Handlers.Ping(ctx, m.GetIncarnation())
-	return &nodepb.Answer{Payload: payload}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: payload}, s.reject(ctx, err)
 }
 
 func (s *service) Describe(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Describe == nil {
-		return nil, s.rejectCall(ctx, errNoHandler)
+		return nil, s.reject(ctx, errNoHandler)
 	}
 	payload, err := s.server.cfg.Handlers.Describe(ctx)
-	return &nodepb.Answer{Payload: payload}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: payload}, s.reject(ctx, err)
 }
 
 func (s *service) Status(ctx context.Context, _ *nodepb.Empty) (*nodepb.Answer, error) {
 	if s.server.cfg.Handlers.Status == nil {
-		return nil, s.rejectCall(ctx, errNoHandler)
+		return nil, s.reject(ctx, errNoHandler)
 	}
 	page, err := s.server.cfg.Handlers.Status(ctx)
-	return &nodepb.Answer{Payload: page}, s.rejectCall(ctx, err)
+	return &nodepb.Answer{Payload: page}, s.reject(ctx, err)
 }
 
 func (s *service) Fetch(m *nodepb.FetchRequest, stream grpc.ServerStreamingServer[nodepb.Raw]) error {
 	r := FetchRequest{Transition: m.GetTransition()}
 	if len(m.GetView()) != len(r.View) {
-		return s.rejectStream(stream, errors.New("malformed request"))
+		return s.reject(stream.Context(), errors.New("malformed request"))
 	}
 	copy(r.View[:], m.GetView())
 	if s.server.cfg.Handlers.Fetch == nil {
-		return s.rejectStream(stream, errNoHandler)
+		return s.reject(stream.Context(), errNoHandler)
 	}
 	blob, err := s.server.cfg.Handlers.Fetch(stream.Context(), r)
 	if err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	return sendBlob(stream, nil, blob)
 }
@@ -82,17 +82,17 @@ func (s *service) Fetch(m *nodepb.FetchRequest, stream grpc.ServerStreamingServe
 func (s *service) Ring(stream grpc.BidiStreamingServer[nodepb.Raw, nodepb.Raw]) error {
 	fence, from, err := caller(stream.Context())
 	if err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	g, note := s.server.groups.wait(stream.Context(), fence, s.server.cfg.Stretch(s.server.cfg.GroupWait))
 	if note != nil {
 		return sendNote(stream, fence, *note)
 	}
 	if g == nil {
-		return s.rejectStream(stream, fmt.Errorf("this node has no all-reduce group for view %v", fence))
+		return s.reject(stream.Context(), fmt.Errorf("this node has no all-reduce group for view %v", fence))
 	}
 	if err := g.serve(from, stream); err != nil {
-		return s.rejectStream(stream, err)
+		return s.reject(stream.Context(), err)
 	}
 	return nil
 }
@@ -117,36 +117,19 @@ func closingMessage(fence allreduce.Fence, note allreduce.ClosingNote) []byte {
 	return allreduce.Frame{Fence: fence, Kind: allreduce.Closing, Payload: note.Append(nil)}.Append(make([]byte, messagePad))
 }
 
-// rejectCall converts a handler's error to the status of a unary call; nil stays nil.
-func (s *service) rejectCall(ctx context.Context, err error) error {
+// reject converts a handler's error to the final status of a call or stream; nil stays nil. The status is FailedPrecondition with the
+// error's text, or that of a cancelled or late call.
+func (s *service) reject(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if e := grpc.SetTrailer(ctx, s.generation()); e != nil {
-		return e
-	}
-	return rejection(err)
-}
-
-// rejectStream converts an error to the final status of a stream.
-func (s *service) rejectStream(stream grpc.ServerStream, err error) error {
-	stream.SetTrailer(s.generation())
-	return rejection(err)
-}
-
-// rejection returns FailedPrecondition with the error's text, or the status for a cancelled or late call.
-func rejection(err error) error {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return status.FromContextError(err).Err()
-	}
-	return status.Error(codes.FailedPrecondition, err.Error())
-}
-
-// generation returns the metadata of a rejection.
-func (s *service) generation() metadata.MD {
 	var generation uint64
 	if s.server.cfg.Generation != nil {
 		generation = s.server.cfg.Generation()
 	}
-	return metadata.Pairs(generationKey, strconv.FormatUint(generation, 10))
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(generationKey, strconv.FormatUint(generation, 10))) // fails only if the call has ended
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return status.FromContextError(err).Err()
+	}
+	return status.Error(codes.FailedPrecondition, err.Error())
 }
