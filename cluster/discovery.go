@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Limits of one round of the search.
@@ -28,25 +30,24 @@ type search struct {
 	peers   *peers
 	started time.Time
 	rand    *rand.Rand    // jitter, drawn from the incarnation
-	met     chan struct{} // receives when another node has found this one
-	moved   chan struct{} // receives when the address of this node has changed
+	met     notify.Signal // another node has found this one
+	moved   notify.Signal // the address of this node has changed
 	backoff time.Duration // the next pause of a node that is alone
 
 	mu      sync.Mutex
-	joined  bool          // another node was found, or there are no seeds
-	tries   []Try         // the failed attempts of the last round
-	changed chan struct{} // closed and replaced when joined or tries changes
+	joined  bool             // another node was found, or there are no seeds
+	tries   []Try            // the failed attempts of the last round
+	changed notify.Broadcast // joined or tries has changed
 }
 
 func newSearch(cfg Config, seeds []seed, p *peers) *search {
 	return &search{
 		cfg: cfg, seeds: seeds, peers: p, started: time.Now(),
 		rand:    rand.New(rand.NewPCG(cfg.Incarnation, 0)),
-		met:     make(chan struct{}, 1),
-		moved:   make(chan struct{}, 1),
+		met:     notify.NewSignal(),
+		moved:   notify.NewSignal(),
 		backoff: firstRetry,
 		joined:  len(seeds) == 0,
-		changed: make(chan struct{}),
 	}
 }
 
@@ -92,7 +93,7 @@ func (s *search) pause(ctx context.Context, d time.Duration) bool {
 }
 
 // foundBy is called when another node has found this one. It does not block.
-func (s *search) foundBy() { wake(s.met) }
+func (s *search) foundBy() { s.met.Send() }
 
 // round tries all targets once, at the same time.
 func (s *search) round(ctx context.Context) {
@@ -178,15 +179,14 @@ func (s *search) record(joined bool, tries []Try) {
 	defer s.mu.Unlock()
 	s.joined = s.joined || joined
 	s.tries = tries
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Send()
 }
 
 // state returns the state, and a channel that is closed when it changes.
 func (s *search) state() (joined bool, tries []Try, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.joined, s.tries, s.changed
+	return s.joined, s.tries, s.changed.Next()
 }
 
 // wait returns nil when another node was found, and a *JoinError when ctx ends before that or retrying would not help.
@@ -206,25 +206,5 @@ func (s *search) wait(ctx context.Context) error {
 			_, failed.Tries, _ = s.state()
 			return failed
 		}
-	}
-}
-
-// wake wakes the goroutine that receives from c, which has a buffer of one. It does not block.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // it is about to wake
-	}
-}
-
-// sleep waits for d or the end of ctx. It reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // mailbox passes events from memberlist's callbacks, which run under its lock and must not block, to emit, which may. It
@@ -13,10 +14,10 @@ type mailbox struct {
 	mu      sync.Mutex
 	rows    map[view.Node]*row
 	changed []view.Node   // nodes whose row has changed since it was emitted, in the order of the changes
-	wake    chan struct{} // receives when there is something to emit
+	wake    notify.Signal // there is something to emit
 
-	busy    bool            // the reader is handling an event
-	waiters []chan struct{} // closed when all events are handled
+	busy   bool             // the reader is handling an event
+	settle notify.Broadcast // all events are handled
 }
 
 // row is the status of one node. The row of a node that has left is kept forever, so that late gossip does not bring the
@@ -30,7 +31,7 @@ type row struct {
 }
 
 func newMailbox() *mailbox {
-	return &mailbox{rows: map[view.Node]*row{}, wake: make(chan struct{}, 1)}
+	return &mailbox{rows: map[view.Node]*row{}, wake: notify.NewSignal()}
 }
 
 // put records that a node is Up, with its newest fact, or that it Left or Failed. It reports whether that changes anything:
@@ -55,7 +56,7 @@ func (m *mailbox) put(now Kind, fact view.Fact) bool {
 		r.changed = true
 		m.changed = append(m.changed, fact.Node())
 	}
-	wake(m.wake)
+	m.wake.Send()
 	return true
 }
 
@@ -70,20 +71,11 @@ func (m *mailbox) factOf(n view.Node) view.Fact {
 func (m *mailbox) settled() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	done := make(chan struct{})
-	m.waiters = append(m.waiters, done)
+	done := m.settle.Next()
 	if !m.busy && len(m.changed) == 0 {
-		m.settle()
+		m.settle.Send()
 	}
 	return done
-}
-
-// settle closes the channels of the waiters. The caller holds the lock.
-func (m *mailbox) settle() {
-	for _, done := range m.waiters {
-		close(done)
-	}
-	m.waiters = nil
 }
 
 // take returns the next event, if there is one.
@@ -104,7 +96,7 @@ func (m *mailbox) take() (Event, bool) {
 		}
 	}
 	m.busy = false
-	m.settle()
+	m.settle.Send()
 	return Event{}, false
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // directTimeout is how long Leave tries to reach each node directly. Nodes that it does not reach learn of the exit from
@@ -41,7 +42,7 @@ type Gossip struct {
 	said   view.Fact     // the newest fact
 	server string        // replaces its Addr, unless it is empty; from Config.Reached
 	meta   []byte        // the encoded fact; replaced, never written to
-	fresh  chan struct{} // receives when meta has changed
+	fresh  notify.Signal // meta has changed
 
 	exit   sync.Mutex // guards closed, left and adding to tasks
 	closed bool
@@ -96,7 +97,7 @@ func newGossip(cfg Config, seeds []seed, emit func(Event)) *Gossip {
 		log:   newLogBridge(cfg.Log),
 		mail:  newMailbox(),
 		peers: newPeers(),
-		fresh: make(chan struct{}, 1),
+		fresh: notify.NewSignal(),
 	}
 	g.search = newSearch(cfg, seeds, g.peers)
 	g.search.self, g.search.join = g.isSelf, g.join
@@ -151,7 +152,7 @@ func (g *Gossip) begin(at netip.AddrPort) error {
 	if g.list.Store(list); old == nil {
 		close(g.net.started)
 	} else {
-		wake(g.search.moved)
+		g.search.moved.Send()
 	}
 	return nil
 }
@@ -259,7 +260,7 @@ func (g *Gossip) Update(fact view.Fact) {
 		return
 	}
 	g.meta = meta
-	wake(g.fresh)
+	g.fresh.Send()
 }
 
 // moveServer replaces the Addr of all facts.
@@ -290,22 +291,17 @@ func (g *Gossip) newest() []byte {
 
 // announce passes new facts to memberlist.
 func (g *Gossip) announce() {
-	for {
-		select {
-		case <-g.fresh:
-		case <-g.work.Done():
-			return
-		}
+	for notify.Wait(g.work, g.fresh, 0) {
 		if list := g.list.Load(); list != nil { // else it starts with the newest fact
 			// UpdateNode queues the fact and waits until it is sent. We don't wait, so its timeout error is expected.
 			_ = list.UpdateNode(time.Nanosecond)
 		}
-		if !sleep(g.work, g.cfg.UpdateEvery) {
+		if !notify.Wait(g.work, nil, g.cfg.UpdateEvery) {
 			return
 		}
 		g.fact.Lock()
 		if g.said.Stopped { // an announcement can be lost, and no later fact would make up for this one
-			wake(g.fresh)
+			g.fresh.Send()
 		}
 		g.fact.Unlock()
 	}
@@ -313,12 +309,7 @@ func (g *Gossip) announce() {
 
 // deliver passes events from the mailbox to emit.
 func (g *Gossip) deliver() {
-	for {
-		select {
-		case <-g.mail.wake:
-		case <-g.ctx.Done():
-			return
-		}
+	for notify.Wait(g.ctx, g.mail.wake, 0) {
 		for ev, ok := g.mail.take(); ok && g.ctx.Err() == nil; ev, ok = g.mail.take() {
 			g.emit(ev)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // transport is the network of memberlist. Unlike memberlist's own, it reports at which address the first other node reaches
@@ -112,7 +113,7 @@ func (t *transport) recovers(err error) bool {
 		return false
 	}
 	t.log.Warn("gossip: receiving failed", "err", err)
-	return sleep(t.ctx, time.Second)
+	return notify.Wait(t.ctx, nil, time.Second)
 }
 
 // receiveFirst passes on a connection once its first byte has arrived. A load balancer's probe or a port scanner sends nothing,

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // A node that listens on all interfaces, and has no Config.Advertise, takes the address that its peers need. Its first contact with
@@ -44,7 +46,7 @@ func (g *Gossip) mayLeave(ip netip.Addr) bool {
 // watchAddress checks every second that the machine still has the address. If not, the node moves to the network of a live or lost
 // node, as soon as there is a route to one.
 func (g *Gossip) watchAddress() {
-	for sleep(g.work, time.Second) {
+	for notify.Wait(g.work, nil, time.Second) {
 		if slices.Contains(localAddrs(), g.addr.Load().Addr()) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Config configures a Mirror.
@@ -33,16 +35,17 @@ type Mirror struct {
 	objects Objects
 	log     *slog.Logger
 
-	ctx    context.Context // of the uploads
-	cancel context.CancelFunc
-	gone   chan struct{} // closed when the goroutine has exited
-	hurry  chan struct{} // closed to stop retrying
-	moved  atomic.Int64  // bytes sent so far
+	ctx          context.Context // of the uploads
+	cancel       context.CancelFunc
+	gone         chan struct{}   // closed when the goroutine has exited
+	hurry        context.Context // ended by stopRetrying
+	stopRetrying context.CancelFunc
+	moved        atomic.Int64 // bytes sent so far
 
 	mu      sync.Mutex
 	waiting *offer
 	closed  bool
-	wake    chan struct{}   // signals that waiting or closed has changed
+	wake    notify.Signal   // waiting or closed has changed
 	corrupt map[string]bool // remote checkpoints that Restore found corrupt, by name; they are uploaded again
 	trouble error           // why uploads are failing, once that has been reported; otherwise nil
 
@@ -102,11 +105,8 @@ func backoff(n int) time.Duration {
 // Open checks that checkpoints can be written to Objects and starts a Mirror. Close stops it.
 func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{
-		cfg: cfg, objects: cfg.Objects, log: cfg.Log,
-		gone: make(chan struct{}), hurry: make(chan struct{}), wake: make(chan struct{}, 1), corrupt: map[string]bool{},
-	}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
+		cfg: cfg, objects: cfg.Objects, log: cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
+		gone: make(chan struct{}), wake: notify.NewSignal(), corrupt: map[string]bool{},
 	}
 	err := retry(ctx, startTimeout, func() error { return m.probe(ctx) })
 	switch {
@@ -118,6 +118,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 		return nil, fmt.Errorf("checkpoints can't be written: %w", err)
 	}
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	m.hurry, m.stopRetrying = context.WithCancel(context.Background())
 	go m.run()
 	return m, nil
 }
@@ -191,14 +192,7 @@ func (m *Mirror) Offer(store *checkpoint.Store, run [32]byte, version uint64) {
 		m.waiting.release()
 	}
 	m.waiting = o
-	m.signal()
-}
-
-func (m *Mirror) signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wake.Send()
 }
 
 // Close waits until the newest checkpoint is uploaded. Once ctx is done, it finishes an upload that is making progress but stops
@@ -206,16 +200,10 @@ func (m *Mirror) signal() {
 func (m *Mirror) Close(ctx context.Context) error {
 	m.mu.Lock()
 	m.closed = true
-	m.signal()
+	m.wake.Send()
 	m.mu.Unlock()
 	if !m.awaitEnd(ctx) {
-		m.mu.Lock()
-		select {
-		case <-m.hurry:
-		default:
-			close(m.hurry)
-		}
-		m.mu.Unlock()
+		m.stopRetrying()
 		m.awaitProgress()
 	}
 	m.cancel()
@@ -278,15 +266,6 @@ func (m *Mirror) awaitProgress() {
 	}
 }
 
-func (m *Mirror) hurried() bool {
-	select {
-	case <-m.hurry:
-		return true
-	default:
-		return false
-	}
-}
-
 // run is the upload goroutine.
 func (m *Mirror) run() {
 	defer close(m.gone)
@@ -319,7 +298,7 @@ func (m *Mirror) take() *offer {
 func (m *Mirror) deliver(o *offer) {
 	defer func() { o.release() }()
 	for n := 0; ; n++ {
-		last := m.hurried()
+		last := m.hurry.Err() != nil
 		err := m.upload(m.ctx, o)
 		m.left = nil
 		if err != nil && !errors.Is(err, errSuperseded) {
@@ -332,10 +311,7 @@ func (m *Mirror) deliver(o *offer) {
 		if last || m.ctx.Err() != nil {
 			return
 		}
-		select {
-		case <-time.After(backoff(n)):
-		case <-m.hurry:
-		}
+		notify.Wait(m.hurry, nil, backoff(n))
 		if newer := m.take(); newer != nil {
 			o.release()
 			o = newer

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // readFS lets a checkpoint.Store read from Objects. It hides directories without a manifest, which are being written or removed.
@@ -156,12 +157,7 @@ func retry(ctx context.Context, timeout time.Duration, f func() error) error {
 			return err
 		}
 		wait := backoff(n)
-		if time.Since(start)+wait > timeout {
-			return err
-		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if time.Since(start)+wait > timeout || !notify.Wait(ctx, nil, wait) {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // HTTP is a Source on a web server that supports range requests.
@@ -83,10 +84,7 @@ func (h *HTTP) try(ctx context.Context, name string, off int64, n int, use func(
 		if err == nil || ctx.Err() != nil || attempt == attempts || errors.As(err, new(finalError)) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		notify.Wait(ctx, nil, pause)
 		pause *= 2
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Transfer is the download of one file. The bytes are appended to a partial file, from which a later transfer resumes. That file is
@@ -59,10 +60,8 @@ func (t *Transfer) Lock(ctx context.Context, path string, log *slog.Logger) (rel
 		if waits == 20 {
 			log.Info("waiting for another process that is downloading the file")
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Wait(ctx, nil, 50*time.Millisecond) {
 			return nil, context.Cause(ctx)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	t.Part, release, err = files.Temp(t.Path)
