@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -16,7 +17,7 @@ type Cluster struct {
 	opt      Options
 	rnd      *rand.Rand
 	now      time.Duration
-	queue    queue
+	queue    []event // by descending time
 	workload *Workload
 
 	processes []*process // of all nodes, including those that have exited, in start order
@@ -58,8 +59,18 @@ func newCluster(opt Options) *Cluster {
 
 func newRand(seed, purpose uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, purpose)) }
 
-// after schedules a call.
-func (c *Cluster) after(d time.Duration, do func()) { c.queue.push(c.now+max(0, d), do) }
+// event is a call at a virtual time.
+type event struct {
+	at time.Duration
+	do func()
+}
+
+// after schedules a call. Calls at the same time run in the order in which they were scheduled.
+func (c *Cluster) after(d time.Duration, do func()) {
+	at := c.now + max(0, d)
+	i := sort.Search(len(c.queue), func(i int) bool { return c.queue[i].at <= at })
+	c.queue = slices.Insert(c.queue, i, event{at, do})
+}
 
 // chance returns true with probability p.
 func (c *Cluster) chance(p float64) bool { return p > 0 && c.rnd.Float64() < p }
@@ -88,12 +99,13 @@ const maxEvents = 4_000_000
 func (c *Cluster) until(bound time.Duration, done func() bool) bool {
 	end := c.now + bound
 	for !done() {
-		if len(c.queue.events) == 0 || c.queue.events[0].at > end {
+		last := len(c.queue) - 1
+		if last < 0 || c.queue[last].at > end {
 			c.now = end
 			return done()
 		}
-		e := c.queue.pop()
-		c.now = e.at
+		e := c.queue[last]
+		c.now, c.queue = e.at, slices.Delete(c.queue, last, last+1)
 		c.addToHistory(uint64(c.now))
 		if c.events++; c.events > maxEvents {
 			c.checks.fail("livelock", "%d events in %s of virtual time", c.events, c.now)

@@ -70,77 +70,54 @@ type Faults struct {
 	Weights     Weights
 }
 
-// Weights holds the relative frequency of each kind of incident. Temporary faults last 0.2 to 12 s.
-type Weights struct {
-	Kill         int // kill -9 of a process; its disk stays
-	PowerLoss    int // a machine loses power: unsynced writes are lost or torn, and calls time out
-	LoseDisk     int // a machine is lost together with its disk
-	KillInWrite  int // a process or machine dies during a file operation of the next checkpoint
-	KillSeveral  int // two or more nodes die at once, but not all
-	KillAll      int // all nodes die at once
-	Freeze       int // SIGSTOP, later SIGCONT
-	Slow         int // a node computes 2 to 40 times slower
-	Leave        int // SIGTERM
-	Join         int // a new node
-	Partition    int // the network splits into two or three parts
-	OneWay       int // packets from some nodes to others are lost
-	CutPair      int // one link fails, in one or both directions
-	Mute         int // all packets from one node or to one node are lost
-	ResetStreams int // all streams are reset at once, as when a switch restarts
-	FalseDeath   int // gossip reports a running node dead
-	ClockJump    int // forward by up to 2 minutes, or back by up to 5 s
-	FullDisk     int // a disk has little or no free space
-	FailingDisk  int // some file operations fail
-	Rot          int // a bit of a file flips
-	Stray        int // a frame of an earlier group arrives on a stream of the current one
-	FlipSum      int // a bit flips in the sums that a node contributes to an all-reduce
-	SlowLink     int // a node's link makes an all-reduce slower than computing a step, permanently or temporarily
-	Firewall     int // some or all nodes cannot call a node, which can call them
-	Unreachable  int // a new node has such a firewall until the faults end
-	NewAddress   int // the address of a node changes
-}
+// Weights holds the relative frequency of kinds of incidents, by name.
+type Weights map[string]int
 
 // incident is a kind of fault.
 type incident struct {
 	name   string
-	weight int
+	weight int // in AllFaults
 	inject func(*Cluster)
 }
 
-// kinds returns all kinds of incidents, in a fixed order.
-func (w *Weights) kinds() []incident {
+// incidents returns all kinds, in a fixed order. Temporary faults last 0.2 to 12 s.
+func incidents() []incident {
 	return []incident{
-		{"kill", w.Kill, func(c *Cluster) { c.killOne(killed) }},
-		{"power-loss", w.PowerLoss, func(c *Cluster) { c.killOne(powerLoss) }},
-		{"lose-disk", w.LoseDisk, func(c *Cluster) { c.killOne(diskLost) }},
-		{"kill-in-write", w.KillInWrite, (*Cluster).killInWrite},
-		{"kill-several", w.KillSeveral, func(c *Cluster) { c.killMany(1) }},
-		{"kill-all", w.KillAll, func(c *Cluster) { c.killMany(0) }},
-		{"freeze", w.Freeze, (*Cluster).freezeOne},
-		{"slow", w.Slow, (*Cluster).slowOne},
-		{"leave", w.Leave, (*Cluster).leaveOne},
-		{"join", w.Join, (*Cluster).join},
-		{"partition", w.Partition, (*Cluster).partition},
-		{"one-way", w.OneWay, (*Cluster).oneWay},
-		{"cut-pair", w.CutPair, (*Cluster).cutPair},
-		{"mute", w.Mute, (*Cluster).mute},
-		{"reset-streams", w.ResetStreams, (*Cluster).resetStreams},
-		{"false-death", w.FalseDeath, (*Cluster).falseDeath},
-		{"clock-jump", w.ClockJump, (*Cluster).clockJump},
-		{"full-disk", w.FullDisk, func(c *Cluster) { c.breakDisk(func(d *disk) { d.fill(c) }) }},
-		{"failing-disk", w.FailingDisk, func(c *Cluster) { c.breakDisk(func(d *disk) { d.failing = true }) }},
-		{"rot", w.Rot, (*Cluster).corruptOne},
-		{"stray", w.Stray, (*Cluster).strayFrame},
-		{"flip-sum", w.FlipSum, (*Cluster).flipSum},
-		{"slow-link", w.SlowLink, (*Cluster).slowLinkOfOne},
-		{"firewall", w.Firewall, (*Cluster).firewallOne},
-		{"unreachable", w.Unreachable, (*Cluster).joinUnreachable},
-		{"new-address", w.NewAddress, (*Cluster).readdressOne},
+		{"kill", 6, func(c *Cluster) { c.killOne(killed) }},                                       // kill -9 of a process; its disk stays
+		{"power-loss", 3, func(c *Cluster) { c.killOne(powerLoss) }},                              // a machine loses power: unsynced writes are lost or torn, and calls time out
+		{"lose-disk", 2, func(c *Cluster) { c.killOne(diskLost) }},                                // a machine is lost together with its disk
+		{"kill-in-write", 4, (*Cluster).killInWrite},                                              // a process or machine dies during a file operation of the next checkpoint
+		{"kill-several", 2, func(c *Cluster) { c.killMany(1) }},                                   // two or more nodes die at once, but not all
+		{"kill-all", 1, func(c *Cluster) { c.killMany(0) }},                                       // all nodes die at once
+		{"freeze", 4, (*Cluster).freezeOne},                                                       // SIGSTOP, later SIGCONT
+		{"slow", 2, (*Cluster).slowOne},                                                           // a node computes 2 to 40 times slower
+		{"leave", 3, (*Cluster).leaveOne},                                                         // SIGTERM
+		{"join", 4, (*Cluster).join},                                                              // a new node
+		{"partition", 3, (*Cluster).partition},                                                    // the network splits into two or three parts
+		{"one-way", 2, (*Cluster).oneWay},                                                         // packets from some nodes to others are lost
+		{"cut-pair", 3, (*Cluster).cutPair},                                                       // one link fails, in one or both directions
+		{"mute", 2, (*Cluster).mute},                                                              // all packets from one node or to one node are lost
+		{"reset-streams", 2, (*Cluster).resetStreams},                                             // all streams are reset at once, as when a switch restarts
+		{"false-death", 3, (*Cluster).falseDeath},                                                 // gossip reports a running node dead
+		{"clock-jump", 2, (*Cluster).clockJump},                                                   // forward by up to 2 minutes, or back by up to 5 s
+		{"full-disk", 2, func(c *Cluster) { c.breakDisk(func(d *disk) { d.fill(c) }) }},           // a disk has little or no free space
+		{"failing-disk", 2, func(c *Cluster) { c.breakDisk(func(d *disk) { d.failing = true }) }}, // some file operations fail
+		{"rot", 2, (*Cluster).corruptOne},                                                         // a bit of a file flips
+		{"stray", 1, (*Cluster).strayFrame},                                                       // a frame of an earlier group arrives on a stream of the current one
+		{"flip-sum", 2, (*Cluster).flipSum},                                                       // a bit flips in the sums that a node contributes to an all-reduce
+		{"slow-link", 0, (*Cluster).slowLinkOfOne},                                                // a node's link makes an all-reduce slower than computing a step, permanently or temporarily
+		{"firewall", 3, (*Cluster).firewallOne},                                                   // some or all nodes cannot call a node, which can call them
+		{"unreachable", 2, (*Cluster).joinUnreachable},                                            // a new node has such a firewall until the faults end
+		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
 	}
 }
 
 // AllFaults returns a fault model in which every fault occurs.
 func AllFaults() Faults {
+	weights := Weights{}
+	for _, kind := range incidents() {
+		weights[kind.name] = kind.weight
+	}
 	return Faults{
 		MinDelay: 200 * time.Microsecond, MaxDelay: 4 * time.Millisecond, TailDelay: 900 * time.Millisecond,
 		Tail: 0.02, Drop: 0.02, HalfDone: 0.02, Duplicate: 0.05, Reset: 0.0005,
@@ -148,11 +125,7 @@ func AllFaults() Faults {
 		Layer: 20 * time.Millisecond, Disk: 400 * time.Millisecond, Transfer: 60 * time.Millisecond, ClockRate: 0.1,
 		Donors: replica.DonorLimits{PieceElements: 175},
 		First:  400 * time.Millisecond, Last: 8 * time.Second, Incidents: 5, Restart: 0.6,
-		Weights: Weights{
-			Kill: 6, PowerLoss: 3, LoseDisk: 2, KillInWrite: 4, KillSeveral: 2, KillAll: 1, Freeze: 4, Slow: 2, Leave: 3, Join: 4,
-			Partition: 3, OneWay: 2, CutPair: 3, Mute: 2, ResetStreams: 2, FalseDeath: 3, ClockJump: 2,
-			FullDisk: 2, FailingDisk: 2, Rot: 2, Stray: 1, FlipSum: 2, Firewall: 3, Unreachable: 2, NewAddress: 3,
-		},
+		Weights: weights,
 	}
 }
 
@@ -230,7 +203,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 func (o *Options) withStandby() {
 	o.Standby = true
 	o.Faults.Last *= 3
-	o.Faults.Weights.SlowLink = 1 + o.Faults.Weights.Join
+	o.Faults.Weights["slow-link"] = 1 + o.Faults.Weights["join"]
 }
 
 // joinsAndLeavesOnly makes nodes join and leave, without faults.
@@ -239,7 +212,7 @@ func (o *Options) joinsAndLeavesOnly() {
 	last, n := f.Last, f.Incidents
 	o.Faults = LatencyOnly()
 	f.First, f.Last, f.Incidents = 400*time.Millisecond, last, n
-	f.Weights = Weights{Join: 3, Leave: 1}
+	f.Weights = Weights{"join": 3, "leave": 1}
 	o.NoFailures, o.MinNodes = true, 0
 }
 
@@ -249,7 +222,7 @@ func (o *Options) onlyUnreachable() {
 	o.joinsAndLeavesOnly()
 	o.NoFailures, o.OnlyUnreachable = false, true
 	f := &o.Faults
-	f.First, f.Last, f.CopyInView, f.Weights = time.Second, 3*f.Last, copyInView, Weights{Unreachable: 1}
+	f.First, f.Last, f.CopyInView, f.Weights = time.Second, 3*f.Last, copyInView, Weights{"unreachable": 1}
 	o.Compute = f.Last / 40
 }
 
@@ -261,7 +234,7 @@ func (o *Options) failuresAroundFlip() {
 	f := &o.Faults
 	f.Incidents, f.Restart = 2+2*f.Incidents, 1
 	o.Compute = f.Last / 40
-	f.Weights = Weights{Kill: 4, KillInWrite: 2, Freeze: 3, Leave: 1, Join: 3, ResetStreams: 3}
+	f.Weights = Weights{"kill": 4, "kill-in-write": 2, "freeze": 3, "leave": 1, "join": 3, "reset-streams": 3}
 }
 
 // newClock returns a clock with a random offset and rate.
@@ -285,10 +258,9 @@ func (c *Cluster) drawFaults() {
 		c.trace.fault("slow-link")
 		c.slowLinkOfOne()
 	}
-	all := f.Weights.kinds()
-	sum := 0
+	all, sum := incidents(), 0
 	for _, w := range all {
-		sum += w.weight
+		sum += f.Weights[w.name]
 	}
 	if sum == 0 {
 		return
@@ -296,7 +268,7 @@ func (c *Cluster) drawFaults() {
 	for range f.Incidents {
 		x := c.rnd.IntN(sum)
 		for _, w := range all {
-			if x -= w.weight; x < 0 {
+			if x -= f.Weights[w.name]; x < 0 {
 				c.trace.fault(w.name)
 				if c.opt.FailOthers {
 					c.faultsAfterFlip = append(c.faultsAfterFlip, w.inject)

@@ -171,9 +171,9 @@ func (o *Options) sometimesSlow() {
 	}
 	f := &o.Faults
 	o.Compute, f.Last = 3*time.Minute, 15*time.Minute
-	f.Tail, f.Drop, f.HalfDone, f.Reset, f.Weights.Slow = 0, 0, 0, 0, 0
+	f.Tail, f.Drop, f.HalfDone, f.Reset, f.Weights["slow"] = 0, 0, 0, 0, 0
 	if o.NoFailures { // a node that leaves would break its group
-		f.Weights.Leave = 0
+		f.Weights["leave"] = 0
 	}
 	alone := 3 * o.Compute // a step of a single node
 	o.FormBound += 5 * alone
