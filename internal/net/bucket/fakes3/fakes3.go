@@ -3,16 +3,15 @@
 package fakes3
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/md5"
 	"encoding/hex"
 	"encoding/xml"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httputil"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,22 +63,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	switch {
 	case key == "" && q.Has("location"):
-		answer(w, struct {
-			XMLName xml.Name `xml:"LocationConstraint"`
-		}{})
+		answer(w, "LocationConstraint", "")
 	case key == "" && q.Has("uploads"):
-		answer(w, struct {
-			XMLName xml.Name `xml:"ListMultipartUploadsResult"`
-		}{})
+		answer(w, "ListMultipartUploadsResult", "")
 	case key == "":
 		s.list(w, q.Get("prefix"), q.Get("continuation-token"))
 	case q.Has("uploads"):
 		id := strconv.Itoa(len(s.parts) + 1)
 		s.parts[key+id] = map[int][]byte{}
-		answer(w, struct {
-			XMLName  xml.Name `xml:"InitiateMultipartUploadResult"`
-			UploadID string   `xml:"UploadId"`
-		}{UploadID: id})
+		answer(w, "InitiateMultipartUploadResult", struct {
+			ID string `xml:"UploadId"`
+		}{id})
 	case q.Has("uploadId"):
 		s.part(w, r, key, body)
 	case r.Method == http.MethodPut:
@@ -158,10 +152,7 @@ func (s *Server) part(w http.ResponseWriter, r *http.Request, key string, body [
 		}
 		delete(s.parts, id)
 		s.objects[key] = &object{content: whole, modified: time.Now()}
-		answer(w, struct {
-			XMLName           xml.Name `xml:"CompleteMultipartUploadResult"`
-			Bucket, Key, ETag string
-		}{Bucket: s.Bucket, Key: key, ETag: etag(whole)})
+		answer(w, "CompleteMultipartUploadResult", struct{ Bucket, Key, ETag string }{s.Bucket, key, etag(whole)})
 	default:
 		delete(s.parts, id)
 		w.WriteHeader(http.StatusNoContent)
@@ -179,7 +170,6 @@ func (s *Server) list(w http.ResponseWriter, prefix, after string) {
 		ETag         string
 	}
 	page := struct {
-		XMLName               xml.Name `xml:"ListBucketResult"`
 		Contents              []entry
 		IsTruncated           bool
 		NextContinuationToken string
@@ -195,7 +185,7 @@ func (s *Server) list(w http.ResponseWriter, prefix, after string) {
 		o := s.objects[key]
 		page.Contents = append(page.Contents, entry{key, len(o.content), o.modified.UTC().Format("2006-01-02T15:04:05.000Z"), etag(o.content)})
 	}
-	answer(w, page)
+	answer(w, "ListBucketResult", page)
 }
 
 func etag(content []byte) string {
@@ -203,9 +193,9 @@ func etag(content []byte) string {
 	return `"` + hex.EncodeToString(sum[:]) + `"`
 }
 
-func answer(w http.ResponseWriter, v any) {
+func answer(w http.ResponseWriter, element string, v any) {
 	w.Header().Set("Content-Type", "application/xml")
-	_ = xml.NewEncoder(w).Encode(v) // the client sees a broken answer
+	_ = xml.NewEncoder(w).EncodeElement(v, xml.StartElement{Name: xml.Name{Local: element}}) // the client sees a broken answer
 }
 
 func fail(w http.ResponseWriter, status int, code string) {
@@ -214,30 +204,10 @@ func fail(w http.ResponseWriter, status int, code string) {
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>by the test</Message></Error>", code)
 }
 
-// content reads the body of a request, which may be in signed chunks: LENGTH;chunk-signature=... CRLF DATA CRLF.
+// content reads the body of a request, which may be in signed chunks. These are HTTP's chunks with an extension.
 func content(r *http.Request) ([]byte, error) {
-	if !strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
-		return io.ReadAll(r.Body)
+	if strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
+		return io.ReadAll(httputil.NewChunkedReader(r.Body))
 	}
-	in := bufio.NewReader(r.Body)
-	var all []byte
-	for {
-		line, err := in.ReadString('\n')
-		if err != nil {
-			return nil, err
-		}
-		length, _, _ := strings.Cut(strings.TrimSpace(line), ";")
-		n, err := strconv.ParseInt(length, 16, 32)
-		if err != nil {
-			return nil, err
-		}
-		chunk := make([]byte, n+2)
-		if _, err := io.ReadFull(in, chunk); err != nil && !(n == 0 && errors.Is(err, io.EOF)) {
-			return nil, err
-		}
-		if n == 0 {
-			return all, nil
-		}
-		all = append(all, chunk[:n]...)
-	}
+	return io.ReadAll(r.Body)
 }
