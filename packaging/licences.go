@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,34 +27,24 @@ func (s *source) licences(env []string) ([]byte, error) {
 		return nil, err
 	}
 	folders := map[string][]string{} // of each module: its own and those of the packages in use
-	lines := strings.Split(list, "\n")
-	slices.Sort(lines)
-	for _, l := range lines {
+	for l := range strings.SplitSeq(list, "\n") {
 		if part := strings.Split(l, "\t"); len(part) == 4 {
 			name := part[0] + " " + part[1]
 			for dir := part[3]; ; dir = filepath.Dir(dir) {
-				if !slices.Contains(folders[name], dir) {
-					folders[name] = append(folders[name], dir)
-				}
+				folders[name] = append(folders[name], dir)
 				if dir == part[2] || len(dir) <= len(part[2]) {
 					break
 				}
 			}
 		}
 	}
-	names := []string{"Go " + s.goes}
+	names := append([]string{"Go " + s.goes}, slices.Sorted(maps.Keys(folders))...)
 	folders[names[0]] = []string{goroot}
-	for name := range folders {
-		if name != names[0] {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names[1:])
 
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "dlnode has the following libraries in it. The command 'go mod download NAME@VERSION' gets the source of each.\n")
 	for _, name := range names {
-		slices.Sort(folders[name])
+		folders[name] = slices.Compact(slices.Sorted(slices.Values(folders[name])))
 		var texts [][]byte
 		for _, dir := range folders[name] {
 			found, err := licencesIn(dir)
