@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,10 +12,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/download"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // Entry describes a built-in dataset that [Get] can download.
@@ -171,16 +170,12 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 		if dir, err = e.download(ctx, env, from, e.Files...); dir == "" {
 			return "", err
 		}
-		return dir, errors.Join(err, cachefs.IgnoreMissing(os.Remove(filepath.Join(dir, ownName))))
+		return dir, errors.Join(err, files.IgnoreMissing(os.Remove(filepath.Join(dir, ownName))))
 	}
 	if dir, err = e.download(ctx, env, from, own); err != nil {
 		return "", err
 	}
-	text, err := json.Marshal(own)
-	if err != nil {
-		return "", err
-	}
-	return dir, files.Replace(filepath.Join(dir, ownName), append(text, '\n'))
+	return dir, jsonfile.Write(filepath.Join(dir, ownName), own)
 }
 
 // checkArchive checks that an archive has the classes of the dataset, and returns its SHA-256.
@@ -206,27 +201,20 @@ func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha
 
 // Adopted returns the archive that [Adopt] imported into the cache in place of the published one, if any.
 func (e Entry) Adopted(cacheDir string) (f File, there bool) {
-	f, there, err := e.own(cacheDir)
-	return f, there && err == nil
+	f, there, _ = e.own(cacheDir) // an invalid description counts as none
+	return f, there
 }
 
 // own is Adopted, but reports an invalid description as an error.
 func (e Entry) own(cache string) (f File, there bool, err error) {
 	path := filepath.Join(cache, e.Name, ownName)
-	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || !e.Own {
-		return f, false, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &f)
+	if f, err = jsonfile.Read[File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
+		return File{}, false, nil
 	}
 	if err == nil && (f.Name == "" || filepath.Base(f.Name) != f.Name || len(f.SHA256) != 2*sha256.Size || f.Size < 0) {
-		err = fmt.Errorf("invalid cache entry %q (%d bytes)", f.Name, f.Size)
+		err = fmt.Errorf("%s: invalid cache entry %q (%d bytes)", path, f.Name, f.Size)
 	}
-	if err != nil {
-		return f, false, fmt.Errorf("%s: %w", path, err)
-	}
-	return f, true, nil
+	return f, err == nil, err
 }
 
 // archive returns path if it is not empty. Otherwise it returns the path of the entry's archive in the cache, and downloads the

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"hash"
 
-	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // fingerprinter hashes a dataset: first the description of the samples, then each record.
@@ -41,13 +41,7 @@ func (f *fingerprinter) record(n uint64, first, second []byte) {
 }
 
 // floats adds float32 values.
-func (f *fingerprinter) floats(x []float32) {
-	b, ok := pages.LittleEndian(x)
-	if !ok {
-		b = appendFloats(f.AvailableBuffer(), x...)
-	}
-	f.raw(b)
-}
+func (f *fingerprinter) floats(x []float32) { f.raw(floats.Values{Float32: x}.Bytes()) }
 
 func (f *fingerprinter) sum() [sha256.Size]byte {
 	_ = f.Flush()

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // Info describes the samples of a dataset. Its slices are shared and must not be modified.
@@ -34,13 +35,7 @@ type Info struct {
 const Padding = -1
 
 // InputLen returns the length of one sample's x, the product of Input.
-func (i Info) InputLen() int {
-	n := 1
-	for _, d := range i.Input {
-		n *= d
-	}
-	return n
-}
+func (i Info) InputLen() int { return ndarray.Size(i.Input) }
 
 // validate checks that the fields are consistent.
 func (i Info) validate() error {

@@ -5,15 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/tokenizer"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // LanguageSettings holds what the directory of a language model says about its texts, besides the tokenizer.
@@ -91,9 +90,9 @@ func (s *LanguageSettings) readTokens(dir string) error {
 			s.Template, _ = t["template"].(string)
 		}
 	}
-	text, err := cachefs.ReadFile(filepath.Join(dir, templateFile), tokenizer.MaxFile)
+	text, err := files.ReadFile(filepath.Join(dir, templateFile), tokenizer.MaxFile)
 	s.Template = cmp.Or(string(text), s.Template)
-	return cachefs.IgnoreMissing(err)
+	return files.IgnoreMissing(err)
 }
 
 // readGeneration reads the generation settings. Without them, the end tokens are those of the model's configuration.
@@ -119,11 +118,11 @@ func (s *LanguageSettings) readGeneration(dir string) error {
 // readSettings adds the fields of a JSON file to settings, if the file exists.
 func readSettings(dir, name string, settings *map[string]any) error {
 	path := filepath.Join(dir, name)
-	text, err := cachefs.ReadFile(path, tokenizer.MaxFile)
+	text, err := files.ReadFile(path, tokenizer.MaxFile)
 	if err == nil {
 		err = json.Unmarshal(text, settings)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if files.IgnoreMissing(err) != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
@@ -131,7 +130,7 @@ func readSettings(dir, name string, settings *map[string]any) error {
 
 // Files returns the files from which [OpenWindows] and Hugging Face Transformers read w, by name.
 func (w *Windows) Files() (map[string][]byte, error) {
-	s, files := cmp.Or(w.Model, &LanguageSettings{}), map[string][]byte{}
+	s, all := cmp.Or(w.Model, &LanguageSettings{}), map[string][]byte{}
 	config, generation := map[string]any{"tokenizer_class": "PreTrainedTokenizerFast"}, map[string]any{}
 	maps.Copy(generation, s.Generation)
 	if ends := w.Ends(); len(ends) > 0 {
@@ -142,13 +141,13 @@ func (w *Windows) Files() (map[string][]byte, error) {
 		config[name] = token
 	}
 	if s.Template != "" {
-		files[templateFile] = []byte(chat.WithSystem(s.Template, s.System))
+		all[templateFile] = []byte(chat.WithSystem(s.Template, s.System))
 	}
 	var errs [3]error
-	files["tokenizer.json"], errs[0] = w.Tokenizer.MarshalJSON()
-	files[tokenizerConfigFile], errs[1] = json.MarshalIndent(config, "", "  ")
-	files[generationConfigFile], errs[2] = json.MarshalIndent(generation, "", "  ")
-	return files, errors.Join(errs[:]...)
+	all["tokenizer.json"], errs[0] = w.Tokenizer.MarshalJSON()
+	all[tokenizerConfigFile], errs[1] = json.MarshalIndent(config, "", "  ")
+	all[generationConfigFile], errs[2] = json.MarshalIndent(generation, "", "  ")
+	return all, errors.Join(errs[:]...)
 }
 
 // Ends returns the tokens that end a generated text.

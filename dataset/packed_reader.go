@@ -14,7 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // packed is a dataset that is read from a pack.
@@ -196,7 +196,7 @@ func packedBelow(d Dataset) *packed {
 // openSet opens a packed dataset in a directory.
 func openSet(dir string) (train, test Dataset, err error) {
 	path := filepath.Join(dir, manifestName)
-	text, err := cachefs.ReadFile(path, maxManifestBytes)
+	text, err := files.ReadFile(path, maxManifestBytes)
 	if errors.As(err, new(*fs.PathError)) {
 		return nil, nil, err
 	}

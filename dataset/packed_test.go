@@ -24,7 +24,7 @@ import (
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // photos are the files of 12 images, red ones and blue ones, brighter by number.
@@ -467,10 +467,10 @@ func TestADirectoryThatCannotBeSyncedIsNoError(t *testing.T) {
 	if d.Sync() == nil {
 		t.Skip("this system syncs " + dir)
 	}
-	if err := cachefs.SyncDir(dir); err != nil {
+	if err := files.SyncDir(dir); err != nil {
 		t.Error(err)
 	}
-	if cachefs.SyncDir(t.TempDir()+"/missing") == nil {
+	if files.SyncDir(t.TempDir()+"/missing") == nil {
 		t.Error("a missing directory was synced")
 	}
 }

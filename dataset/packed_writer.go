@@ -13,11 +13,11 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/pack"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // setWriter writes a packed dataset into a temporary directory.
@@ -76,11 +76,7 @@ func (w *setWriter) finish() error {
 		}
 		w.manifest.add(i, manifestPart{sum, print, p.counts})
 	}
-	text, err := json.MarshalIndent(w.manifest, "", " ")
-	if err != nil {
-		return err
-	}
-	return files.Replace(filepath.Join(w.dir, manifestName), append(text, '\n'))
+	return jsonfile.WriteIndented(filepath.Join(w.dir, manifestName), w.manifest, " ")
 }
 
 // shuffled writes a split whose samples can only be read sequentially: it packs them once in source order, and again shuffled with
@@ -159,7 +155,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err := os.Rename(tmp, dir); err != nil {
 		return err
 	}
-	return cachefs.SyncDir(above)
+	return files.SyncDir(above)
 }
 
 // part writes one split of a dataset as a pack.

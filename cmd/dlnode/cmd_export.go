@@ -144,7 +144,7 @@ func (cmd *exportCommand) writeWeights(run *predict.Run, file string) error {
 	if err != nil {
 		return usage("%s: %w", run.Path, err)
 	}
-	if err := writeOutput(file, content.Bytes()); err != nil {
+	if err := files.Write(file, bytes.NewReader(content.Bytes())); err != nil {
 		return err
 	}
 	cmd.stdout.printf("%s: %s, %d tensors of %s\n", file, byteCount(int64(content.Len())), tensors, run.Path)
@@ -161,7 +161,7 @@ func (cmd *exportCommand) writeONNX(run *predict.Run, file string) error {
 	if err != nil {
 		return exit(codeData, err)
 	}
-	if err := writeOutput(file, content); err != nil {
+	if err := files.Write(file, bytes.NewReader(content)); err != nil {
 		return err
 	}
 	var t table

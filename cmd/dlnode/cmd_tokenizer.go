@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func newTokenizerCommand(m *Main) *cobra.Command {
@@ -78,7 +79,7 @@ func trainTokenizer(ctx context.Context, m *Main, paths []string, encoding strin
 	if err := enc.Encode(made); err != nil {
 		return err
 	}
-	if err := writeOutput(out, file.Bytes()); err != nil {
+	if err := files.Write(out, &file); err != nil {
 		return err
 	}
 	m.stdout.printf("%s: %s with %d tokens, trained on %s\n", out, made.Type(), made.Size(), byteCount(int64(size)))

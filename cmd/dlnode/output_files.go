@@ -6,20 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // makeFolderOf creates the parent directories of an output file.
 func makeFolderOf(path string) error { return os.MkdirAll(filepath.Dir(path), 0o755) }
-
-// writeOutput writes an output file atomically. An existing one is replaced.
-func writeOutput(path string, content []byte) error {
-	if err := makeFolderOf(path); err != nil {
-		return err
-	}
-	return files.Replace(path, content)
-}
 
 // writeNew writes the file of the flag --output, which must not exist.
 func writeNew(path string, text []byte) error {
@@ -45,7 +35,7 @@ func existsAlready(path string) error {
 	return usage("%s already exists: specify another file with --output, or - for standard output", path)
 }
 
-// writeInPlace is like writeOutput for a path that may also be a device or a pipe, such as /dev/stdout.
+// writeInPlace is like files.Write for a path that may also be a device or a pipe, such as /dev/stdout.
 func writeInPlace(path string, content []byte) error {
 	if err := makeFolderOf(path); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // at returns the path of a member of a directory.
@@ -25,7 +25,7 @@ func (f *Files) Title(m Member) string {
 func (f *Files) Read(m Member, limit int64) ([]byte, error) {
 	b, err := f.read(m, limit)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Title(m), cachefs.WithoutPath(err))
+		return nil, fmt.Errorf("%s: %w", f.Title(m), files.WithoutPath(err))
 	}
 	return b, nil
 }

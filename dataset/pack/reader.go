@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Reader provides random access to the records of a pack. It is safe for concurrent use, and does not allocate once each block
@@ -341,7 +341,7 @@ func (l *locks) end(b int) {
 
 // readFile reads a file of at most limit bytes.
 func readFile(path string, limit int64) ([]byte, error) {
-	text, err := cachefs.ReadFile(path, limit)
+	text, err := files.ReadFile(path, limit)
 	if int64(len(text)) > limit {
 		return nil, fmt.Errorf("%s: more than %d bytes", path, limit)
 	}

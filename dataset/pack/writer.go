@@ -9,12 +9,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -231,9 +231,7 @@ func (c *columns) encode(x *Index, meta []byte) (map[string][]byte, error) {
 		if len(c.weights) != len(c.ids) {
 			return nil, fmt.Errorf("got %d weights for %d records, expected one per record", len(c.weights), len(c.ids))
 		}
-		for _, v := range c.weights {
-			weights = binary.LittleEndian.AppendUint32(weights, math.Float32bits(v))
-		}
+		weights = floats.Values{Float32: c.weights}.Bytes()
 		x.Weights = new(Sum(sha256.Sum256(weights)))
 	}
 	text, err := json.Marshal(x)

@@ -18,9 +18,9 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Adapter is a LoRA adapter in the format of PEFT.
@@ -81,7 +81,7 @@ func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error 
 		for _, pattern := range append([]string{"*config*.json", "[0-9]*_*/config.json", "*.jinja", modulesFile, tokenizerFile, EmbeddingHeadFiles}, Companions...) {
 			names, _ := fs.Glob(os.DirFS(from), pattern) // the patterns are valid
 			for _, name := range names {
-				content, err := cachefs.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
+				content, err := files.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
 				d.fail(err)
 				all[name] = bytes.NewReader(content)
 			}

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // addModelfile adds the Modelfile to an export. If the one in dir differs, the user may have edited it, so it adds that under a new name.
@@ -26,7 +26,7 @@ func addModelfile(all contents, dir string, w *dataset.Windows) (notes []string,
 			all[name], notes = bytes.NewReader(old), append(notes, "the previous Modelfile differs from the new one, and is kept as "+filepath.Join(dir, name))
 		}
 	}
-	return notes, cachefs.IgnoreMissing(err)
+	return notes, files.IgnoreMissing(err)
 }
 
 // modelfile returns the Modelfile with which Ollama prompts a chat model, samples and stops as dlnode generate does. The warnings say

@@ -8,14 +8,6 @@ import (
 	"slices"
 )
 
-func product(dims []int) int {
-	n := 1
-	for _, d := range dims {
-		n *= d
-	}
-	return n
-}
-
 // readExactly reads n bytes. The buffer grows fourfold from 1 MiB, so that a wrong n costs
 // little memory.
 func readExactly(r io.Reader, n int64) ([]byte, error) {

@@ -9,6 +9,8 @@ import (
 	"io"
 	"math"
 	"os"
+
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
 // MaxIDXBytes is the maximum size of the data in an IDX file.
@@ -24,7 +26,7 @@ type IDX struct {
 func (x *IDX) Len() int { return x.Dims[0] }
 
 // RecordLen returns the size of one record in bytes.
-func (x *IDX) RecordLen() int { return product(x.Dims[1:]) }
+func (x *IDX) RecordLen() int { return ndarray.Size(x.Dims[1:]) }
 
 const (
 	idxUbyte   = 0x08 // the element type of every image dataset in this format

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -34,7 +33,7 @@ func ReadCachedIDX(path string, log *slog.Logger) (*IDX, error) {
 	if err == nil {
 		return x, nil
 	}
-	if cachefs.IgnoreMissing(err) != nil {
+	if files.IgnoreMissing(err) != nil {
 		log.Warn("a decompressed file in the cache is corrupt; recreating it", "error", err)
 	}
 	if x, err = ReadIDX(path); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
@@ -105,7 +106,7 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 }
 
 // Width returns the number of values per sample.
-func (a *Reader) Width() int { return product(a.Shape[1:]) }
+func (a *Reader) Width() int { return ndarray.Size(a.Shape[1:]) }
 
 // Next reads the next sample.
 func (a *Reader) Next() (err error) {

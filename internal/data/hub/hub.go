@@ -7,7 +7,6 @@ package hub
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/hubname"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // Model is a directory with the files of a published model.
@@ -188,27 +188,16 @@ func (r *repository) fetchWeights(ctx context.Context, name string) error {
 	if err := r.fetch(ctx, name); err != nil || path.Ext(name) != ".json" {
 		return err
 	}
-	var index struct {
+	index, err := jsonfile.Read[struct {
 		Shards map[string]string `json:"weight_map"`
-	}
-	if err := readJSON(r.snapshot(name), &index); err != nil {
+	}](r.snapshot(name))
+	if err != nil {
 		return err
 	}
 	for _, shard := range slices.Compact(slices.Sorted(maps.Values(index.Shards))) {
 		if err := r.fetch(ctx, shard); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func readJSON(path string, v any) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }

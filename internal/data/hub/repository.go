@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // repository is one commit of a model's repository, and its directory in the cache:
@@ -115,8 +117,8 @@ func (r *repository) resolve(ctx context.Context, revision string) error {
 // list sets the file list. The list of a commit never changes, so it is requested only once.
 func (r *repository) list(ctx context.Context) error {
 	path := filepath.Join(r.dir, "trees", r.commit+".json")
-	var t tree
-	if readJSON(path, &t) == nil && t.Version == 1 && t.valid() {
+	t, err := jsonfile.Read[tree](path)
+	if err == nil && t.Version == 1 && t.valid() {
 		r.files = t.Files
 		return nil
 	}
@@ -134,7 +136,6 @@ func (r *repository) list(ctx context.Context) error {
 				Size int64
 			}
 		}
-		var err error
 		if next, err = r.getJSON(ctx, next, &page); err != nil {
 			return err
 		}
@@ -156,7 +157,7 @@ const maxPages = 100 // of 1000 files each
 
 // record stores an answer of the Hub. A failure is only a warning, so that a read-only cache can be used.
 func (r *repository) record(path string, text []byte) {
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), files.Replace(path, text)); err != nil {
+	if err := files.Write(path, bytes.NewReader(text)); err != nil {
 		r.env.Log.Warn("cannot write to the Hugging Face cache", "error", err)
 	}
 }
@@ -196,7 +197,7 @@ func linkTo(blob, link string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := files.IgnoreMissing(os.Remove(link)); err != nil {
 		return err
 	}
 	if err := os.Symlink(target, link); err == nil || errors.Is(err, fs.ErrExist) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/picture"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // ErrMissing is the error for a missing image path, which cannot be imputed.
@@ -45,8 +45,8 @@ func Read(dir string, field []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := cachefs.ReadFile(path, MaxBytes)
-	return file, cachefs.WithoutPath(err)
+	file, err := files.ReadFile(path, MaxBytes)
+	return file, files.WithoutPath(err)
 }
 
 // Find returns the path of the file that a table field refers to, relative to dir. The field may use Windows separators, and
@@ -77,7 +77,7 @@ func Find(dir string, field []byte) (string, error) {
 				return path, nil
 			}
 			if first == nil {
-				first = cachefs.WithoutPath(err)
+				first = files.WithoutPath(err)
 			}
 		}
 	}

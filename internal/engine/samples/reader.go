@@ -15,8 +15,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -260,7 +260,7 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 func readFile(path string, read func(io.Reader) ([]byte, error)) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, cachefs.WithoutPath(err)
+		return nil, files.WithoutPath(err)
 	}
 	defer f.Close() // only read
 	return read(f)
@@ -272,5 +272,5 @@ func readAll(r io.Reader) ([]byte, error) {
 	if err == nil && len(b) > maxFile {
 		err = fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
-	return b, cachefs.WithoutPath(err)
+	return b, files.WithoutPath(err)
 }

@@ -2,12 +2,10 @@ package fleet
 
 import (
 	"cmp"
-	"encoding/json"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/train"
 )
@@ -57,13 +55,7 @@ func (r *Roster) drop(id string) {
 }
 
 // write replaces nodes.json atomically.
-func (r *Roster) write(l Layout) error {
-	b, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
-		return err
-	}
-	return files.Replace(l.roster(), append(b, '\n'))
-}
+func (r *Roster) write(l Layout) error { return jsonfile.WriteIndented(l.roster(), r, "  ") }
 
 // ReadRoster reads nodes.json of a run directory. The error is fs.ErrNotExist if no fleet is running.
 // A fleet that was killed leaves the file behind.

@@ -99,12 +99,7 @@ func pruneNode(dir string) error {
 }
 
 // write replaces a file, and makes its directory.
-func write(path string, text []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return files.Replace(path, text)
-}
+func write(path string, text []byte) error { return files.Write(path, bytes.NewReader(text)) }
 
 // Has reports whether the directory has this search, perhaps with another number of trials.
 func (d Dir) Has(s *tune.Search) bool {

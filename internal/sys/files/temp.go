@@ -52,7 +52,7 @@ func remove(name string) error {
 	if err := os.RemoveAll(name); err != nil {
 		return err
 	}
-	return ignoreMissing(os.Remove(name + lockSuffix))
+	return IgnoreMissing(os.Remove(name + lockSuffix))
 }
 
 // Sweep removes the abandoned temporary files and directories of a path.
@@ -65,7 +65,7 @@ func SweepDir(dir string) error { return sweep(dir, func(string) bool { return t
 
 func sweep(dir string, match func(of string) bool) error {
 	entries, err := os.ReadDir(dir)
-	err = ignoreMissing(err)
+	err = IgnoreMissing(err)
 	for _, d := range entries {
 		if part := tempName.FindStringSubmatch(d.Name()); part != nil && match(part[2]) {
 			name := filepath.Join(dir, part[1])
@@ -93,7 +93,7 @@ func isStale(path string) bool {
 	stale := true
 	err := filepath.Walk(path, func(_ string, info fs.FileInfo, err error) error {
 		stale = stale && (err != nil || time.Since(info.ModTime()) > staleAfter)
-		return ignoreMissing(err)
+		return IgnoreMissing(err)
 	})
 	return stale && err == nil
 }

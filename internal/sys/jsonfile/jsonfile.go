@@ -2,6 +2,7 @@
 package jsonfile
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,12 +13,17 @@ import (
 )
 
 // Write replaces a file atomically by one line of JSON.
-func Write(path string, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
+func Write(path string, v any) error { return WriteIndented(path, v, "") }
+
+// WriteIndented is like Write with a line for each field.
+func WriteIndented(path string, v any, indent string) error {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetIndent("", indent)
+	if err := e.Encode(v); err != nil {
 		return err
 	}
-	return files.Replace(path, append(text, '\n'))
+	return files.Replace(path, text.Bytes())
 }
 
 // Read returns the value in a file, or the zero value and an error that names the file.

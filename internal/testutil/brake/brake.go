@@ -9,13 +9,13 @@ package brake
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // Variable is the environment variable that names the File of a process.
@@ -54,20 +54,11 @@ func (f File) set(dir string, from uint64, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(setting{dir, from, delay})
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(string(f), text, 0o644)
+	return jsonfile.Write(string(f), setting{dir, from, delay})
 }
 
 // Release returns all nodes to full speed. The brake need not be applied.
-func (f File) Release() error {
-	if err := os.Remove(string(f)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (f File) Release() error { return files.IgnoreMissing(os.Remove(string(f))) }
 
 // Wait delays the step that follows the completed ones, at most until ctx ends.
 type Wait func(ctx context.Context, completed uint64)
@@ -77,16 +68,9 @@ func (f File) For(dir string) (Wait, error) {
 	if f == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(string(f))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+	s, err := jsonfile.Read[setting](string(f))
 	if err != nil {
-		return nil, err
-	}
-	var s setting
-	if err := json.Unmarshal(text, &s); err != nil {
-		return nil, fmt.Errorf("%s: %w", f, err)
+		return nil, files.IgnoreMissing(err)
 	}
 	if below, err := isBelow(dir, s.Dir); !below {
 		return nil, err

@@ -3,11 +3,9 @@ package bench
 import (
 	"context"
 	"crypto/tls"
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"math"
 	"net"
 	"slices"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
@@ -171,17 +170,7 @@ func (s *session) bareOp(ctx context.Context) (time.Duration, error) {
 }
 
 // digest returns a checksum of a result.
-func digest(v []float32) (sum uint32) {
-	b := make([]byte, 0, 1<<14)
-	for part := range slices.Chunk(v, cap(b)/4) {
-		b = b[:0]
-		for _, x := range part {
-			b = binary.LittleEndian.AppendUint32(b, math.Float32bits(x))
-		}
-		sum = crc32.Update(sum, crc32.IEEETable, b)
-	}
-	return sum
-}
+func digest(v []float32) uint32 { return crc32.ChecksumIEEE(floats.Values{Float32: v}.Bytes()) }
 
 // close leaves the world. No measurement may be in progress.
 func (s *session) close() {
