@@ -54,7 +54,7 @@ func (e *exporter) dotProductAttention(l *nn.DotProductAttention, at site) *valu
 	scores := apart(e.on("MatMul", together(q, dim), k), seen)
 	if len(at.in) > 3 {
 		places := byDistance(steps, seen, func(d int) int64 { return int64(seen - 1 + d) })
-		indices := e.constant(fmt.Sprintf("constant/distances_%d", seen), onnxpb.TensorProto_INT64, []int{steps, seen}, places)
+		indices := e.constant(fmt.Sprintf("constant/distances_%d", seen), onnxpb.Int64, []int{steps, seen}, places)
 		scores = e.on("Add", scores, e.node("Gather", []string{e.asLast(at.in[3]), indices}, integer("axis", 2)))
 	}
 	p := e.attentionWeights(scores, l, steps, seen, cmp.Or(values.mask, keys.mask))
@@ -98,7 +98,7 @@ func (e *exporter) attentionWeights(scores string, l *nn.DotProductAttention, qu
 		visible = e.floats(fmt.Sprintf("constant/visible_%dx%d_%t_%d", queries, keys, l.UseCausalMask, l.Window), []int{queries, keys}, band)
 	}
 	if m != nil {
-		real := e.on("Unsqueeze", e.cast(m.steps, onnxpb.TensorProto_FLOAT), e.ints(1, 2))
+		real := e.on("Unsqueeze", e.cast(m.steps, onnxpb.Float), e.ints(1, 2))
 		if visible != "" {
 			real = e.on("Mul", real, visible)
 		}

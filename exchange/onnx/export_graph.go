@@ -57,12 +57,12 @@ func (g *graph) on(op string, inputs ...string) string { return g.node(op, input
 
 // floats adds a float32 constant and returns its name.
 func (g *graph) floats(name string, shape []int, data []float32) string {
-	return g.constant(name, onnxpb.TensorProto_FLOAT, shape, data)
+	return g.constant(name, onnxpb.Float, shape, data)
 }
 
 // doubles adds a 1D float64 constant.
 func (g *graph) doubles(name string, data ...float64) string {
-	return g.constant(name, onnxpb.TensorProto_DOUBLE, []int{len(data)}, data)
+	return g.constant(name, onnxpb.Double, []int{len(data)}, data)
 }
 
 // scalar adds a scalar constant.
@@ -72,11 +72,11 @@ func (g *graph) scalar(v float32) string {
 
 // ints adds a 1D int64 constant, such as a list of axes.
 func (g *graph) ints(data ...int) string {
-	return g.constant(fmt.Sprint("constant/", data), onnxpb.TensorProto_INT64, []int{len(data)}, toInt64s(data))
+	return g.constant(fmt.Sprint("constant/", data), onnxpb.Int64, []int{len(data)}, toInt64s(data))
 }
 
 // constant adds an initializer, unless one of that name exists, and returns the name. data is a slice of the given element type.
-func (g *graph) constant(name string, kind onnxpb.TensorProto_DataType, shape []int, data any) string {
+func (g *graph) constant(name string, kind onnxpb.DataType, shape []int, data any) string {
 	if g.names[name] == 0 {
 		g.names[name] = 1
 		raw, _ := binary.Append(nil, binary.LittleEndian, data) // can't fail for fixed-size elements
@@ -86,7 +86,7 @@ func (g *graph) constant(name string, kind onnxpb.TensorProto_DataType, shape []
 }
 
 // cast converts a value to another type.
-func (g *graph) cast(x string, to onnxpb.TensorProto_DataType) string {
+func (g *graph) cast(x string, to onnxpb.DataType) string {
 	return g.node("Cast", []string{x}, integer("to", int(to)))
 }
 
@@ -116,11 +116,11 @@ func (g *graph) result(value, name string, shape []int) {
 			}
 		}
 	}
-	g.Output = append(g.Output, port(name, onnxpb.TensorProto_FLOAT, shape))
+	g.Output = append(g.Output, port(name, onnxpb.Float, shape))
 }
 
 // port describes an input or output with a dynamic batch size.
-func port(name string, kind onnxpb.TensorProto_DataType, sample []int) *onnxpb.ValueInfoProto {
+func port(name string, kind onnxpb.DataType, sample []int) *onnxpb.ValueInfoProto {
 	dims := []*onnxpb.TensorShapeProto_Dimension{{DimParam: "batch"}}
 	for _, d := range sample {
 		dims = append(dims, &onnxpb.TensorShapeProto_Dimension{DimValue: int64(d)})
@@ -131,11 +131,11 @@ func port(name string, kind onnxpb.TensorProto_DataType, sample []int) *onnxpb.V
 }
 
 func integer(name string, v int) *attribute {
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_INT, I: new(int64(v))}
+	return &attribute{Name: name, Type: onnxpb.AttributeInt, I: new(int64(v))}
 }
 
 func integers(name string, v ...int) *attribute {
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_INTS, Ints: toInt64s(v)}
+	return &attribute{Name: name, Type: onnxpb.AttributeInts, Ints: toInt64s(v)}
 }
 
 func toInt64s(list []int) (out []int64) {
@@ -146,9 +146,9 @@ func toInt64s(list []int) (out []int64) {
 }
 
 func number(name string, v float64) *attribute {
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_FLOAT, F: new(float32(v))}
+	return &attribute{Name: name, Type: onnxpb.AttributeFloat, F: new(float32(v))}
 }
 
 func str(name, v string) *attribute {
-	return &attribute{Name: name, Type: onnxpb.AttributeProto_STRING, S: []byte(v)}
+	return &attribute{Name: name, Type: onnxpb.AttributeString, S: []byte(v)}
 }

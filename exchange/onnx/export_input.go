@@ -21,9 +21,9 @@ type Input struct {
 }
 
 // numpy maps element types to NumPy dtypes.
-var numpy = map[onnxpb.TensorProto_DataType]string{
-	onnxpb.TensorProto_FLOAT: "float32", onnxpb.TensorProto_DOUBLE: "float64", onnxpb.TensorProto_INT64: "int64",
-	onnxpb.TensorProto_UINT8: "uint8", onnxpb.TensorProto_UINT16: "uint16",
+var numpy = map[onnxpb.DataType]string{
+	onnxpb.Float: "float32", onnxpb.Double: "float64", onnxpb.Int64: "int64",
+	onnxpb.Uint8: "uint8", onnxpb.Uint16: "uint16",
 }
 
 // inputs appends the graph's inputs and their preprocessing. It returns their values.
@@ -64,7 +64,7 @@ func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) 
 	case how != nil:
 		kind = e.preprocess(&in, v, how)
 	case e.readsIDs(lo, lo+volume(p.Shape)):
-		kind, v.ids, in.Content = onnxpb.TensorProto_INT64, in.Name, "whole numbers, such as those of words"
+		kind, v.ids, in.Content = onnxpb.Int64, in.Name, "whole numbers, such as those of words"
 	default:
 		v.last = in.Name
 	}
@@ -87,14 +87,14 @@ func (e *exporter) readsIDs(lo, hi int) bool {
 }
 
 // preprocess appends the operators that convert raw input to a sample.
-func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb.TensorProto_DataType {
+func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb.DataType {
 	switch {
 	case p.Image != nil:
 		return e.pixels(in, v, p)
 	case p.Windows != nil:
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d tokens; the entry tokenizer of the metadata is a tokenizer.json", p.Windows.Length)
-		return onnxpb.TensorProto_INT64
+		return onnxpb.Int64
 	case p.Text != nil && p.Text.Subwords != nil:
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d tokens, with padding; the entry tokenizer of the metadata is a tokenizer.json", p.Text.MaxLen)
@@ -105,21 +105,21 @@ func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb
 		if p.Text.Prompt != "" {
 			in.Content += fmt.Sprintf("; each text must begin with the prompt %q", p.Text.Prompt)
 		}
-		return onnxpb.TensorProto_INT64
+		return onnxpb.Int64
 	case p.Text != nil:
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d words, 0 for none; metadata has the vocabulary and how a text becomes words", p.Text.MaxLen)
-		return onnxpb.TensorProto_INT64
+		return onnxpb.Int64
 	}
 	return e.table(in, v, p.Table)
 }
 
 // pixels scales pixel values to [0, 1].
-func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.TensorProto_DataType {
+func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.DataType {
 	s := p.Image
-	kind, white, mode := onnxpb.TensorProto_UINT8, float32(math.MaxUint8), map[string]string{"rgb": "RGB", "gray": "L"}[s.Color]
+	kind, white, mode := onnxpb.Uint8, float32(math.MaxUint8), map[string]string{"rgb": "RGB", "gray": "L"}[s.Color]
 	if s.Levels != 0 {
-		kind, white = onnxpb.TensorProto_UINT16, math.MaxUint16
+		kind, white = onnxpb.Uint16, math.MaxUint16
 	}
 	in.Content = fmt.Sprintf("%s pixels from 0 to %v, resized to height %d and width %d with the filter %s", s.Color, white, s.Height, s.Width, s.Filter)
 	image, filter := fmt.Sprintf(`PIL.Image.open("FILE").convert(%q)`, mode), "PIL.Image.Resampling."+strings.ToUpper(s.Filter)
@@ -135,7 +135,7 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Ten
 			in.Example += "[..., None]"
 		}
 	}
-	v.last = e.on("Div", e.cast(in.Name, onnxpb.TensorProto_FLOAT), e.scalar(white))
+	v.last = e.on("Div", e.cast(in.Name, onnxpb.Float), e.scalar(white))
 	return kind
 }
 
@@ -144,7 +144,7 @@ func (e *exporter) pixels(in *Input, v *value, p *dataset.Preprocess) onnxpb.Ten
 //
 // A sample has one feature per numeric column and one per category. Each feature is computed from its column both ways, standardized
 // and one-hot, and the right result is selected.
-func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.TensorProto_DataType {
+func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.DataType {
 	var from []int
 	var fill, center, scale, name, named []float64
 	for i, c := range t.Columns {
@@ -170,11 +170,11 @@ func (e *exporter) table(in *Input, v *value, t *dataset.Columns) onnxpb.TensorP
 	x = e.on("Where", e.on("IsNaN", x), e.doubles("input/fill", fill...), x)
 	numbers := e.on("Div", e.on("Sub", x, e.doubles("input/center", center...)), e.doubles("input/scale", scale...))
 	if slices.Contains(named, 1) {
-		is := e.cast(e.on("Equal", x, e.doubles("input/name", name...)), onnxpb.TensorProto_DOUBLE)
-		numbers = e.on("Where", e.cast(e.doubles("input/named", named...), onnxpb.TensorProto_BOOL), is, numbers)
+		is := e.cast(e.on("Equal", x, e.doubles("input/name", name...)), onnxpb.Double)
+		numbers = e.on("Where", e.cast(e.doubles("input/named", named...), onnxpb.Bool), is, numbers)
 	}
-	v.last = e.cast(numbers, onnxpb.TensorProto_FLOAT)
-	return onnxpb.TensorProto_DOUBLE
+	v.last = e.cast(numbers, onnxpb.Float)
+	return onnxpb.Double
 }
 
 // tuple formats a shape as a Python tuple.

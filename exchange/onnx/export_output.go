@@ -53,6 +53,6 @@ func (g *graph) restored(y string, targets []dataset.Column) string {
 	for _, c := range targets {
 		scale, center = append(scale, c.Scale), append(center, c.Center)
 	}
-	y = g.on("Mul", g.cast(y, onnxpb.TensorProto_DOUBLE), g.doubles("output/scale", scale...))
-	return g.cast(g.on("Add", y, g.doubles("output/center", center...)), onnxpb.TensorProto_FLOAT)
+	y = g.on("Mul", g.cast(y, onnxpb.Double), g.doubles("output/scale", scale...))
+	return g.cast(g.on("Add", y, g.doubles("output/center", center...)), onnxpb.Float)
 }

@@ -66,7 +66,7 @@ func (e *exporter) tokenPooling(l *nn.TokenPooling, at site) *value {
 	switch {
 	case l.Mode == "max":
 		if m != nil {
-			x = e.on("Where", e.cast(e.on("Unsqueeze", m.steps, e.ints(2)), onnxpb.TensorProto_BOOL), x, e.scalar(-math.MaxFloat32))
+			x = e.on("Where", e.cast(e.on("Unsqueeze", m.steps, e.ints(2)), onnxpb.Bool), x, e.scalar(-math.MaxFloat32))
 		}
 		x = e.on("GlobalMaxPool", e.asFirst(&value{shape: in.shape, last: x}))
 	case m == nil:

@@ -116,7 +116,7 @@ func (e *exporter) run(c cell, in *value, reverse bool) *value {
 	if m != nil {
 		x = e.at(x, e.orderOf(m))
 		atLeastOne := e.on("Max", e.on("Squeeze", m.lengths, e.ints(1)), e.ints(1)) // the operators don't support empty sequences
-		lengths = e.cast(atLeastOne, onnxpb.TensorProto_INT32)
+		lengths = e.cast(atLeastOne, onnxpb.Int32)
 	}
 	attributes := append(c.attributes, integer("hidden_size", c.units))
 	if reverse {
@@ -143,7 +143,7 @@ func (e *exporter) run(c cell, in *value, reverse bool) *value {
 
 // where returns x where the factor is 1, and 0 where it is 0.
 func (g *graph) where(x, factor string) string {
-	return g.on("Mul", x, g.cast(factor, onnxpb.TensorProto_FLOAT))
+	return g.on("Mul", x, g.cast(factor, onnxpb.Float))
 }
 
 // scatter moves the outputs y [batch, time, units] of the real steps back to their positions. A padded step repeats the output of the

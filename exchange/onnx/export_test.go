@@ -199,13 +199,13 @@ func textOf(m *Model) string {
 		fmt.Fprintf(&b, "%s = %s(%s)", strings.Join(n.Output, ", "), n.OpType, strings.Join(inputs, ", "))
 		for _, a := range n.Attribute {
 			switch a.Type {
-			case onnxpb.AttributeProto_INT:
+			case onnxpb.AttributeInt:
 				fmt.Fprintf(&b, " %s=%d", a.Name, a.GetI())
-			case onnxpb.AttributeProto_INTS:
+			case onnxpb.AttributeInts:
 				fmt.Fprintf(&b, " %s=%v", a.Name, a.Ints)
-			case onnxpb.AttributeProto_FLOAT:
+			case onnxpb.AttributeFloat:
 				fmt.Fprintf(&b, " %s=%v", a.Name, a.GetF())
-			case onnxpb.AttributeProto_STRING:
+			case onnxpb.AttributeString:
 				fmt.Fprintf(&b, " %s=%s", a.Name, a.S)
 			}
 		}

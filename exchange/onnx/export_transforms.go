@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-const floatType = onnxpb.TensorProto_FLOAT
+const floatType = onnxpb.Float
 
 // zeroPadded pads the spatial axes with zeros.
 func (e *exporter) zeroPadded(at site, borders ...nn.Border) *value {

@@ -24,7 +24,7 @@ func (g *graph) asLast(v *value) string {
 	case v.first != "":
 		v.last = g.permute(v.first, toBack(len(v.shape)))
 	default:
-		v.last = g.cast(v.ids, onnxpb.TensorProto_FLOAT)
+		v.last = g.cast(v.ids, onnxpb.Float)
 	}
 	return v.last
 }
@@ -43,7 +43,7 @@ func (g *graph) asFirst(v *value) string {
 // asIDs returns the name of the int64 form of a value.
 func (g *graph) asIDs(v *value) string {
 	if v.ids == "" {
-		v.ids = g.cast(g.asLast(v), onnxpb.TensorProto_INT64)
+		v.ids = g.cast(g.asLast(v), onnxpb.Int64)
 	}
 	return v.ids
 }

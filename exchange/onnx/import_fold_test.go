@@ -15,7 +15,7 @@ func list(name string, v ...int) *onnxpb.NodeProto {
 // The nodes are those of torch.onnx.export(dynamo=False) for ZeroPad2d((0, 1, 2, 3)): left, right, above, below.
 func TestPaddingIsConstantFolded(t *testing.T) {
 	zero := &attribute{Name: "value",
-		T: &onnxpb.TensorProto{DataType: int32(onnxpb.TensorProto_INT64), Dims: []int64{1}, Int64Data: []int64{0}}}
+		T: &onnxpb.TensorProto{DataType: int32(onnxpb.Int64), Dims: []int64{1}, Int64Data: []int64{0}}}
 	file := encode(t,
 		list("own", 0, 1, 2, 3), list("two", 2), list("rank", 4), op("Shape", "length", "own"), op("Mul", "all", "rank two"), op("Sub", "more", "all length"),
 		op("ConstantOfShape", "others", "more", zero), op("Concat", "pads", "own others", integer("axis", 0)),

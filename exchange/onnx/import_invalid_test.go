@@ -33,10 +33,10 @@ func encode(t testing.TB, nodes ...*onnxpb.NodeProto) []byte {
 			{Name: "many", DataType: int32(floatType), Dims: []int64{1 << 20, 1 << 20, 3, 3}},
 			{Name: "half", DataType: int32(floatType), FloatData: []float32{0.5}},
 			{Name: "slopes", DataType: int32(floatType), Dims: []int64{3}, FloatData: make([]float32, 3)},
-			{Name: "twice", DataType: int32(onnxpb.TensorProto_INT64), Dims: []int64{4}, Int64Data: []int64{1, 2, 8, 8}},
-			{Name: "index1", DataType: int32(onnxpb.TensorProto_INT64), Dims: []int64{1}, Int64Data: []int64{1}},
-			{Name: "index2", DataType: int32(onnxpb.TensorProto_INT64), Dims: []int64{1}, Int64Data: []int64{2}},
-			{Name: "sizes", DataType: int32(onnxpb.TensorProto_INT64), Dims: []int64{3}, Int64Data: []int64{-1, 3, 5}},
+			{Name: "twice", DataType: int32(onnxpb.Int64), Dims: []int64{4}, Int64Data: []int64{1, 2, 8, 8}},
+			{Name: "index1", DataType: int32(onnxpb.Int64), Dims: []int64{1}, Int64Data: []int64{1}},
+			{Name: "index2", DataType: int32(onnxpb.Int64), Dims: []int64{1}, Int64Data: []int64{2}},
+			{Name: "sizes", DataType: int32(onnxpb.Int64), Dims: []int64{3}, Int64Data: []int64{-1, 3, 5}},
 		},
 	}
 	file, err := proto.Marshal(&onnxpb.ModelProto{IrVersion: 8, Graph: g, OpsetImport: []*onnxpb.OperatorSetIdProto{{Version: 17}}})

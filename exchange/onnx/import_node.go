@@ -164,10 +164,10 @@ func (n *node) constant(i int) ([]float32, []int) {
 var errBatchSize = errors.New("the model computes with the batch size, but each sample must be independent of its batch")
 
 // indexTypes are the types of shapes and indices.
-var indexTypes = []onnxpb.TensorProto_DataType{onnxpb.TensorProto_INT32, onnxpb.TensorProto_INT64}
+var indexTypes = []onnxpb.DataType{onnxpb.Int32, onnxpb.Int64}
 
 func isInteger(t *onnxpb.TensorProto) bool {
-	return slices.Contains(indexTypes, onnxpb.TensorProto_DataType(t.DataType))
+	return slices.Contains(indexTypes, onnxpb.DataType(t.DataType))
 }
 
 // count tracks how many elements were copied from constants. It fails if that far exceeds what the file holds: thousands of layers may

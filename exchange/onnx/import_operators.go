@@ -193,12 +193,12 @@ func (r *importer) cast(n *node) (*term, error) {
 	if err != nil {
 		return nil, err
 	}
-	to := onnxpb.TensorProto_DataType(n.integer("to", 0))
-	half := to == onnxpb.TensorProto_FLOAT16 || to == onnxpb.TensorProto_BFLOAT16
+	to := onnxpb.DataType(n.integer("to", 0))
+	half := to == onnxpb.Float16 || to == onnxpb.BFloat16
 	if half {
 		r.note("the file casts values to 16 bits; the imported model computes in float32")
 	}
-	toFloat := half || to == floatType || to == onnxpb.TensorProto_DOUBLE
+	toFloat := half || to == floatType || to == onnxpb.Double
 	switch {
 	case !toFloat && (x.constant == nil || !slices.Contains(indexTypes, to)):
 		return nil, fmt.Errorf("a cast to %v changes the values, and no layer does that", to)
@@ -234,11 +234,11 @@ func (r *importer) constant(n *node) (*term, error) {
 }
 
 func intConstant(data []int64, shape ...int) *term {
-	return &term{constant: &onnxpb.TensorProto{DataType: int32(onnxpb.TensorProto_INT64), Dims: toInt64s(shape), Int64Data: data}}
+	return &term{constant: &onnxpb.TensorProto{DataType: int32(onnxpb.Int64), Dims: toInt64s(shape), Int64Data: data}}
 }
 
 func floatConstant(data []float32, shape ...int) *term {
-	return &term{constant: &onnxpb.TensorProto{DataType: int32(onnxpb.TensorProto_FLOAT), Dims: toInt64s(shape), FloatData: data}}
+	return &term{constant: &onnxpb.TensorProto{DataType: int32(onnxpb.Float), Dims: toInt64s(shape), FloatData: data}}
 }
 
 // dropout imports Dropout. Only models that were exported in training mode have a nonzero rate.

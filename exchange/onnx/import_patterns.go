@@ -51,8 +51,8 @@ func (g *graphIndex) source(value string) string {
 }
 
 // castsTo reports whether a node is a Cast to one of the types.
-func castsTo(n *onnxpb.NodeProto, types ...onnxpb.TensorProto_DataType) bool {
-	return n.OpType == "Cast" && slices.Contains(types, onnxpb.TensorProto_DataType(inspect(n).integer("to", 0)))
+func castsTo(n *onnxpb.NodeProto, types ...onnxpb.DataType) bool {
+	return n.OpType == "Cast" && slices.Contains(types, onnxpb.DataType(inspect(n).integer("to", 0)))
 }
 
 // elements returns the elements of a value if it is a readable constant with at most limit of them, and nil otherwise.

@@ -26,7 +26,7 @@ func listONNX(r io.ReaderAt, size int64) (all []Tensor, err error) {
 		case t.DataLocation != 0:
 			return fmt.Errorf("tensor %s is stored in an external file; to embed it, run onnx.save(onnx.load(FILE), NEW) in Python", t.Name)
 		case k.Name == "":
-			return fmt.Errorf("tensor %s has the unsupported dtype %v", t.Name, onnxpb.TensorProto_DataType(t.DataType))
+			return fmt.Errorf("tensor %s has the unsupported dtype %v", t.Name, onnxpb.DataType(t.DataType))
 		case err != nil:
 			return fmt.Errorf("tensor %s: %w", t.Name, err)
 		case elements != nil && elements.Size() != want:

@@ -1,5 +1,6 @@
 // The part of the ONNX file format that dlnode reads and writes. Names, numbers and types of the fields are those of
-// the published format; a reader skips the fields that are missing here.
+// the published format; a reader skips the fields that are missing here. Enumerations are int32, which has the same
+// encoding, and enums.go has their values.
 //
 // The package has a name of its own, so that a program may link this code and another package with the messages of ONNX.
 
@@ -25,156 +26,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-// The types that dlnode writes. It reads an attribute by its name.
-type AttributeProto_AttributeType int32
-
-const (
-	AttributeProto_UNDEFINED AttributeProto_AttributeType = 0
-	AttributeProto_FLOAT     AttributeProto_AttributeType = 1
-	AttributeProto_INT       AttributeProto_AttributeType = 2
-	AttributeProto_STRING    AttributeProto_AttributeType = 3
-	AttributeProto_INTS      AttributeProto_AttributeType = 7
-	AttributeProto_STRINGS   AttributeProto_AttributeType = 8
-)
-
-// Enum value maps for AttributeProto_AttributeType.
-var (
-	AttributeProto_AttributeType_name = map[int32]string{
-		0: "UNDEFINED",
-		1: "FLOAT",
-		2: "INT",
-		3: "STRING",
-		7: "INTS",
-		8: "STRINGS",
-	}
-	AttributeProto_AttributeType_value = map[string]int32{
-		"UNDEFINED": 0,
-		"FLOAT":     1,
-		"INT":       2,
-		"STRING":    3,
-		"INTS":      7,
-		"STRINGS":   8,
-	}
-)
-
-func (x AttributeProto_AttributeType) Enum() *AttributeProto_AttributeType {
-	p := new(AttributeProto_AttributeType)
-	*p = x
-	return p
-}
-
-func (x AttributeProto_AttributeType) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (AttributeProto_AttributeType) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[0].Descriptor()
-}
-
-func (AttributeProto_AttributeType) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[0]
-}
-
-func (x AttributeProto_AttributeType) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use AttributeProto_AttributeType.Descriptor instead.
-func (AttributeProto_AttributeType) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{5, 0}
-}
-
-type TensorProto_DataType int32
-
-const (
-	TensorProto_UNDEFINED  TensorProto_DataType = 0
-	TensorProto_FLOAT      TensorProto_DataType = 1
-	TensorProto_UINT8      TensorProto_DataType = 2
-	TensorProto_INT8       TensorProto_DataType = 3
-	TensorProto_UINT16     TensorProto_DataType = 4
-	TensorProto_INT16      TensorProto_DataType = 5
-	TensorProto_INT32      TensorProto_DataType = 6
-	TensorProto_INT64      TensorProto_DataType = 7
-	TensorProto_STRING     TensorProto_DataType = 8
-	TensorProto_BOOL       TensorProto_DataType = 9
-	TensorProto_FLOAT16    TensorProto_DataType = 10
-	TensorProto_DOUBLE     TensorProto_DataType = 11
-	TensorProto_UINT32     TensorProto_DataType = 12
-	TensorProto_UINT64     TensorProto_DataType = 13
-	TensorProto_COMPLEX64  TensorProto_DataType = 14
-	TensorProto_COMPLEX128 TensorProto_DataType = 15
-	TensorProto_BFLOAT16   TensorProto_DataType = 16
-)
-
-// Enum value maps for TensorProto_DataType.
-var (
-	TensorProto_DataType_name = map[int32]string{
-		0:  "UNDEFINED",
-		1:  "FLOAT",
-		2:  "UINT8",
-		3:  "INT8",
-		4:  "UINT16",
-		5:  "INT16",
-		6:  "INT32",
-		7:  "INT64",
-		8:  "STRING",
-		9:  "BOOL",
-		10: "FLOAT16",
-		11: "DOUBLE",
-		12: "UINT32",
-		13: "UINT64",
-		14: "COMPLEX64",
-		15: "COMPLEX128",
-		16: "BFLOAT16",
-	}
-	TensorProto_DataType_value = map[string]int32{
-		"UNDEFINED":  0,
-		"FLOAT":      1,
-		"UINT8":      2,
-		"INT8":       3,
-		"UINT16":     4,
-		"INT16":      5,
-		"INT32":      6,
-		"INT64":      7,
-		"STRING":     8,
-		"BOOL":       9,
-		"FLOAT16":    10,
-		"DOUBLE":     11,
-		"UINT32":     12,
-		"UINT64":     13,
-		"COMPLEX64":  14,
-		"COMPLEX128": 15,
-		"BFLOAT16":   16,
-	}
-)
-
-func (x TensorProto_DataType) Enum() *TensorProto_DataType {
-	p := new(TensorProto_DataType)
-	*p = x
-	return p
-}
-
-func (x TensorProto_DataType) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (TensorProto_DataType) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[1].Descriptor()
-}
-
-func (TensorProto_DataType) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[1]
-}
-
-func (x TensorProto_DataType) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use TensorProto_DataType.Descriptor instead.
-func (TensorProto_DataType) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6, 0}
-}
 
 // ModelProto is a whole file.
 type ModelProto struct {
@@ -530,15 +381,15 @@ func (x *NodeProto) GetDomain() string {
 
 // AttributeProto is a parameter of an operator. Readers want the field that type names to be present even if it is zero.
 type AttributeProto struct {
-	state         protoimpl.MessageState       `protogen:"open.v1"`
-	Name          string                       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	F             *float32                     `protobuf:"fixed32,2,opt,name=f,proto3,oneof" json:"f,omitempty"`
-	I             *int64                       `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
-	S             []byte                       `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
-	T             *TensorProto                 `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
-	Ints          []int64                      `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
-	Strings       [][]byte                     `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
-	Type          AttributeProto_AttributeType `protobuf:"varint,20,opt,name=type,proto3,enum=dlnode.onnx.AttributeProto_AttributeType" json:"type,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	F             *float32               `protobuf:"fixed32,2,opt,name=f,proto3,oneof" json:"f,omitempty"`
+	I             *int64                 `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
+	S             []byte                 `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
+	T             *TensorProto           `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
+	Ints          []int64                `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
+	Strings       [][]byte               `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
+	Type          int32                  `protobuf:"varint,20,opt,name=type,proto3" json:"type,omitempty"` // written, but not read: the name of an attribute implies it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,11 +473,11 @@ func (x *AttributeProto) GetStrings() [][]byte {
 	return nil
 }
 
-func (x *AttributeProto) GetType() AttributeProto_AttributeType {
+func (x *AttributeProto) GetType() int32 {
 	if x != nil {
 		return x.Type
 	}
-	return AttributeProto_UNDEFINED
+	return 0
 }
 
 // TensorProto has its elements in raw_data, in the field of their type, or in another file.
@@ -891,7 +742,7 @@ func (x *TensorShapeProto) GetDim() []*TensorShapeProto_Dimension {
 
 type TypeProto_Tensor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	ElemType      int32                  `protobuf:"varint,1,opt,name=elem_type,json=elemType,proto3" json:"elem_type,omitempty"` // a TensorProto.DataType
+	ElemType      int32                  `protobuf:"varint,1,opt,name=elem_type,json=elemType,proto3" json:"elem_type,omitempty"` // a DataType
 	Shape         *TensorShapeProto      `protobuf:"bytes,2,opt,name=shape,proto3" json:"shape,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1027,7 +878,7 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x129\n" +
 	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x16\n" +
-	"\x06domain\x18\a \x01(\tR\x06domain\"\xe6\x02\n" +
+	"\x06domain\x18\a \x01(\tR\x06domain\"\xe4\x01\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x11\n" +
 	"\x01f\x18\x02 \x01(\x02H\x00R\x01f\x88\x01\x01\x12\x11\n" +
@@ -1035,20 +886,12 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x01s\x18\x04 \x01(\fH\x02R\x01s\x88\x01\x01\x12+\n" +
 	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x12\n" +
 	"\x04ints\x18\b \x03(\x03R\x04ints\x12\x18\n" +
-	"\astrings\x18\t \x03(\fR\astrings\x12=\n" +
-	"\x04type\x18\x14 \x01(\x0e2).dlnode.onnx.AttributeProto.AttributeTypeR\x04type\"U\n" +
-	"\rAttributeType\x12\r\n" +
-	"\tUNDEFINED\x10\x00\x12\t\n" +
-	"\x05FLOAT\x10\x01\x12\a\n" +
-	"\x03INT\x10\x02\x12\n" +
-	"\n" +
-	"\x06STRING\x10\x03\x12\b\n" +
-	"\x04INTS\x10\a\x12\v\n" +
-	"\aSTRINGS\x10\bB\x04\n" +
+	"\astrings\x18\t \x03(\fR\astrings\x12\x12\n" +
+	"\x04type\x18\x14 \x01(\x05R\x04typeB\x04\n" +
 	"\x02_fB\x04\n" +
 	"\x02_iB\x04\n" +
 	"\x02_sB\x04\n" +
-	"\x02_t\"\xb7\x04\n" +
+	"\x02_t\"\xda\x02\n" +
 	"\vTensorProto\x12\x12\n" +
 	"\x04dims\x18\x01 \x03(\x03R\x04dims\x12\x1b\n" +
 	"\tdata_type\x18\x02 \x01(\x05R\bdataType\x12\x1d\n" +
@@ -1064,32 +907,7 @@ const file_onnxpb_proto_rawDesc = "" +
 	" \x03(\x01R\n" +
 	"doubleData\x12H\n" +
 	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12#\n" +
-	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\"\xda\x01\n" +
-	"\bDataType\x12\r\n" +
-	"\tUNDEFINED\x10\x00\x12\t\n" +
-	"\x05FLOAT\x10\x01\x12\t\n" +
-	"\x05UINT8\x10\x02\x12\b\n" +
-	"\x04INT8\x10\x03\x12\n" +
-	"\n" +
-	"\x06UINT16\x10\x04\x12\t\n" +
-	"\x05INT16\x10\x05\x12\t\n" +
-	"\x05INT32\x10\x06\x12\t\n" +
-	"\x05INT64\x10\a\x12\n" +
-	"\n" +
-	"\x06STRING\x10\b\x12\b\n" +
-	"\x04BOOL\x10\t\x12\v\n" +
-	"\aFLOAT16\x10\n" +
-	"\x12\n" +
-	"\n" +
-	"\x06DOUBLE\x10\v\x12\n" +
-	"\n" +
-	"\x06UINT32\x10\f\x12\n" +
-	"\n" +
-	"\x06UINT64\x10\r\x12\r\n" +
-	"\tCOMPLEX64\x10\x0e\x12\x0e\n" +
-	"\n" +
-	"COMPLEX128\x10\x0f\x12\f\n" +
-	"\bBFLOAT16\x10\x10\"P\n" +
+	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\"P\n" +
 	"\x0eValueInfoProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x04type\x18\x02 \x01(\v2\x16.dlnode.onnx.TypeProtoR\x04type\"\xa7\x01\n" +
@@ -1117,45 +935,41 @@ func file_onnxpb_proto_rawDescGZIP() []byte {
 	return file_onnxpb_proto_rawDescData
 }
 
-var file_onnxpb_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_onnxpb_proto_goTypes = []any{
-	(AttributeProto_AttributeType)(0),  // 0: dlnode.onnx.AttributeProto.AttributeType
-	(TensorProto_DataType)(0),          // 1: dlnode.onnx.TensorProto.DataType
-	(*ModelProto)(nil),                 // 2: dlnode.onnx.ModelProto
-	(*OperatorSetIdProto)(nil),         // 3: dlnode.onnx.OperatorSetIdProto
-	(*StringStringEntryProto)(nil),     // 4: dlnode.onnx.StringStringEntryProto
-	(*GraphProto)(nil),                 // 5: dlnode.onnx.GraphProto
-	(*NodeProto)(nil),                  // 6: dlnode.onnx.NodeProto
-	(*AttributeProto)(nil),             // 7: dlnode.onnx.AttributeProto
-	(*TensorProto)(nil),                // 8: dlnode.onnx.TensorProto
-	(*ValueInfoProto)(nil),             // 9: dlnode.onnx.ValueInfoProto
-	(*TypeProto)(nil),                  // 10: dlnode.onnx.TypeProto
-	(*TensorShapeProto)(nil),           // 11: dlnode.onnx.TensorShapeProto
-	(*TypeProto_Tensor)(nil),           // 12: dlnode.onnx.TypeProto.Tensor
-	(*TensorShapeProto_Dimension)(nil), // 13: dlnode.onnx.TensorShapeProto.Dimension
+	(*ModelProto)(nil),                 // 0: dlnode.onnx.ModelProto
+	(*OperatorSetIdProto)(nil),         // 1: dlnode.onnx.OperatorSetIdProto
+	(*StringStringEntryProto)(nil),     // 2: dlnode.onnx.StringStringEntryProto
+	(*GraphProto)(nil),                 // 3: dlnode.onnx.GraphProto
+	(*NodeProto)(nil),                  // 4: dlnode.onnx.NodeProto
+	(*AttributeProto)(nil),             // 5: dlnode.onnx.AttributeProto
+	(*TensorProto)(nil),                // 6: dlnode.onnx.TensorProto
+	(*ValueInfoProto)(nil),             // 7: dlnode.onnx.ValueInfoProto
+	(*TypeProto)(nil),                  // 8: dlnode.onnx.TypeProto
+	(*TensorShapeProto)(nil),           // 9: dlnode.onnx.TensorShapeProto
+	(*TypeProto_Tensor)(nil),           // 10: dlnode.onnx.TypeProto.Tensor
+	(*TensorShapeProto_Dimension)(nil), // 11: dlnode.onnx.TensorShapeProto.Dimension
 }
 var file_onnxpb_proto_depIdxs = []int32{
-	5,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
-	3,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
-	4,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
-	6,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
-	8,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
-	9,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
-	9,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
-	7,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
-	8,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
-	0,  // 9: dlnode.onnx.AttributeProto.type:type_name -> dlnode.onnx.AttributeProto.AttributeType
-	4,  // 10: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
-	10, // 11: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
-	12, // 12: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
-	13, // 13: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
-	11, // 14: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	3,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
+	1,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
+	2,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
+	4,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
+	6,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
+	7,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
+	7,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
+	5,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
+	6,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
+	2,  // 9: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
+	8,  // 10: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
+	10, // 11: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
+	11, // 12: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
+	9,  // 13: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_onnxpb_proto_init() }
@@ -1169,14 +983,13 @@ func file_onnxpb_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_onnxpb_proto_rawDesc), len(file_onnxpb_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      0,
 			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_onnxpb_proto_goTypes,
 		DependencyIndexes: file_onnxpb_proto_depIdxs,
-		EnumInfos:         file_onnxpb_proto_enumTypes,
 		MessageInfos:      file_onnxpb_proto_msgTypes,
 	}.Build()
 	File_onnxpb_proto = out.File

@@ -65,7 +65,7 @@ func TestSmallFilesCantTakeMuchMemory(t *testing.T) {
 
 func TestTensorsOfEveryTypeAndForm(t *testing.T) {
 	le := binary.LittleEndian
-	of := func(kind TensorProto_DataType, n int64, fill func(x *TensorProto)) *TensorProto {
+	of := func(kind DataType, n int64, fill func(x *TensorProto)) *TensorProto {
 		x := &TensorProto{DataType: int32(kind), Dims: []int64{n}}
 		fill(x)
 		return x
@@ -76,30 +76,30 @@ func TestTensorsOfEveryTypeAndForm(t *testing.T) {
 		t    *TensorProto
 		want []float32
 	}{
-		"float":       {of(TensorProto_FLOAT, 2, func(x *TensorProto) { x.FloatData = []float32{1.5, -2} }), []float32{1.5, -2}},
-		"float, raw":  {of(TensorProto_FLOAT, 1, func(x *TensorProto) { x.RawData = le.AppendUint32(nil, math.Float32bits(0.1)) }), []float32{0.1}},
-		"double":      {of(TensorProto_DOUBLE, 1, func(x *TensorProto) { x.DoubleData = []float64{0.1} }), []float32{0.1}},
-		"double, raw": {of(TensorProto_DOUBLE, 1, func(x *TensorProto) { x.RawData = le.AppendUint64(nil, math.Float64bits(-0.1)) }), []float32{-0.1}},
-		"half": {of(TensorProto_FLOAT16, 5, func(x *TensorProto) {
+		"float":       {of(Float, 2, func(x *TensorProto) { x.FloatData = []float32{1.5, -2} }), []float32{1.5, -2}},
+		"float, raw":  {of(Float, 1, func(x *TensorProto) { x.RawData = le.AppendUint32(nil, math.Float32bits(0.1)) }), []float32{0.1}},
+		"double":      {of(Double, 1, func(x *TensorProto) { x.DoubleData = []float64{0.1} }), []float32{0.1}},
+		"double, raw": {of(Double, 1, func(x *TensorProto) { x.RawData = le.AppendUint64(nil, math.Float64bits(-0.1)) }), []float32{-0.1}},
+		"half": {of(Float16, 5, func(x *TensorProto) {
 			for _, h := range halves {
 				x.Int32Data = append(x.Int32Data, int32(h))
 			}
 		}), wantHalves},
-		"half, raw": {of(TensorProto_FLOAT16, 5, func(x *TensorProto) {
+		"half, raw": {of(Float16, 5, func(x *TensorProto) {
 			for _, h := range halves {
 				x.RawData = le.AppendUint16(x.RawData, h)
 			}
 		}), wantHalves},
-		"bfloat16": {of(TensorProto_BFLOAT16, 1, func(x *TensorProto) { x.RawData = []byte{0xc0, 0x3f} }), []float32{1.5}},
-		"int64":    {of(TensorProto_INT64, 2, func(x *TensorProto) { x.Int64Data = []int64{-1, 7} }), []float32{-1, 7}},
-		"int8":     {of(TensorProto_INT8, 2, func(x *TensorProto) { x.Int32Data = []int32{-1, 7} }), []float32{-1, 7}},
-		"empty":    {of(TensorProto_FLOAT, 0, func(*TensorProto) {}), []float32{}},
+		"bfloat16": {of(BFloat16, 1, func(x *TensorProto) { x.RawData = []byte{0xc0, 0x3f} }), []float32{1.5}},
+		"int64":    {of(Int64, 2, func(x *TensorProto) { x.Int64Data = []int64{-1, 7} }), []float32{-1, 7}},
+		"int8":     {of(Int8, 2, func(x *TensorProto) { x.Int32Data = []int32{-1, 7} }), []float32{-1, 7}},
+		"empty":    {of(Float, 0, func(*TensorProto) {}), []float32{}},
 	} {
 		if got, err := c.t.Floats(nil); err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, c.want)
 		}
 	}
-	ints := of(TensorProto_INT32, 2, func(x *TensorProto) { x.RawData = []byte{255, 255, 255, 255, 3, 0, 0, 0} })
+	ints := of(Int32, 2, func(x *TensorProto) { x.RawData = []byte{255, 255, 255, 255, 3, 0, 0, 0} })
 	if got, err := ints.Ints(nil); err != nil || !slices.Equal(got, []int64{-1, 3}) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -109,7 +109,7 @@ func TestLargeTensorsMayBeInExternalFiles(t *testing.T) {
 	files := fstest.MapFS{"model.data": {Data: []byte{9, 9, 9, 9, 0, 0, 0x80, 0x3f, 0, 0, 0, 0x40}}}
 	tensor := func(location, offset string, dims ...int64) *TensorProto {
 		return &TensorProto{
-			DataType: int32(TensorProto_FLOAT), Dims: dims, DataLocation: 1,
+			DataType: int32(Float), Dims: dims, DataLocation: 1,
 			ExternalData: []*StringStringEntryProto{{Key: "location", Value: location}, {Key: "offset", Value: offset}},
 		}
 	}
@@ -145,7 +145,7 @@ func (r *countingReader) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func TestInitializersAreListedWithoutReadingTheirData(t *testing.T) {
-	w := &TensorProto{Name: "w", DataType: int32(TensorProto_FLOAT), Dims: []int64{512, 512}, RawData: make([]byte, 1<<20)}
+	w := &TensorProto{Name: "w", DataType: int32(Float), Dims: []int64{512, 512}, RawData: make([]byte, 1<<20)}
 	r := &countingReader{Reader: bytes.NewReader(marshal(t, &ModelProto{IrVersion: 8, Graph: &GraphProto{Initializer: []*TensorProto{w}}}))}
 	listed := false
 	err := Initializers(r, r.Size(), func(got *TensorProto, data *io.SectionReader) error {

@@ -11,15 +11,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
-var dtypes = map[TensorProto_DataType]dtype.Type{
-	TensorProto_FLOAT16: dtype.Float16, TensorProto_BFLOAT16: dtype.BFloat16, TensorProto_FLOAT: dtype.Float32, TensorProto_DOUBLE: dtype.Float64,
-	TensorProto_INT8: dtype.Int8, TensorProto_INT16: dtype.Int16, TensorProto_INT32: dtype.Int32, TensorProto_INT64: dtype.Int64,
-	TensorProto_UINT8: dtype.Uint8, TensorProto_UINT16: dtype.Uint16, TensorProto_UINT32: dtype.Uint32, TensorProto_UINT64: dtype.Uint64,
-	TensorProto_BOOL: dtype.Bool,
+var dtypes = map[DataType]dtype.Type{
+	Float16: dtype.Float16, BFloat16: dtype.BFloat16, Float: dtype.Float32, Double: dtype.Float64,
+	Int8: dtype.Int8, Int16: dtype.Int16, Int32: dtype.Int32, Int64: dtype.Int64,
+	Uint8: dtype.Uint8, Uint16: dtype.Uint16, Uint32: dtype.Uint32, Uint64: dtype.Uint64,
+	Bool: dtype.Bool,
 }
 
 // Type returns the element type; the zero value if it is not supported.
-func (t *TensorProto) Type() dtype.Type { return dtypes[TensorProto_DataType(t.DataType)] }
+func (t *TensorProto) Type() dtype.Type { return dtypes[DataType(t.DataType)] }
 
 // Shape returns the tensor's dimensions and its number of elements.
 func (t *TensorProto) Shape() (shape []int, n int, err error) {
@@ -50,8 +50,8 @@ func (t *TensorProto) Floats(files fs.FS) ([]float32, error) {
 
 // Ints returns the elements of an int64 or int32 tensor.
 func (t *TensorProto) Ints(files fs.FS) ([]int64, error) {
-	kind := TensorProto_DataType(t.DataType)
-	if kind != TensorProto_INT64 && kind != TensorProto_INT32 {
+	kind := DataType(t.DataType)
+	if kind != Int64 && kind != Int32 {
 		return nil, fmt.Errorf("dtype must be INT64 or INT32, got %v", kind)
 	}
 	_, n, bits, err := t.elements(files)
@@ -60,7 +60,7 @@ func (t *TensorProto) Ints(files fs.FS) ([]int64, error) {
 	}
 	out := make([]int64, n)
 	for i := range out {
-		if out[i] = int64(bits(i)); kind == TensorProto_INT32 {
+		if out[i] = int64(bits(i)); kind == Int32 {
 			out[i] = int64(int32(bits(i)))
 		}
 	}
@@ -69,8 +69,8 @@ func (t *TensorProto) Ints(files fs.FS) ([]int64, error) {
 
 // elements returns the element type, the number of elements, and a function that returns the bits of each.
 func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i int) uint64, err error) {
-	kind := TensorProto_DataType(t.DataType)
-	if f = t.Type(); f.Size == 0 || kind == TensorProto_UINT32 || kind == TensorProto_UINT64 { // uint64_data is not read
+	kind := DataType(t.DataType)
+	if f = t.Type(); f.Size == 0 || kind == Uint32 || kind == Uint64 { // uint64_data is not read
 		return f, 0, nil, fmt.Errorf("unsupported dtype %v", kind)
 	}
 	if _, n, err = t.Shape(); err != nil {
@@ -89,11 +89,11 @@ func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i in
 			return f, 0, nil, fmt.Errorf("the data has %d bytes, which is not a multiple of the element size %d", len(raw), f.Size)
 		}
 		have, bits = len(raw)/f.Size, func(i int) uint64 { return dtype.Bits(raw[i*f.Size:], f.Size) }
-	case kind == TensorProto_FLOAT:
+	case kind == Float:
 		have, bits = len(t.FloatData), func(i int) uint64 { return uint64(math.Float32bits(t.FloatData[i])) }
-	case kind == TensorProto_DOUBLE:
+	case kind == Double:
 		have, bits = len(t.DoubleData), func(i int) uint64 { return math.Float64bits(t.DoubleData[i]) }
-	case kind == TensorProto_INT64:
+	case kind == Int64:
 		have, bits = len(t.Int64Data), func(i int) uint64 { return uint64(t.Int64Data[i]) }
 	default:
 		have, bits = len(t.Int32Data), func(i int) uint64 { return uint64(uint32(t.Int32Data[i])) }
