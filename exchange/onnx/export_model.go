@@ -59,12 +59,9 @@ func (m *Model) Python(file string) string {
 
 // describe adds metadata that callers need and that is not part of the graph.
 func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing) {
-	add := func(key, value string) { // replaces the description of an input of the same name, such as a column named text
-		m.file.MetadataProps = slices.DeleteFunc(m.file.MetadataProps, func(e *onnxpb.StringStringEntryProto) bool { return e.Key == key })
-		m.file.MetadataProps = append(m.file.MetadataProps, &onnxpb.StringStringEntryProto{Key: key, Value: value})
-	}
+	props := map[string]string{} // a later entry replaces the description of an input of the same name, such as a column named text
 	for _, in := range m.Inputs {
-		add(in.Name, in.Content)
+		props[in.Name] = in.Content
 	}
 	for _, out := range m.Outputs {
 		key := "class_names"
@@ -72,30 +69,28 @@ func (m *Model) describe(snap *checkpoint.Snapshot, prep *dataset.Preprocessing)
 			key += "/" + out.Name
 		}
 		if len(out.Classes) > 0 {
-			add(key, encoded(out.Classes))
+			props[key] = encoded(out.Classes)
 		}
 	}
 	if prep.Preprocess != nil {
 		text, windows := prep.Preprocess.Text, prep.Preprocess.Windows
 		if t := prep.Preprocess.Table; t != nil {
-			add("columns", encoded(columnsOf(t)))
+			props["columns"] = encoded(columnsOf(t))
 			text = t.Tokenizer
 		}
 		switch {
 		case windows != nil:
-			add("tokenizer", encoded(windows.Tokenizer))
+			props["tokenizer"] = encoded(windows.Tokenizer)
 		case text != nil && text.Subwords != nil:
-			add("tokenizer", encoded(text.Subwords.ForRows(text.MaxLen)))
+			props["tokenizer"] = encoded(text.Subwords.ForRows(text.MaxLen))
 		case text != nil:
-			add("text", encoded(text))
+			props["text"] = encoded(text)
 		}
 	}
-	add("run_fingerprint", hex.EncodeToString(snap.Trajectory[:]))
-	add("step", strconv.FormatUint(snap.Step, 10))
-	entries := provenance(snap)
-	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		add(key, entries[key])
-	}
+	props["run_fingerprint"] = hex.EncodeToString(snap.Trajectory[:])
+	props["step"] = strconv.FormatUint(snap.Step, 10)
+	maps.Copy(props, provenance(snap))
+	m.file.MetadataProps = props
 }
 
 // columnInfo describes a table column in the metadata.

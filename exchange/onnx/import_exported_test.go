@@ -87,7 +87,7 @@ func TestExportedModelsComputeWhatONNXRuntimeDoes(t *testing.T) {
 				t.Fatal(err)
 			}
 			var recorded struct{ X, Y []float32 }
-			if err := json.Unmarshal([]byte(model.MetadataProps[0].Value), &recorded); err != nil {
+			if err := json.Unmarshal([]byte(model.MetadataProps["recorded"]), &recorded); err != nil {
 				t.Fatal(err)
 			}
 			j, err := job.Parse(name, []byte(m.Job("name", "weights.safetensors", "")))

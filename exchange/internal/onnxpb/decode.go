@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -129,10 +130,10 @@ func Metadata(r io.ReaderAt, size int64) (map[string]string, error) {
 		if f.name != "metadata_props" || f.message == nil {
 			return nil
 		}
-		content, err := io.ReadAll(io.NewSectionReader(r, f.lo, f.hi-f.lo))
-		var entry StringStringEntryProto
-		if err == nil && proto.Unmarshal(content, &entry) == nil { // other programs may store bytes that are not UTF-8
-			all[entry.Key] = entry.Value
+		content, err := io.ReadAll(io.NewSectionReader(r, f.start, f.hi-f.start))
+		var one ModelProto
+		if err == nil && proto.Unmarshal(content, &one) == nil { // other programs may store bytes that are not UTF-8
+			maps.Copy(all, one.MetadataProps)
 		}
 		return err
 	})

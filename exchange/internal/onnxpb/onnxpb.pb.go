@@ -1,6 +1,6 @@
 // The part of the ONNX file format that dlnode reads and writes. Names, numbers and types of the fields are those of
-// the published format; a reader skips the fields that are missing here. Enumerations are int32, which has the same
-// encoding, and enums.go has their values.
+// the published format; a reader skips the fields that are missing here. Two notations differ, with the same encoding:
+// enumerations are int32, with their values in enums.go, and lists of StringStringEntryProto are maps.
 //
 // The package has a name of its own, so that a program may link this code and another package with the messages of ONNX.
 
@@ -29,13 +29,13 @@ const (
 
 // ModelProto is a whole file.
 type ModelProto struct {
-	state           protoimpl.MessageState    `protogen:"open.v1"`
-	IrVersion       int64                     `protobuf:"varint,1,opt,name=ir_version,json=irVersion,proto3" json:"ir_version,omitempty"`         // version of the file format
-	ProducerName    string                    `protobuf:"bytes,2,opt,name=producer_name,json=producerName,proto3" json:"producer_name,omitempty"` // program that wrote the file
-	ProducerVersion string                    `protobuf:"bytes,3,opt,name=producer_version,json=producerVersion,proto3" json:"producer_version,omitempty"`
-	Graph           *GraphProto               `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`
-	OpsetImport     []*OperatorSetIdProto     `protobuf:"bytes,8,rep,name=opset_import,json=opsetImport,proto3" json:"opset_import,omitempty"` // one entry for each domain of operators
-	MetadataProps   []*StringStringEntryProto `protobuf:"bytes,14,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty"`
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	IrVersion       int64                  `protobuf:"varint,1,opt,name=ir_version,json=irVersion,proto3" json:"ir_version,omitempty"`         // version of the file format
+	ProducerName    string                 `protobuf:"bytes,2,opt,name=producer_name,json=producerName,proto3" json:"producer_name,omitempty"` // program that wrote the file
+	ProducerVersion string                 `protobuf:"bytes,3,opt,name=producer_version,json=producerVersion,proto3" json:"producer_version,omitempty"`
+	Graph           *GraphProto            `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`
+	OpsetImport     []*OperatorSetIdProto  `protobuf:"bytes,8,rep,name=opset_import,json=opsetImport,proto3" json:"opset_import,omitempty"` // one entry for each domain of operators
+	MetadataProps   map[string]string      `protobuf:"bytes,14,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -105,7 +105,7 @@ func (x *ModelProto) GetOpsetImport() []*OperatorSetIdProto {
 	return nil
 }
 
-func (x *ModelProto) GetMetadataProps() []*StringStringEntryProto {
+func (x *ModelProto) GetMetadataProps() map[string]string {
 	if x != nil {
 		return x.MetadataProps
 	}
@@ -165,58 +165,6 @@ func (x *OperatorSetIdProto) GetVersion() int64 {
 	return 0
 }
 
-type StringStringEntryProto struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StringStringEntryProto) Reset() {
-	*x = StringStringEntryProto{}
-	mi := &file_onnxpb_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StringStringEntryProto) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StringStringEntryProto) ProtoMessage() {}
-
-func (x *StringStringEntryProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StringStringEntryProto.ProtoReflect.Descriptor instead.
-func (*StringStringEntryProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *StringStringEntryProto) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *StringStringEntryProto) GetValue() string {
-	if x != nil {
-		return x.Value
-	}
-	return ""
-}
-
 // GraphProto lists nodes in an order in which they can be computed.
 type GraphProto struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -231,7 +179,7 @@ type GraphProto struct {
 
 func (x *GraphProto) Reset() {
 	*x = GraphProto{}
-	mi := &file_onnxpb_proto_msgTypes[3]
+	mi := &file_onnxpb_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -243,7 +191,7 @@ func (x *GraphProto) String() string {
 func (*GraphProto) ProtoMessage() {}
 
 func (x *GraphProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[3]
+	mi := &file_onnxpb_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -256,7 +204,7 @@ func (x *GraphProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphProto.ProtoReflect.Descriptor instead.
 func (*GraphProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{3}
+	return file_onnxpb_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GraphProto) GetNode() []*NodeProto {
@@ -309,7 +257,7 @@ type NodeProto struct {
 
 func (x *NodeProto) Reset() {
 	*x = NodeProto{}
-	mi := &file_onnxpb_proto_msgTypes[4]
+	mi := &file_onnxpb_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +269,7 @@ func (x *NodeProto) String() string {
 func (*NodeProto) ProtoMessage() {}
 
 func (x *NodeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[4]
+	mi := &file_onnxpb_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +282,7 @@ func (x *NodeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeProto.ProtoReflect.Descriptor instead.
 func (*NodeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{4}
+	return file_onnxpb_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeProto) GetInput() []string {
@@ -396,7 +344,7 @@ type AttributeProto struct {
 
 func (x *AttributeProto) Reset() {
 	*x = AttributeProto{}
-	mi := &file_onnxpb_proto_msgTypes[5]
+	mi := &file_onnxpb_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +356,7 @@ func (x *AttributeProto) String() string {
 func (*AttributeProto) ProtoMessage() {}
 
 func (x *AttributeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[5]
+	mi := &file_onnxpb_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +369,7 @@ func (x *AttributeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributeProto.ProtoReflect.Descriptor instead.
 func (*AttributeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{5}
+	return file_onnxpb_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AttributeProto) GetName() string {
@@ -482,24 +430,24 @@ func (x *AttributeProto) GetType() int32 {
 
 // TensorProto has its elements in raw_data, in the field of their type, or in another file.
 type TensorProto struct {
-	state         protoimpl.MessageState    `protogen:"open.v1"`
-	Dims          []int64                   `protobuf:"varint,1,rep,packed,name=dims,proto3" json:"dims,omitempty"`
-	DataType      int32                     `protobuf:"varint,2,opt,name=data_type,json=dataType,proto3" json:"data_type,omitempty"` // a DataType
-	FloatData     []float32                 `protobuf:"fixed32,4,rep,packed,name=float_data,json=floatData,proto3" json:"float_data,omitempty"`
-	Int32Data     []int32                   `protobuf:"varint,5,rep,packed,name=int32_data,json=int32Data,proto3" json:"int32_data,omitempty"` // also for smaller integers, bool, float16 and bfloat16
-	Int64Data     []int64                   `protobuf:"varint,7,rep,packed,name=int64_data,json=int64Data,proto3" json:"int64_data,omitempty"`
-	Name          string                    `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
-	RawData       []byte                    `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
-	DoubleData    []float64                 `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
-	ExternalData  []*StringStringEntryProto `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty"`  // location, offset, length
-	DataLocation  int32                     `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3" json:"data_location,omitempty"` // 0 unless external_data names the file
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dims          []int64                `protobuf:"varint,1,rep,packed,name=dims,proto3" json:"dims,omitempty"`
+	DataType      int32                  `protobuf:"varint,2,opt,name=data_type,json=dataType,proto3" json:"data_type,omitempty"` // a DataType
+	FloatData     []float32              `protobuf:"fixed32,4,rep,packed,name=float_data,json=floatData,proto3" json:"float_data,omitempty"`
+	Int32Data     []int32                `protobuf:"varint,5,rep,packed,name=int32_data,json=int32Data,proto3" json:"int32_data,omitempty"` // also for smaller integers, bool, float16 and bfloat16
+	Int64Data     []int64                `protobuf:"varint,7,rep,packed,name=int64_data,json=int64Data,proto3" json:"int64_data,omitempty"`
+	Name          string                 `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	RawData       []byte                 `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
+	DoubleData    []float64              `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
+	ExternalData  map[string]string      `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // location, offset, length
+	DataLocation  int32                  `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3" json:"data_location,omitempty"`                                                                          // 0 unless external_data names the file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TensorProto) Reset() {
 	*x = TensorProto{}
-	mi := &file_onnxpb_proto_msgTypes[6]
+	mi := &file_onnxpb_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +459,7 @@ func (x *TensorProto) String() string {
 func (*TensorProto) ProtoMessage() {}
 
 func (x *TensorProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[6]
+	mi := &file_onnxpb_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +472,7 @@ func (x *TensorProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorProto.ProtoReflect.Descriptor instead.
 func (*TensorProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6}
+	return file_onnxpb_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TensorProto) GetDims() []int64 {
@@ -583,7 +531,7 @@ func (x *TensorProto) GetDoubleData() []float64 {
 	return nil
 }
 
-func (x *TensorProto) GetExternalData() []*StringStringEntryProto {
+func (x *TensorProto) GetExternalData() map[string]string {
 	if x != nil {
 		return x.ExternalData
 	}
@@ -608,7 +556,7 @@ type ValueInfoProto struct {
 
 func (x *ValueInfoProto) Reset() {
 	*x = ValueInfoProto{}
-	mi := &file_onnxpb_proto_msgTypes[7]
+	mi := &file_onnxpb_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +568,7 @@ func (x *ValueInfoProto) String() string {
 func (*ValueInfoProto) ProtoMessage() {}
 
 func (x *ValueInfoProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[7]
+	mi := &file_onnxpb_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +581,7 @@ func (x *ValueInfoProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueInfoProto.ProtoReflect.Descriptor instead.
 func (*ValueInfoProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{7}
+	return file_onnxpb_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ValueInfoProto) GetName() string {
@@ -660,7 +608,7 @@ type TypeProto struct {
 
 func (x *TypeProto) Reset() {
 	*x = TypeProto{}
-	mi := &file_onnxpb_proto_msgTypes[8]
+	mi := &file_onnxpb_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +620,7 @@ func (x *TypeProto) String() string {
 func (*TypeProto) ProtoMessage() {}
 
 func (x *TypeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[8]
+	mi := &file_onnxpb_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +633,7 @@ func (x *TypeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeProto.ProtoReflect.Descriptor instead.
 func (*TypeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{8}
+	return file_onnxpb_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TypeProto) GetTensorType() *TypeProto_Tensor {
@@ -705,7 +653,7 @@ type TensorShapeProto struct {
 
 func (x *TensorShapeProto) Reset() {
 	*x = TensorShapeProto{}
-	mi := &file_onnxpb_proto_msgTypes[9]
+	mi := &file_onnxpb_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +665,7 @@ func (x *TensorShapeProto) String() string {
 func (*TensorShapeProto) ProtoMessage() {}
 
 func (x *TensorShapeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[9]
+	mi := &file_onnxpb_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +678,7 @@ func (x *TensorShapeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorShapeProto.ProtoReflect.Descriptor instead.
 func (*TensorShapeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{9}
+	return file_onnxpb_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TensorShapeProto) GetDim() []*TensorShapeProto_Dimension {
@@ -750,7 +698,7 @@ type TypeProto_Tensor struct {
 
 func (x *TypeProto_Tensor) Reset() {
 	*x = TypeProto_Tensor{}
-	mi := &file_onnxpb_proto_msgTypes[10]
+	mi := &file_onnxpb_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +710,7 @@ func (x *TypeProto_Tensor) String() string {
 func (*TypeProto_Tensor) ProtoMessage() {}
 
 func (x *TypeProto_Tensor) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[10]
+	mi := &file_onnxpb_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +723,7 @@ func (x *TypeProto_Tensor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeProto_Tensor.ProtoReflect.Descriptor instead.
 func (*TypeProto_Tensor) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{8, 0}
+	return file_onnxpb_proto_rawDescGZIP(), []int{7, 0}
 }
 
 func (x *TypeProto_Tensor) GetElemType() int32 {
@@ -803,7 +751,7 @@ type TensorShapeProto_Dimension struct {
 
 func (x *TensorShapeProto_Dimension) Reset() {
 	*x = TensorShapeProto_Dimension{}
-	mi := &file_onnxpb_proto_msgTypes[11]
+	mi := &file_onnxpb_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +763,7 @@ func (x *TensorShapeProto_Dimension) String() string {
 func (*TensorShapeProto_Dimension) ProtoMessage() {}
 
 func (x *TensorShapeProto_Dimension) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[11]
+	mi := &file_onnxpb_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +776,7 @@ func (x *TensorShapeProto_Dimension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorShapeProto_Dimension.ProtoReflect.Descriptor instead.
 func (*TensorShapeProto_Dimension) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{9, 0}
+	return file_onnxpb_proto_rawDescGZIP(), []int{8, 0}
 }
 
 func (x *TensorShapeProto_Dimension) GetDimValue() int64 {
@@ -849,7 +797,7 @@ var File_onnxpb_proto protoreflect.FileDescriptor
 
 const file_onnxpb_proto_rawDesc = "" +
 	"\n" +
-	"\fonnxpb.proto\x12\vdlnode.onnx\"\xba\x02\n" +
+	"\fonnxpb.proto\x12\vdlnode.onnx\"\x83\x03\n" +
 	"\n" +
 	"ModelProto\x12\x1d\n" +
 	"\n" +
@@ -857,14 +805,14 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\rproducer_name\x18\x02 \x01(\tR\fproducerName\x12)\n" +
 	"\x10producer_version\x18\x03 \x01(\tR\x0fproducerVersion\x12-\n" +
 	"\x05graph\x18\a \x01(\v2\x17.dlnode.onnx.GraphProtoR\x05graph\x12B\n" +
-	"\fopset_import\x18\b \x03(\v2\x1f.dlnode.onnx.OperatorSetIdProtoR\vopsetImport\x12J\n" +
-	"\x0emetadata_props\x18\x0e \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\rmetadataProps\"F\n" +
+	"\fopset_import\x18\b \x03(\v2\x1f.dlnode.onnx.OperatorSetIdProtoR\vopsetImport\x12Q\n" +
+	"\x0emetadata_props\x18\x0e \x03(\v2*.dlnode.onnx.ModelProto.MetadataPropsEntryR\rmetadataProps\x1a@\n" +
+	"\x12MetadataPropsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
 	"\x12OperatorSetIdProto\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x03R\aversion\"@\n" +
-	"\x16StringStringEntryProto\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xf0\x01\n" +
+	"\aversion\x18\x02 \x01(\x03R\aversion\"\xf0\x01\n" +
 	"\n" +
 	"GraphProto\x12*\n" +
 	"\x04node\x18\x01 \x03(\v2\x16.dlnode.onnx.NodeProtoR\x04node\x12\x12\n" +
@@ -891,7 +839,7 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x02_fB\x04\n" +
 	"\x02_iB\x04\n" +
 	"\x02_sB\x04\n" +
-	"\x02_t\"\xda\x02\n" +
+	"\x02_t\"\xa2\x03\n" +
 	"\vTensorProto\x12\x12\n" +
 	"\x04dims\x18\x01 \x03(\x03R\x04dims\x12\x1b\n" +
 	"\tdata_type\x18\x02 \x01(\x05R\bdataType\x12\x1d\n" +
@@ -905,9 +853,12 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\braw_data\x18\t \x01(\fR\arawData\x12\x1f\n" +
 	"\vdouble_data\x18\n" +
 	" \x03(\x01R\n" +
-	"doubleData\x12H\n" +
-	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12#\n" +
-	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\"P\n" +
+	"doubleData\x12O\n" +
+	"\rexternal_data\x18\r \x03(\v2*.dlnode.onnx.TensorProto.ExternalDataEntryR\fexternalData\x12#\n" +
+	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\x1a?\n" +
+	"\x11ExternalDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"P\n" +
 	"\x0eValueInfoProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x04type\x18\x02 \x01(\v2\x16.dlnode.onnx.TypeProtoR\x04type\"\xa7\x01\n" +
@@ -935,36 +886,37 @@ func file_onnxpb_proto_rawDescGZIP() []byte {
 	return file_onnxpb_proto_rawDescData
 }
 
-var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_onnxpb_proto_goTypes = []any{
 	(*ModelProto)(nil),                 // 0: dlnode.onnx.ModelProto
 	(*OperatorSetIdProto)(nil),         // 1: dlnode.onnx.OperatorSetIdProto
-	(*StringStringEntryProto)(nil),     // 2: dlnode.onnx.StringStringEntryProto
-	(*GraphProto)(nil),                 // 3: dlnode.onnx.GraphProto
-	(*NodeProto)(nil),                  // 4: dlnode.onnx.NodeProto
-	(*AttributeProto)(nil),             // 5: dlnode.onnx.AttributeProto
-	(*TensorProto)(nil),                // 6: dlnode.onnx.TensorProto
-	(*ValueInfoProto)(nil),             // 7: dlnode.onnx.ValueInfoProto
-	(*TypeProto)(nil),                  // 8: dlnode.onnx.TypeProto
-	(*TensorShapeProto)(nil),           // 9: dlnode.onnx.TensorShapeProto
-	(*TypeProto_Tensor)(nil),           // 10: dlnode.onnx.TypeProto.Tensor
-	(*TensorShapeProto_Dimension)(nil), // 11: dlnode.onnx.TensorShapeProto.Dimension
+	(*GraphProto)(nil),                 // 2: dlnode.onnx.GraphProto
+	(*NodeProto)(nil),                  // 3: dlnode.onnx.NodeProto
+	(*AttributeProto)(nil),             // 4: dlnode.onnx.AttributeProto
+	(*TensorProto)(nil),                // 5: dlnode.onnx.TensorProto
+	(*ValueInfoProto)(nil),             // 6: dlnode.onnx.ValueInfoProto
+	(*TypeProto)(nil),                  // 7: dlnode.onnx.TypeProto
+	(*TensorShapeProto)(nil),           // 8: dlnode.onnx.TensorShapeProto
+	nil,                                // 9: dlnode.onnx.ModelProto.MetadataPropsEntry
+	nil,                                // 10: dlnode.onnx.TensorProto.ExternalDataEntry
+	(*TypeProto_Tensor)(nil),           // 11: dlnode.onnx.TypeProto.Tensor
+	(*TensorShapeProto_Dimension)(nil), // 12: dlnode.onnx.TensorShapeProto.Dimension
 }
 var file_onnxpb_proto_depIdxs = []int32{
-	3,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
+	2,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
 	1,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
-	2,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
-	4,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
-	6,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
-	7,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
-	7,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
-	5,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
-	6,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
-	2,  // 9: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
-	8,  // 10: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
-	10, // 11: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
-	11, // 12: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
-	9,  // 13: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
+	9,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.ModelProto.MetadataPropsEntry
+	3,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
+	5,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
+	6,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
+	6,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
+	4,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
+	5,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
+	10, // 9: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.TensorProto.ExternalDataEntry
+	7,  // 10: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
+	11, // 11: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
+	12, // 12: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
+	8,  // 13: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
 	14, // [14:14] is the sub-list for method output_type
 	14, // [14:14] is the sub-list for method input_type
 	14, // [14:14] is the sub-list for extension type_name
@@ -977,14 +929,14 @@ func file_onnxpb_proto_init() {
 	if File_onnxpb_proto != nil {
 		return
 	}
-	file_onnxpb_proto_msgTypes[5].OneofWrappers = []any{}
+	file_onnxpb_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_onnxpb_proto_rawDesc), len(file_onnxpb_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -110,7 +110,7 @@ func TestLargeTensorsMayBeInExternalFiles(t *testing.T) {
 	tensor := func(location, offset string, dims ...int64) *TensorProto {
 		return &TensorProto{
 			DataType: int32(Float), Dims: dims, DataLocation: 1,
-			ExternalData: []*StringStringEntryProto{{Key: "location", Value: location}, {Key: "offset", Value: offset}},
+			ExternalData: map[string]string{"location": location, "offset": offset},
 		}
 	}
 	if got, err := tensor("model.data", "4", 2).Floats(files); err != nil || !slices.Equal(got, []float32{1, 2}) {

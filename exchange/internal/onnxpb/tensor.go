@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/format/dtype"
@@ -106,20 +108,17 @@ func (t *TensorProto) elements(files fs.FS) (f dtype.Type, n int, bits func(i in
 
 // external reads the size bytes of a tensor from its external data file.
 func (t *TensorProto) external(files fs.FS, size int64) ([]byte, error) {
-	var location string
-	at, length := int64(0), size
-	for _, e := range t.ExternalData {
+	location, at, length := t.ExternalData["location"], int64(0), size
+	for _, key := range slices.Sorted(maps.Keys(t.ExternalData)) {
 		var err error
-		switch e.Key {
-		case "location":
-			location = e.Value
+		switch key {
 		case "offset":
-			at, err = strconv.ParseInt(e.Value, 10, 64)
+			at, err = strconv.ParseInt(t.ExternalData[key], 10, 64)
 		case "length":
-			length, err = strconv.ParseInt(e.Value, 10, 64)
+			length, err = strconv.ParseInt(t.ExternalData[key], 10, 64)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("external data: %s %q is not an integer", e.Key, e.Value)
+			return nil, fmt.Errorf("external data: %s %q is not an integer", key, t.ExternalData[key])
 		}
 	}
 	if files == nil {
