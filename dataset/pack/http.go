@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
-	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // HTTP is a Source on a web server that supports range requests.
@@ -22,21 +22,6 @@ type HTTP struct {
 	Client  *http.Client  // nil means http.DefaultClient
 	Timeout time.Duration // per request; 0 means one minute
 	Retry   time.Duration // delay before the first retry, doubled for each further one; 0 means 200 ms
-}
-
-// attempts is the maximum number of attempts per request.
-const attempts = 4
-
-// finalError marks an error that must not be retried.
-type finalError struct{ error }
-
-func (e finalError) Unwrap() error { return e.error }
-
-func final(err error) error {
-	if err == nil {
-		return nil
-	}
-	return finalError{err}
 }
 
 func (h *HTTP) String() string { return strings.TrimSuffix(h.Base, "/") }
@@ -49,10 +34,10 @@ func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([
 		}
 		text, err = io.ReadAll(io.LimitReader(resp.Body, limit+1))
 		if err == nil && int64(len(text)) > limit {
-			return finalError{fmt.Errorf("more than %d bytes", limit)}
+			return retry.Final(fmt.Errorf("more than %d bytes", limit))
 		}
 		if err == nil {
-			err = final(check(text))
+			err = retry.Final(check(text))
 		}
 		return err
 	})
@@ -63,7 +48,7 @@ func (h *HTTP) Whole(ctx context.Context, name string, limit int64, check func([
 func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, check func(int) error) (int, error) {
 	return len(dst), h.try(ctx, name, off, len(dst), func(resp *http.Response) error {
 		if resp.StatusCode == http.StatusOK {
-			return finalError{errors.New("the server returned the whole file; it must support range requests")}
+			return retry.Final(errors.New("the server returned the whole file; it must support range requests"))
 		}
 		if resp.StatusCode != http.StatusPartialContent {
 			return fmt.Errorf("the server returned %s, want 206 Partial Content", resp.Status)
@@ -72,21 +57,13 @@ func (h *HTTP) Part(ctx context.Context, name string, off int64, dst []byte, che
 		if err != nil {
 			return fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err)
 		}
-		return final(check(n))
+		return retry.Final(check(n))
 	})
 }
 
 // try retries a request for n bytes from off, or for the whole file if n is 0, until use accepts the response.
 func (h *HTTP) try(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
-	pause := cmp.Or(h.Retry, 200*time.Millisecond)
-	for attempt := 1; ; attempt++ {
-		err := h.once(ctx, name, off, n, use)
-		if err == nil || ctx.Err() != nil || attempt == attempts || errors.As(err, new(finalError)) {
-			return err
-		}
-		notify.Wait(ctx, nil, pause)
-		pause *= 2
-	}
+	return retry.Do(ctx, cmp.Or(h.Retry, 200*time.Millisecond), func() error { return h.once(ctx, name, off, n, use) })
 }
 
 func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func(*http.Response) error) error {
@@ -96,16 +73,16 @@ func (h *HTTP) once(ctx context.Context, name string, off int64, n int, use func
 	identity := http.Header{"Accept-Encoding": {"identity"}} // offsets refer to the uncompressed file
 	resp, err := httprange.Client{HTTP: cmp.Or(h.Client, http.DefaultClient), Header: identity}.Get(ctx, h.String()+"/"+name, off, int64(n))
 	if at, ok := errors.AsType[*url.Error](err); ok && at.Op == "parse" {
-		return finalError{err}
+		return retry.Final(err)
 	} else if err != nil {
 		return err
 	}
 	defer resp.Body.Close() // only read from
 	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusGone {
-		return finalError{fmt.Errorf("the server returned %s: %w", resp.Status, os.ErrNotExist)}
+		return retry.Final(fmt.Errorf("the server returned %s: %w", resp.Status, os.ErrNotExist))
 	}
 	if resp.StatusCode/100 == 4 && resp.StatusCode != http.StatusTooManyRequests {
-		return finalError{fmt.Errorf("the server returned %s", resp.Status)}
+		return retry.Final(fmt.Errorf("the server returned %s", resp.Status))
 	}
 	return use(resp)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
 // Source reads packed data from a bucket. It is a pack.Source, like those in package dataset/pack for web servers and other nodes.
@@ -25,12 +25,12 @@ func (s Source) Whole(ctx context.Context, name string, limit int64, check func(
 		}
 		defer r.Close() // only read from
 		if size > limit {
-			return final{fmt.Errorf("size %d exceeds the limit of %d bytes", size, limit)}
+			return retry.Final(fmt.Errorf("size %d exceeds the limit of %d bytes", size, limit))
 		}
 		if text, err = io.ReadAll(io.LimitReader(r, size)); err != nil {
 			return err
 		}
-		return asFinal(check(text))
+		return retry.Final(check(text))
 	})
 	return text, err
 }
@@ -50,39 +50,19 @@ func (s Source) Part(ctx context.Context, name string, off int64, dst []byte, ch
 		if n, err := io.ReadFull(r, dst); err != nil {
 			return fmt.Errorf("after %d of %d bytes: %w", n, len(dst), err)
 		}
-		return asFinal(check(len(dst)))
+		return retry.Final(check(len(dst)))
 	})
 }
 
-// final is a permanent error.
-type final struct{ error }
-
-func (e final) Unwrap() error { return e.error }
-
-func asFinal(err error) error {
-	if err == nil {
-		return nil
-	}
-	return final{err}
-}
-
-// again calls f up to four times. Each call retries on its own if the service is busy.
+// again calls f until it succeeds or retrying would not help. Each call retries on its own if the service is busy.
 func (s Source) again(ctx context.Context, f func() error) error {
-	for n, pause := 1, 500*time.Millisecond; ; n, pause = n+1, 2*pause {
+	return retry.Do(ctx, 500*time.Millisecond, func() error {
 		err := f()
-		if err == nil || n == 4 || ctx.Err() != nil || errors.As(err, new(final)) || Lasting(err) {
-			return err
+		for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
+			if errors.Is(err, kind) {
+				return retry.Final(err)
+			}
 		}
-		notify.Wait(ctx, nil, pause)
-	}
-}
-
-// Lasting reports whether an error is permanent, so that retrying would not help.
-func Lasting(err error) bool {
-	for _, kind := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported} {
-		if errors.Is(err, kind) {
-			return true
-		}
-	}
-	return false
+		return err
+	})
 }
