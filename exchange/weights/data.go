@@ -71,7 +71,7 @@ func readRow[T any](d data, x []T, fill func([]T, []byte) int) (err error) {
 			return fmt.Errorf("the file is corrupt: %w", ended(err))
 		}
 		if i := fill(x[done:done+k], buf); i < k {
-			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.value(buf[i*size:]))
+			return fmt.Errorf("element %d is %v, which is not a valid float32 weight", done+i, d.kind.Decode(buf[i*size:], d.big))
 		}
 		done += k
 	}

@@ -8,15 +8,6 @@ import (
 	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
-// value decodes the first element of b, which has the type and byte order of the data.
-func (d data) value(b []byte) float64 {
-	v := dtype.Bits(b, d.kind.Size)
-	if d.big {
-		v = bits.ReverseBytes64(v) >> (64 - 8*d.kind.Size)
-	}
-	return d.kind.Convert(v)
-}
-
 // fill decodes len(dst) elements. It stops at the first one that is not finite as a float32, or is an integer that float32 can't
 // represent exactly, and returns its index; len(dst) if there is none.
 func (d data) fill(dst []float32, b []byte) int {
@@ -28,7 +19,7 @@ func (d data) fill(dst []float32, b []byte) int {
 		limit = 1 << 24
 	}
 	for i := range dst {
-		v := d.value(b[i*d.kind.Size:])
+		v := d.kind.Decode(b[i*d.kind.Size:], d.big)
 		if !(math.Abs(v) <= limit) { // also true for NaN
 			return i
 		}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/npy"
 )
 
@@ -51,19 +50,14 @@ func listMember(f *zip.File) (t Tensor, err error) {
 	return readNPY(r, m, int64(f.UncompressedSize64))
 }
 
-var npyKinds = map[string]dtype.Type{
-	"f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64, "i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
-	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64, "b1": dtype.Bool,
-}
-
 // readNPY reads the header of an .npy file from r. all is the whole file, which has size bytes.
 func readNPY(r io.Reader, all source, size int64) (t Tensor, err error) {
 	h, err := npy.ReadHeader(r)
 	if err != nil {
 		return t, ended(err)
 	}
-	k, ok := npyKinds[h.Type]
-	if !ok {
+	k := h.Element()
+	if k.Size == 0 {
 		return t, fmt.Errorf("unsupported dtype %.20q, expected a numeric array", h.Descr)
 	}
 	if _, err := checkShape(h.Shape); err != nil {

@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"math/bits"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,12 +37,6 @@ type Reader struct {
 	closers []io.Closer
 }
 
-var dtypes = map[string]dtype.Type{
-	"b1": dtype.Bool, "f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64,
-	"i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
-	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64,
-}
-
 // Close closes the file.
 func (a *Reader) Close() error {
 	var err error
@@ -56,7 +49,7 @@ func (a *Reader) Close() error {
 // header reads the header and checks that the array can be read sample by sample.
 func (a *Reader) header() error {
 	h, err := npy.ReadHeader(a.in)
-	a.Type, a.element, a.bigEndian, a.Shape, a.offset = h.Type, dtypes[h.Type], h.BigEndian, h.Shape, h.Size
+	a.Type, a.element, a.bigEndian, a.Shape, a.offset = h.Type, h.Element(), h.BigEndian, h.Shape, h.Size
 	switch {
 	case err != nil:
 		return truncated(err)
@@ -175,11 +168,7 @@ func (a *Reader) copied(dst []float32) bool {
 
 // Value decodes one element, and reports whether the dtype is an integer type.
 func (a *Reader) Value(b []byte) (v float64, whole bool) {
-	element := dtype.Bits(b, a.element.Size)
-	if a.bigEndian {
-		element = bits.ReverseBytes64(element) >> (64 - 8*a.element.Size)
-	}
-	return a.element.Convert(element), a.Type[0] != 'f'
+	return a.element.Decode(b, a.bigEndian), a.Type[0] != 'f'
 }
 
 // List lists the arrays in an .npz file or a directory of .npy files.

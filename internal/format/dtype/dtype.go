@@ -4,6 +4,7 @@ package dtype
 import (
 	"encoding/binary"
 	"math"
+	"math/bits"
 )
 
 // Type is an element type.
@@ -29,6 +30,15 @@ var (
 	Uint64   = Type{"uint64", 8, integer[uint64]}
 	Bool     = Type{"bool", 1, integer[uint8]}
 )
+
+// Decode returns the value of the first element of b.
+func (t Type) Decode(b []byte, bigEndian bool) float64 {
+	v := Bits(b, t.Size)
+	if bigEndian {
+		v = bits.ReverseBytes64(v) >> (64 - 8*t.Size)
+	}
+	return t.Convert(v)
+}
 
 func integer[T int8 | int16 | int32 | int64 | uint8 | uint16 | uint32 | uint64](bits uint64) float64 {
 	return float64(T(bits))

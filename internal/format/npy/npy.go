@@ -5,7 +5,7 @@
 //	2 or 4 bytes  length of the dictionary, little-endian; 2 bytes in version 1
 //	dictionary    a Python literal, such as {'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }
 //
-// The elements follow the header. Callers decide which dtypes and shapes they support.
+// The elements follow the header. Callers decide which shapes they support.
 package npy
 
 import (
@@ -15,6 +15,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
 // Header describes the array in an .npy file.
@@ -26,6 +28,15 @@ type Header struct {
 	Shape     []int // non-negative; empty for a scalar
 	Size      int64 // bytes read: the offset of the elements or, after an error, of the error
 }
+
+var elements = map[string]dtype.Type{
+	"b1": dtype.Bool, "f2": dtype.Float16, "f4": dtype.Float32, "f8": dtype.Float64,
+	"i1": dtype.Int8, "i2": dtype.Int16, "i4": dtype.Int32, "i8": dtype.Int64,
+	"u1": dtype.Uint8, "u2": dtype.Uint16, "u4": dtype.Uint32, "u8": dtype.Uint64,
+}
+
+// Element returns the type of the elements. Its Size is 0 unless they are numbers or bools.
+func (h Header) Element() dtype.Type { return elements[h.Type] }
 
 // maxDictionary is the maximum length of the dictionary. It is well above the default limit of NumPy.
 const maxDictionary = 1 << 16
