@@ -150,10 +150,7 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 }
 
 // hasServiceSecret reports whether an earlier call has written the secret of a unit.
-func hasServiceSecret(dir, name string) bool {
-	_, err := os.Stat(filepath.Join(dir, name+".secret"))
-	return err == nil
-}
+func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join(dir, name+".secret")) }
 
 // writeServiceFlags writes the secret of a unit, which is in secretFile or the environment, and its flags and arguments.
 func writeServiceFlags(m *Main, dir, name, secretFile string, flags *pflag.FlagSet, arguments ...string) (err error) {

@@ -1,14 +1,13 @@
 package main
 
 import (
-	"errors"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
@@ -58,8 +57,5 @@ func (r joinRecord) write(run *joinedRun) error {
 }
 
 func (r joinRecord) remove() error {
-	if err := os.Remove(string(r)); !errors.Is(err, fs.ErrNotExist) { // another node of this machine may have removed it
-		return err
-	}
-	return nil
+	return files.IgnoreMissing(os.Remove(string(r))) // another node of this machine may have removed it
 }

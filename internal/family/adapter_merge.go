@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -159,7 +160,7 @@ func (m *merger) plan(config, processor string) (_ string, err error) {
 		m.add(t)
 	}
 	if len(m.left) > 0 {
-		return "", fmt.Errorf("these tensors have no place in %s: %s", m.Base, abbreviate(slices.Sorted(maps.Keys(m.left))))
+		return "", fmt.Errorf("these tensors have no place in %s: %s", m.Base, field.FirstFew(slices.Sorted(maps.Keys(m.left))))
 	}
 	return edited(m.model.Files[ConfigFile], edits)
 }

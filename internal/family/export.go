@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -137,7 +138,7 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 		}
 	}
 	if zeros != nil {
-		notes = append(notes, "these tensors are not used by the model, and are written as zeros: "+abbreviate(zeros))
+		notes = append(notes, "these tensors are not used by the model, and are written as zeros: "+field.FirstFew(zeros))
 	}
 	if r.Head == Embedding && originalNames { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")

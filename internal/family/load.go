@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -62,13 +63,13 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 		p.note(false, "the pooling of sentence-transformers is dropped for the classifier of transformers (to keep it, set pretrained.head: embedding)")
 	}
 	if random != nil {
-		p.note(false, "randomly initialized: %s", abbreviate(random))
+		p.note(false, "randomly initialized: %s", field.FirstFew(random))
 	}
 	if o.Unread != nil {
 		p.note(true, "%s", o.Warning())
 	}
 	if o.Dropped != nil {
-		p.note(false, "dropped, since the model does not use them: %s", abbreviate(o.Dropped))
+		p.note(false, "dropped, since the model does not use them: %s", field.FirstFew(o.Dropped))
 	}
 	return p, nil
 }
@@ -84,7 +85,7 @@ func describeOutputs(n int, labels []string) string {
 	case labels == nil:
 		return fmt.Sprintf("%d outputs", n)
 	}
-	return fmt.Sprintf("%d labels: %s", n, abbreviate(labels))
+	return fmt.Sprintf("%d labels: %s", n, field.FirstFew(labels))
 }
 
 // Load reads the tensors in Filled from the published file. Those in narrow keep its dtype if that has 16 bits, and the others are float32.

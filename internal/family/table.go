@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -101,7 +102,7 @@ func (m *Model) match(f *weights.File) error {
 		table = append(table, t)
 	}
 	if missing != nil {
-		return fmt.Errorf("tensors that %s requires are missing: %s", ConfigFile, abbreviate(missing))
+		return fmt.Errorf("tensors that %s requires are missing: %s", ConfigFile, field.FirstFew(missing))
 	}
 	m.Tensors, m.Dropped = table, nil
 	for _, t := range f.Tensors() {
@@ -110,15 +111,6 @@ func (m *Model) match(f *weights.File) error {
 		}
 	}
 	return nil
-}
-
-// abbreviate lists the first few names.
-func abbreviate(names []string) string {
-	const limit = 6
-	if len(names) > limit {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
-	}
-	return strings.Join(names, ", ")
 }
 
 // parts returns the tensors of a model that the row consists of.

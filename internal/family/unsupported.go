@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // rejectFamily reports a model_type that has no family, with a supported model for the same purpose.
@@ -74,5 +76,5 @@ func (d *directory) unread() (keys []string) {
 
 // Warning returns a message about the settings that are ignored.
 func (o *Origin) Warning() string {
-	return "ignored, since transformers 4.57 and 5 do not apply them to this model: " + abbreviate(o.Unread)
+	return "ignored, since transformers 4.57 and 5 do not apply them to this model: " + field.FirstFew(o.Unread)
 }

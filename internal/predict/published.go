@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -13,12 +12,13 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // IsPublished reports whether path refers to a published model and not to checkpoints: it is a name on the Hugging Face Hub, or a
 // directory with the configuration of a model or an adapter. A run stays a run if its user keeps a config.json in it.
 func IsPublished(path string) bool {
-	if !exists(filepath.Join(path, family.ConfigFile)) && !exists(filepath.Join(path, family.AdapterFile)) {
+	if !files.Exists(filepath.Join(path, family.ConfigFile)) && !files.Exists(filepath.Join(path, family.AdapterFile)) {
 		return hub.IsName(path, "")
 	}
 	_, noRun := locate.Find(path)
@@ -27,16 +27,16 @@ func IsPublished(path string) bool {
 
 // published opens a published model with its own head and labels. The weights are downloaded only if the settings are supported.
 func (o Opener) published(ctx context.Context, name string) (*Run, error) {
-	files, err := locate.Model(ctx, name, o.Env)
+	source, err := locate.Model(ctx, name, o.Env)
 	if err != nil {
 		return nil, err
 	}
-	model, err := family.Open(files.Dir, family.Options{Absent: files.Absent})
+	model, err := family.Open(source.Dir, family.Options{Absent: source.Absent})
 	if err != nil {
 		return nil, err
 	}
-	_, notFetched := files.Files(ctx, family.EmbeddingHeadFiles)
-	loadHead, err := model.UseEmbeddingHead(files.Dir)
+	_, notFetched := source.Files(ctx, family.EmbeddingHeadFiles)
+	loadHead, err := model.UseEmbeddingHead(source.Dir)
 	if err := cmp.Or(notFetched, err); err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 		return nil, fmt.Errorf("%s is a text encoder without a head that classifies whole texts: compute embeddings with dlnode embed or "+
 			"infer.LoadEncoder, or train a classifier with dlnode init DATA --from %[1]s", name)
 	}
-	weights, err := files.Weights(ctx)
+	weights, err := source.Weights(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	if len(model.Dropped) > 0 {
 		o.Notify(dataset.Note{Warning: true, Text: fmt.Sprintf("%s: unused tensors in the file: %s", name, diag.List(model.Dropped))}, nil)
 	}
-	return &Run{Path: files.Name, Snapshot: snap}, loadHead(snap)
+	return &Run{Path: source.Name, Snapshot: snap}, loadHead(snap)
 }
 
 // ErrRun is matched by the error of [Encoder] for the directory of a run.
@@ -67,21 +67,16 @@ var ErrRun = errors.New("this is a dlnode run, not a Hugging Face model director
 // Encoder returns the directory of a published model that is to compute embeddings. For a name on the Hub, it downloads the weights, but
 // only if the model's configuration is supported.
 func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err error) {
-	if _, noRun := locate.Find(name); noRun == nil && !exists(filepath.Join(name, family.ConfigFile)) {
+	if _, noRun := locate.Find(name); noRun == nil && !files.Exists(filepath.Join(name, family.ConfigFile)) {
 		return "", fmt.Errorf("%s: %w", name, ErrRun)
 	}
-	files, err := locate.Model(ctx, name, env)
+	source, err := locate.Model(ctx, name, env)
 	if err != nil {
 		return "", err
 	}
-	if _, err := family.Open(files.Dir, family.Options{Head: family.Embedding, Absent: files.Absent}); err != nil {
+	if _, err := family.Open(source.Dir, family.Options{Head: family.Embedding, Absent: source.Absent}); err != nil {
 		return "", err
 	}
-	_, err = files.Weights(ctx)
-	return files.Dir, err
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+	_, err = source.Weights(ctx)
+	return source.Dir, err
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -105,15 +106,8 @@ func (p *Plan) noMatch(file []weights.Tensor) error {
 		abbreviate(layersIn(file)), abbreviate(ours), want)
 }
 
-// abbreviate lists the first few names.
-func abbreviate(names []string) string {
-	const limit = 6
-	names = slices.Compact(slices.Clone(names))
-	if len(names) > limit {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
-	}
-	return strings.Join(names, ", ")
-}
+// abbreviate lists the first few names, without repetitions in a row.
+func abbreviate(names []string) string { return field.FirstFew(slices.Compact(slices.Clone(names))) }
 
 // selected reports whether a layer matches a list of names and patterns. An empty list matches all layers.
 func selected(list []string, layer string) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -22,7 +23,7 @@ func JobFile(checkpoint string) string {
 		if path, err := os.ReadFile(filepath.Join(dir, JobPointerName)); err == nil {
 			return strings.TrimSuffix(string(path), "\n")
 		}
-		if path := filepath.Join(dir, TrialJobName); exists(path) { // dir is a trial of a search
+		if path := filepath.Join(dir, TrialJobName); files.Exists(path) { // dir is a trial of a search
 			return path
 		}
 		dir = filepath.Join(dir, "..")

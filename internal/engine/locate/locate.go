@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -67,11 +68,11 @@ func find(path string) (*Checkpoints, error) {
 		}
 	}
 	switch {
-	case exists(filepath.Join(path, "manifest.json")):
+	case files.Exists(filepath.Join(path, "manifest.json")):
 		return standalone(path)
-	case exists(SearchFile(path)):
+	case files.Exists(SearchFile(path)):
 		return bestTrial(path)
-	case exists(filepath.Join(path, TrialJobName)) && filepath.Base(filepath.Dir(path)) == trialsName:
+	case files.Exists(filepath.Join(path, TrialJobName)) && filepath.Base(filepath.Dir(path)) == trialsName:
 		return nil, fmt.Errorf("no checkpoints in %s: only those of the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
 	children, _ := os.ReadDir(path) // only for the hint: 'dlnode run' saves to runs/JOB/NODE
@@ -82,11 +83,6 @@ func find(path string) (*Checkpoints, error) {
 		}
 	}
 	return nil, fmt.Errorf("no checkpoints in %s; expected a run directory or a checkpoint", path)
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
 
 // listWithin lists the checkpoints of the store in dir that are at path or below it.

@@ -52,7 +52,7 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 		return nil, err
 	}
 	m, err := hub.Open(ctx, name, s.env)
-	if err != nil || !exists(filepath.Join(m.Dir, family.AdapterFile)) {
+	if err != nil || !files.Exists(filepath.Join(m.Dir, family.AdapterFile)) {
 		return m, err
 	}
 	weights, err := m.Weights(ctx)
@@ -154,7 +154,7 @@ func (s models) merged(name string, write func(dir string) error, sources ...str
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(name+"\n"), 0o644), os.Rename(temp, m.Dir)); !exists(m.Dir) {
+	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(name+"\n"), 0o644), os.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

@@ -120,7 +120,16 @@ func List(err error) []error {
 	return all
 }
 
-// Either lists names in their order: "a, b or c".
+// FirstFew lists the first few names, and counts the others.
+func FirstFew(names []string) string {
+	const limit = 6
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+	}
+	return strings.Join(names, ", ")
+}
+
+// Either  lists names in their order: "a, b or c".
 func Either(names []string) string {
 	if len(names) < 2 {
 		return cmp.Or(strings.Join(names, ""), "nothing")

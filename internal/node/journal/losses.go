@@ -1,9 +1,7 @@
 package journal
 
 import (
-	"errors"
-	"io/fs"
-
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -28,12 +26,7 @@ type Losses struct {
 func NewLosses(path string) *Losses { return &Losses{tail: NewTail(path)} }
 
 // Update reads the new lines of the journal. A journal that doesn't exist yet is not an error.
-func (l *Losses) Update() error {
-	if err := l.tail.Next(l.take); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (l *Losses) Update() error { return files.IgnoreMissing(l.tail.Next(l.take)) }
 
 func (l *Losses) take(r *Record) {
 	switch {

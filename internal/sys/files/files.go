@@ -47,6 +47,12 @@ func replace(path string, content io.WriterTo, mode fs.FileMode, gid int) (err e
 	return os.Rename(temp, path)
 }
 
+// Exists reports whether a file or directory can be found at a path.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
 func IgnoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Cgroup is a control group, of version 1 or 2, for CPU time and memory.
@@ -25,7 +27,7 @@ const cgroupRoot = "/sys/fs/cgroup"
 func NewCgroup() (*Cgroup, error) {
 	name := newName()
 	g := &Cgroup{filepath.Join(cgroupRoot, "cpu", name), filepath.Join(ownMemoryGroup(), name)}
-	if exists(filepath.Join(cgroupRoot, "cgroup.controllers")) {
+	if files.Exists(filepath.Join(cgroupRoot, "cgroup.controllers")) {
 		g.cpu, g.memory = filepath.Join(cgroupRoot, name), filepath.Join(cgroupRoot, name)
 		if err := write(cgroupRoot, "cgroup.subtree_control", "+cpu +memory"); err != nil {
 			return nil, fmt.Errorf("enabling the controllers of cgroups: %w", err)
@@ -50,7 +52,7 @@ func ownMemoryGroup() string {
 	root := filepath.Join(cgroupRoot, "memory")
 	text, _ := os.ReadFile("/proc/self/cgroup") // without it, the root is used
 	m := regexp.MustCompile(`:memory:(.*)`).FindStringSubmatch(string(text))
-	if m == nil || !exists(root+m[1]) { // a container may not see its own path
+	if m == nil || !files.Exists(root+m[1]) { // a container may not see its own path
 		return root
 	}
 	return root + m[1]
@@ -87,7 +89,7 @@ func (g *Cgroup) LimitMemory(bytes int64) error {
 	if !g.v2() {
 		return write(g.memory, "memory.limit_in_bytes", g.limit(bytes))
 	}
-	if err := write(g.memory, "memory.swap.max", 0); err != nil && exists(filepath.Join(g.memory, "memory.swap.max")) {
+	if err := write(g.memory, "memory.swap.max", 0); err != nil && files.Exists(filepath.Join(g.memory, "memory.swap.max")) {
 		return err
 	}
 	return write(g.memory, "memory.max", g.limit(bytes))
@@ -133,9 +135,4 @@ func (g *Cgroup) Close() (err error) {
 // write writes a setting of the kernel.
 func write(dir, file string, value any) error {
 	return os.WriteFile(filepath.Join(dir, file), fmt.Append(nil, value), 0o644)
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

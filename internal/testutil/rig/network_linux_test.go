@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -45,7 +46,7 @@ func newPair(t *testing.T) *pair {
 	}
 	hub := n.hub
 	t.Cleanup(func() {
-		if err := n.Close(); err != nil || exists(namespaceDir+"/"+hub) {
+		if err := n.Close(); err != nil || files.Exists(namespaceDir+"/"+hub) {
 			t.Errorf("the namespaces are not removed: %v", err)
 		}
 	})
