@@ -183,10 +183,6 @@ browser: ## the live page in a real browser, while its node is killed (needs chr
 generate-k8s: ## regenerate deploy/k8s/dlnode.yaml from its kustomization
 	cd deploy/k8s/check && go run . -write
 
-.PHONY: generate-dashboard
-generate-dashboard: ## regenerate deploy/monitoring/dashboard.json
-	cd deploy/monitoring/dashboard && go run .
-
 # K8S is a directory with a control plane for one machine, KUBECTL a command for another cluster: see deploy/k8s/try.sh.
 K8S ?=
 KUBECTL ?=

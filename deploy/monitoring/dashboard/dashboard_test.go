@@ -1,4 +1,7 @@
-package main
+// This module checks ../dashboard.json against Grafana's own types. It is a module of its own, so that dlnode itself does not depend on
+// them. The JSON file is the source: edit it to change the dashboard.
+
+package dashboard_test
 
 import (
 	"bytes"
@@ -12,19 +15,12 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 )
 
-func TestTheDashboardIsCurrent(t *testing.T) {
-	want, err := render()
+func TestTheDashboardIsOfGrafanasTypes(t *testing.T) {
+	plugins.RegisterDefaultPlugins()
+	have, err := os.ReadFile("../dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(read(t), want) {
-		t.Error("dashboard.json is not what this module makes: run make generate-dashboard")
-	}
-}
-
-func TestTheDashboardIsOfGrafanasTypes(t *testing.T) {
-	plugins.RegisterDefaultPlugins()
-	have := read(t)
 	if err := decode(have); err != nil {
 		t.Error(err)
 	}
@@ -33,14 +29,6 @@ func TestTheDashboardIsOfGrafanasTypes(t *testing.T) {
 			t.Errorf("%s was accepted with another name", field)
 		}
 	}
-}
-
-func read(t *testing.T) []byte {
-	b, err := os.ReadFile(rendered)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
 }
 
 // decode reads a dashboard strictly, and checks its values.
