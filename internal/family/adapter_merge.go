@@ -18,9 +18,10 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/data/cachefs"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Adapter is a LoRA adapter in the format of PEFT.
@@ -81,7 +82,7 @@ func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error 
 		for _, pattern := range append([]string{"*config*.json", "[0-9]*_*/config.json", "*.jinja", modulesFile, tokenizerFile, EmbeddingHeadFiles}, Companions...) {
 			names, _ := fs.Glob(os.DirFS(from), pattern) // the patterns are valid
 			for _, name := range names {
-				content, err := cachefs.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
+				content, err := files.ReadFile(filepath.Join(from, name), tokenizer.MaxFile)
 				d.fail(err)
 				all[name] = bytes.NewReader(content)
 			}
@@ -159,7 +160,7 @@ func (m *merger) plan(config, processor string) (_ string, err error) {
 		m.add(t)
 	}
 	if len(m.left) > 0 {
-		return "", fmt.Errorf("these tensors have no place in %s: %s", m.Base, abbreviate(slices.Sorted(maps.Keys(m.left))))
+		return "", fmt.Errorf("these tensors have no place in %s: %s", m.Base, field.FirstFew(slices.Sorted(maps.Keys(m.left))))
 	}
 	return edited(m.model.Files[ConfigFile], edits)
 }

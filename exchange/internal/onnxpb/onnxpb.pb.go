@@ -1,5 +1,6 @@
 // The part of the ONNX file format that dlnode reads and writes. Names, numbers and types of the fields are those of
-// the published format; a reader skips the fields that are missing here.
+// the published format; a reader skips the fields that are missing here. Two notations differ, with the same encoding:
+// enumerations are int32, with their values in enums.go, and lists of StringStringEntryProto are maps.
 //
 // The package has a name of its own, so that a program may link this code and another package with the messages of ONNX.
 
@@ -26,165 +27,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// The types that dlnode writes. It reads an attribute by its name.
-type AttributeProto_AttributeType int32
-
-const (
-	AttributeProto_UNDEFINED AttributeProto_AttributeType = 0
-	AttributeProto_FLOAT     AttributeProto_AttributeType = 1
-	AttributeProto_INT       AttributeProto_AttributeType = 2
-	AttributeProto_STRING    AttributeProto_AttributeType = 3
-	AttributeProto_INTS      AttributeProto_AttributeType = 7
-	AttributeProto_STRINGS   AttributeProto_AttributeType = 8
-)
-
-// Enum value maps for AttributeProto_AttributeType.
-var (
-	AttributeProto_AttributeType_name = map[int32]string{
-		0: "UNDEFINED",
-		1: "FLOAT",
-		2: "INT",
-		3: "STRING",
-		7: "INTS",
-		8: "STRINGS",
-	}
-	AttributeProto_AttributeType_value = map[string]int32{
-		"UNDEFINED": 0,
-		"FLOAT":     1,
-		"INT":       2,
-		"STRING":    3,
-		"INTS":      7,
-		"STRINGS":   8,
-	}
-)
-
-func (x AttributeProto_AttributeType) Enum() *AttributeProto_AttributeType {
-	p := new(AttributeProto_AttributeType)
-	*p = x
-	return p
-}
-
-func (x AttributeProto_AttributeType) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (AttributeProto_AttributeType) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[0].Descriptor()
-}
-
-func (AttributeProto_AttributeType) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[0]
-}
-
-func (x AttributeProto_AttributeType) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use AttributeProto_AttributeType.Descriptor instead.
-func (AttributeProto_AttributeType) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{5, 0}
-}
-
-type TensorProto_DataType int32
-
-const (
-	TensorProto_UNDEFINED  TensorProto_DataType = 0
-	TensorProto_FLOAT      TensorProto_DataType = 1
-	TensorProto_UINT8      TensorProto_DataType = 2
-	TensorProto_INT8       TensorProto_DataType = 3
-	TensorProto_UINT16     TensorProto_DataType = 4
-	TensorProto_INT16      TensorProto_DataType = 5
-	TensorProto_INT32      TensorProto_DataType = 6
-	TensorProto_INT64      TensorProto_DataType = 7
-	TensorProto_STRING     TensorProto_DataType = 8
-	TensorProto_BOOL       TensorProto_DataType = 9
-	TensorProto_FLOAT16    TensorProto_DataType = 10
-	TensorProto_DOUBLE     TensorProto_DataType = 11
-	TensorProto_UINT32     TensorProto_DataType = 12
-	TensorProto_UINT64     TensorProto_DataType = 13
-	TensorProto_COMPLEX64  TensorProto_DataType = 14
-	TensorProto_COMPLEX128 TensorProto_DataType = 15
-	TensorProto_BFLOAT16   TensorProto_DataType = 16
-)
-
-// Enum value maps for TensorProto_DataType.
-var (
-	TensorProto_DataType_name = map[int32]string{
-		0:  "UNDEFINED",
-		1:  "FLOAT",
-		2:  "UINT8",
-		3:  "INT8",
-		4:  "UINT16",
-		5:  "INT16",
-		6:  "INT32",
-		7:  "INT64",
-		8:  "STRING",
-		9:  "BOOL",
-		10: "FLOAT16",
-		11: "DOUBLE",
-		12: "UINT32",
-		13: "UINT64",
-		14: "COMPLEX64",
-		15: "COMPLEX128",
-		16: "BFLOAT16",
-	}
-	TensorProto_DataType_value = map[string]int32{
-		"UNDEFINED":  0,
-		"FLOAT":      1,
-		"UINT8":      2,
-		"INT8":       3,
-		"UINT16":     4,
-		"INT16":      5,
-		"INT32":      6,
-		"INT64":      7,
-		"STRING":     8,
-		"BOOL":       9,
-		"FLOAT16":    10,
-		"DOUBLE":     11,
-		"UINT32":     12,
-		"UINT64":     13,
-		"COMPLEX64":  14,
-		"COMPLEX128": 15,
-		"BFLOAT16":   16,
-	}
-)
-
-func (x TensorProto_DataType) Enum() *TensorProto_DataType {
-	p := new(TensorProto_DataType)
-	*p = x
-	return p
-}
-
-func (x TensorProto_DataType) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (TensorProto_DataType) Descriptor() protoreflect.EnumDescriptor {
-	return file_onnxpb_proto_enumTypes[1].Descriptor()
-}
-
-func (TensorProto_DataType) Type() protoreflect.EnumType {
-	return &file_onnxpb_proto_enumTypes[1]
-}
-
-func (x TensorProto_DataType) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use TensorProto_DataType.Descriptor instead.
-func (TensorProto_DataType) EnumDescriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6, 0}
-}
-
 // ModelProto is a whole file.
 type ModelProto struct {
-	state           protoimpl.MessageState    `protogen:"open.v1"`
-	IrVersion       int64                     `protobuf:"varint,1,opt,name=ir_version,json=irVersion,proto3" json:"ir_version,omitempty"`         // version of the file format
-	ProducerName    string                    `protobuf:"bytes,2,opt,name=producer_name,json=producerName,proto3" json:"producer_name,omitempty"` // program that wrote the file
-	ProducerVersion string                    `protobuf:"bytes,3,opt,name=producer_version,json=producerVersion,proto3" json:"producer_version,omitempty"`
-	Graph           *GraphProto               `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`
-	OpsetImport     []*OperatorSetIdProto     `protobuf:"bytes,8,rep,name=opset_import,json=opsetImport,proto3" json:"opset_import,omitempty"` // one entry for each domain of operators
-	MetadataProps   []*StringStringEntryProto `protobuf:"bytes,14,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty"`
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	IrVersion       int64                  `protobuf:"varint,1,opt,name=ir_version,json=irVersion,proto3" json:"ir_version,omitempty"`         // version of the file format
+	ProducerName    string                 `protobuf:"bytes,2,opt,name=producer_name,json=producerName,proto3" json:"producer_name,omitempty"` // program that wrote the file
+	ProducerVersion string                 `protobuf:"bytes,3,opt,name=producer_version,json=producerVersion,proto3" json:"producer_version,omitempty"`
+	Graph           *GraphProto            `protobuf:"bytes,7,opt,name=graph,proto3" json:"graph,omitempty"`
+	OpsetImport     []*OperatorSetIdProto  `protobuf:"bytes,8,rep,name=opset_import,json=opsetImport,proto3" json:"opset_import,omitempty"` // one entry for each domain of operators
+	MetadataProps   map[string]string      `protobuf:"bytes,14,rep,name=metadata_props,json=metadataProps,proto3" json:"metadata_props,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -254,7 +105,7 @@ func (x *ModelProto) GetOpsetImport() []*OperatorSetIdProto {
 	return nil
 }
 
-func (x *ModelProto) GetMetadataProps() []*StringStringEntryProto {
+func (x *ModelProto) GetMetadataProps() map[string]string {
 	if x != nil {
 		return x.MetadataProps
 	}
@@ -314,58 +165,6 @@ func (x *OperatorSetIdProto) GetVersion() int64 {
 	return 0
 }
 
-type StringStringEntryProto struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Value         string                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StringStringEntryProto) Reset() {
-	*x = StringStringEntryProto{}
-	mi := &file_onnxpb_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StringStringEntryProto) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StringStringEntryProto) ProtoMessage() {}
-
-func (x *StringStringEntryProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StringStringEntryProto.ProtoReflect.Descriptor instead.
-func (*StringStringEntryProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *StringStringEntryProto) GetKey() string {
-	if x != nil {
-		return x.Key
-	}
-	return ""
-}
-
-func (x *StringStringEntryProto) GetValue() string {
-	if x != nil {
-		return x.Value
-	}
-	return ""
-}
-
 // GraphProto lists nodes in an order in which they can be computed.
 type GraphProto struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -380,7 +179,7 @@ type GraphProto struct {
 
 func (x *GraphProto) Reset() {
 	*x = GraphProto{}
-	mi := &file_onnxpb_proto_msgTypes[3]
+	mi := &file_onnxpb_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +191,7 @@ func (x *GraphProto) String() string {
 func (*GraphProto) ProtoMessage() {}
 
 func (x *GraphProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[3]
+	mi := &file_onnxpb_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +204,7 @@ func (x *GraphProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphProto.ProtoReflect.Descriptor instead.
 func (*GraphProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{3}
+	return file_onnxpb_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GraphProto) GetNode() []*NodeProto {
@@ -458,7 +257,7 @@ type NodeProto struct {
 
 func (x *NodeProto) Reset() {
 	*x = NodeProto{}
-	mi := &file_onnxpb_proto_msgTypes[4]
+	mi := &file_onnxpb_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +269,7 @@ func (x *NodeProto) String() string {
 func (*NodeProto) ProtoMessage() {}
 
 func (x *NodeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[4]
+	mi := &file_onnxpb_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +282,7 @@ func (x *NodeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeProto.ProtoReflect.Descriptor instead.
 func (*NodeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{4}
+	return file_onnxpb_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeProto) GetInput() []string {
@@ -530,22 +329,22 @@ func (x *NodeProto) GetDomain() string {
 
 // AttributeProto is a parameter of an operator. Readers want the field that type names to be present even if it is zero.
 type AttributeProto struct {
-	state         protoimpl.MessageState       `protogen:"open.v1"`
-	Name          string                       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	F             *float32                     `protobuf:"fixed32,2,opt,name=f,proto3,oneof" json:"f,omitempty"`
-	I             *int64                       `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
-	S             []byte                       `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
-	T             *TensorProto                 `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
-	Ints          []int64                      `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
-	Strings       [][]byte                     `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
-	Type          AttributeProto_AttributeType `protobuf:"varint,20,opt,name=type,proto3,enum=dlnode.onnx.AttributeProto_AttributeType" json:"type,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	F             *float32               `protobuf:"fixed32,2,opt,name=f,proto3,oneof" json:"f,omitempty"`
+	I             *int64                 `protobuf:"varint,3,opt,name=i,proto3,oneof" json:"i,omitempty"`
+	S             []byte                 `protobuf:"bytes,4,opt,name=s,proto3,oneof" json:"s,omitempty"`
+	T             *TensorProto           `protobuf:"bytes,5,opt,name=t,proto3,oneof" json:"t,omitempty"`
+	Ints          []int64                `protobuf:"varint,8,rep,packed,name=ints,proto3" json:"ints,omitempty"`
+	Strings       [][]byte               `protobuf:"bytes,9,rep,name=strings,proto3" json:"strings,omitempty"`
+	Type          int32                  `protobuf:"varint,20,opt,name=type,proto3" json:"type,omitempty"` // written, but not read: the name of an attribute implies it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttributeProto) Reset() {
 	*x = AttributeProto{}
-	mi := &file_onnxpb_proto_msgTypes[5]
+	mi := &file_onnxpb_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -557,7 +356,7 @@ func (x *AttributeProto) String() string {
 func (*AttributeProto) ProtoMessage() {}
 
 func (x *AttributeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[5]
+	mi := &file_onnxpb_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -570,7 +369,7 @@ func (x *AttributeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttributeProto.ProtoReflect.Descriptor instead.
 func (*AttributeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{5}
+	return file_onnxpb_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AttributeProto) GetName() string {
@@ -622,33 +421,33 @@ func (x *AttributeProto) GetStrings() [][]byte {
 	return nil
 }
 
-func (x *AttributeProto) GetType() AttributeProto_AttributeType {
+func (x *AttributeProto) GetType() int32 {
 	if x != nil {
 		return x.Type
 	}
-	return AttributeProto_UNDEFINED
+	return 0
 }
 
 // TensorProto has its elements in raw_data, in the field of their type, or in another file.
 type TensorProto struct {
-	state         protoimpl.MessageState    `protogen:"open.v1"`
-	Dims          []int64                   `protobuf:"varint,1,rep,packed,name=dims,proto3" json:"dims,omitempty"`
-	DataType      int32                     `protobuf:"varint,2,opt,name=data_type,json=dataType,proto3" json:"data_type,omitempty"` // a DataType
-	FloatData     []float32                 `protobuf:"fixed32,4,rep,packed,name=float_data,json=floatData,proto3" json:"float_data,omitempty"`
-	Int32Data     []int32                   `protobuf:"varint,5,rep,packed,name=int32_data,json=int32Data,proto3" json:"int32_data,omitempty"` // also for smaller integers, bool, float16 and bfloat16
-	Int64Data     []int64                   `protobuf:"varint,7,rep,packed,name=int64_data,json=int64Data,proto3" json:"int64_data,omitempty"`
-	Name          string                    `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
-	RawData       []byte                    `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
-	DoubleData    []float64                 `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
-	ExternalData  []*StringStringEntryProto `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty"`  // location, offset, length
-	DataLocation  int32                     `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3" json:"data_location,omitempty"` // 0 unless external_data names the file
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dims          []int64                `protobuf:"varint,1,rep,packed,name=dims,proto3" json:"dims,omitempty"`
+	DataType      int32                  `protobuf:"varint,2,opt,name=data_type,json=dataType,proto3" json:"data_type,omitempty"` // a DataType
+	FloatData     []float32              `protobuf:"fixed32,4,rep,packed,name=float_data,json=floatData,proto3" json:"float_data,omitempty"`
+	Int32Data     []int32                `protobuf:"varint,5,rep,packed,name=int32_data,json=int32Data,proto3" json:"int32_data,omitempty"` // also for smaller integers, bool, float16 and bfloat16
+	Int64Data     []int64                `protobuf:"varint,7,rep,packed,name=int64_data,json=int64Data,proto3" json:"int64_data,omitempty"`
+	Name          string                 `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	RawData       []byte                 `protobuf:"bytes,9,opt,name=raw_data,json=rawData,proto3" json:"raw_data,omitempty"` // little endian
+	DoubleData    []float64              `protobuf:"fixed64,10,rep,packed,name=double_data,json=doubleData,proto3" json:"double_data,omitempty"`
+	ExternalData  map[string]string      `protobuf:"bytes,13,rep,name=external_data,json=externalData,proto3" json:"external_data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // location, offset, length
+	DataLocation  int32                  `protobuf:"varint,14,opt,name=data_location,json=dataLocation,proto3" json:"data_location,omitempty"`                                                                          // 0 unless external_data names the file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TensorProto) Reset() {
 	*x = TensorProto{}
-	mi := &file_onnxpb_proto_msgTypes[6]
+	mi := &file_onnxpb_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +459,7 @@ func (x *TensorProto) String() string {
 func (*TensorProto) ProtoMessage() {}
 
 func (x *TensorProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[6]
+	mi := &file_onnxpb_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +472,7 @@ func (x *TensorProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorProto.ProtoReflect.Descriptor instead.
 func (*TensorProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{6}
+	return file_onnxpb_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TensorProto) GetDims() []int64 {
@@ -732,7 +531,7 @@ func (x *TensorProto) GetDoubleData() []float64 {
 	return nil
 }
 
-func (x *TensorProto) GetExternalData() []*StringStringEntryProto {
+func (x *TensorProto) GetExternalData() map[string]string {
 	if x != nil {
 		return x.ExternalData
 	}
@@ -757,7 +556,7 @@ type ValueInfoProto struct {
 
 func (x *ValueInfoProto) Reset() {
 	*x = ValueInfoProto{}
-	mi := &file_onnxpb_proto_msgTypes[7]
+	mi := &file_onnxpb_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +568,7 @@ func (x *ValueInfoProto) String() string {
 func (*ValueInfoProto) ProtoMessage() {}
 
 func (x *ValueInfoProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[7]
+	mi := &file_onnxpb_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +581,7 @@ func (x *ValueInfoProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueInfoProto.ProtoReflect.Descriptor instead.
 func (*ValueInfoProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{7}
+	return file_onnxpb_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ValueInfoProto) GetName() string {
@@ -809,7 +608,7 @@ type TypeProto struct {
 
 func (x *TypeProto) Reset() {
 	*x = TypeProto{}
-	mi := &file_onnxpb_proto_msgTypes[8]
+	mi := &file_onnxpb_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -821,7 +620,7 @@ func (x *TypeProto) String() string {
 func (*TypeProto) ProtoMessage() {}
 
 func (x *TypeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[8]
+	mi := &file_onnxpb_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -834,7 +633,7 @@ func (x *TypeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeProto.ProtoReflect.Descriptor instead.
 func (*TypeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{8}
+	return file_onnxpb_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TypeProto) GetTensorType() *TypeProto_Tensor {
@@ -854,7 +653,7 @@ type TensorShapeProto struct {
 
 func (x *TensorShapeProto) Reset() {
 	*x = TensorShapeProto{}
-	mi := &file_onnxpb_proto_msgTypes[9]
+	mi := &file_onnxpb_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +665,7 @@ func (x *TensorShapeProto) String() string {
 func (*TensorShapeProto) ProtoMessage() {}
 
 func (x *TensorShapeProto) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[9]
+	mi := &file_onnxpb_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +678,7 @@ func (x *TensorShapeProto) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorShapeProto.ProtoReflect.Descriptor instead.
 func (*TensorShapeProto) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{9}
+	return file_onnxpb_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TensorShapeProto) GetDim() []*TensorShapeProto_Dimension {
@@ -891,7 +690,7 @@ func (x *TensorShapeProto) GetDim() []*TensorShapeProto_Dimension {
 
 type TypeProto_Tensor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	ElemType      int32                  `protobuf:"varint,1,opt,name=elem_type,json=elemType,proto3" json:"elem_type,omitempty"` // a TensorProto.DataType
+	ElemType      int32                  `protobuf:"varint,1,opt,name=elem_type,json=elemType,proto3" json:"elem_type,omitempty"` // a DataType
 	Shape         *TensorShapeProto      `protobuf:"bytes,2,opt,name=shape,proto3" json:"shape,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -899,7 +698,7 @@ type TypeProto_Tensor struct {
 
 func (x *TypeProto_Tensor) Reset() {
 	*x = TypeProto_Tensor{}
-	mi := &file_onnxpb_proto_msgTypes[10]
+	mi := &file_onnxpb_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +710,7 @@ func (x *TypeProto_Tensor) String() string {
 func (*TypeProto_Tensor) ProtoMessage() {}
 
 func (x *TypeProto_Tensor) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[10]
+	mi := &file_onnxpb_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +723,7 @@ func (x *TypeProto_Tensor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TypeProto_Tensor.ProtoReflect.Descriptor instead.
 func (*TypeProto_Tensor) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{8, 0}
+	return file_onnxpb_proto_rawDescGZIP(), []int{7, 0}
 }
 
 func (x *TypeProto_Tensor) GetElemType() int32 {
@@ -952,7 +751,7 @@ type TensorShapeProto_Dimension struct {
 
 func (x *TensorShapeProto_Dimension) Reset() {
 	*x = TensorShapeProto_Dimension{}
-	mi := &file_onnxpb_proto_msgTypes[11]
+	mi := &file_onnxpb_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +763,7 @@ func (x *TensorShapeProto_Dimension) String() string {
 func (*TensorShapeProto_Dimension) ProtoMessage() {}
 
 func (x *TensorShapeProto_Dimension) ProtoReflect() protoreflect.Message {
-	mi := &file_onnxpb_proto_msgTypes[11]
+	mi := &file_onnxpb_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +776,7 @@ func (x *TensorShapeProto_Dimension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TensorShapeProto_Dimension.ProtoReflect.Descriptor instead.
 func (*TensorShapeProto_Dimension) Descriptor() ([]byte, []int) {
-	return file_onnxpb_proto_rawDescGZIP(), []int{9, 0}
+	return file_onnxpb_proto_rawDescGZIP(), []int{8, 0}
 }
 
 func (x *TensorShapeProto_Dimension) GetDimValue() int64 {
@@ -998,7 +797,7 @@ var File_onnxpb_proto protoreflect.FileDescriptor
 
 const file_onnxpb_proto_rawDesc = "" +
 	"\n" +
-	"\fonnxpb.proto\x12\vdlnode.onnx\"\xba\x02\n" +
+	"\fonnxpb.proto\x12\vdlnode.onnx\"\x83\x03\n" +
 	"\n" +
 	"ModelProto\x12\x1d\n" +
 	"\n" +
@@ -1006,14 +805,14 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\rproducer_name\x18\x02 \x01(\tR\fproducerName\x12)\n" +
 	"\x10producer_version\x18\x03 \x01(\tR\x0fproducerVersion\x12-\n" +
 	"\x05graph\x18\a \x01(\v2\x17.dlnode.onnx.GraphProtoR\x05graph\x12B\n" +
-	"\fopset_import\x18\b \x03(\v2\x1f.dlnode.onnx.OperatorSetIdProtoR\vopsetImport\x12J\n" +
-	"\x0emetadata_props\x18\x0e \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\rmetadataProps\"F\n" +
+	"\fopset_import\x18\b \x03(\v2\x1f.dlnode.onnx.OperatorSetIdProtoR\vopsetImport\x12Q\n" +
+	"\x0emetadata_props\x18\x0e \x03(\v2*.dlnode.onnx.ModelProto.MetadataPropsEntryR\rmetadataProps\x1a@\n" +
+	"\x12MetadataPropsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
 	"\x12OperatorSetIdProto\x12\x16\n" +
 	"\x06domain\x18\x01 \x01(\tR\x06domain\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x03R\aversion\"@\n" +
-	"\x16StringStringEntryProto\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xf0\x01\n" +
+	"\aversion\x18\x02 \x01(\x03R\aversion\"\xf0\x01\n" +
 	"\n" +
 	"GraphProto\x12*\n" +
 	"\x04node\x18\x01 \x03(\v2\x16.dlnode.onnx.NodeProtoR\x04node\x12\x12\n" +
@@ -1027,7 +826,7 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x17\n" +
 	"\aop_type\x18\x04 \x01(\tR\x06opType\x129\n" +
 	"\tattribute\x18\x05 \x03(\v2\x1b.dlnode.onnx.AttributeProtoR\tattribute\x12\x16\n" +
-	"\x06domain\x18\a \x01(\tR\x06domain\"\xe6\x02\n" +
+	"\x06domain\x18\a \x01(\tR\x06domain\"\xe4\x01\n" +
 	"\x0eAttributeProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x11\n" +
 	"\x01f\x18\x02 \x01(\x02H\x00R\x01f\x88\x01\x01\x12\x11\n" +
@@ -1035,20 +834,12 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\x01s\x18\x04 \x01(\fH\x02R\x01s\x88\x01\x01\x12+\n" +
 	"\x01t\x18\x05 \x01(\v2\x18.dlnode.onnx.TensorProtoH\x03R\x01t\x88\x01\x01\x12\x12\n" +
 	"\x04ints\x18\b \x03(\x03R\x04ints\x12\x18\n" +
-	"\astrings\x18\t \x03(\fR\astrings\x12=\n" +
-	"\x04type\x18\x14 \x01(\x0e2).dlnode.onnx.AttributeProto.AttributeTypeR\x04type\"U\n" +
-	"\rAttributeType\x12\r\n" +
-	"\tUNDEFINED\x10\x00\x12\t\n" +
-	"\x05FLOAT\x10\x01\x12\a\n" +
-	"\x03INT\x10\x02\x12\n" +
-	"\n" +
-	"\x06STRING\x10\x03\x12\b\n" +
-	"\x04INTS\x10\a\x12\v\n" +
-	"\aSTRINGS\x10\bB\x04\n" +
+	"\astrings\x18\t \x03(\fR\astrings\x12\x12\n" +
+	"\x04type\x18\x14 \x01(\x05R\x04typeB\x04\n" +
 	"\x02_fB\x04\n" +
 	"\x02_iB\x04\n" +
 	"\x02_sB\x04\n" +
-	"\x02_t\"\xb7\x04\n" +
+	"\x02_t\"\xa2\x03\n" +
 	"\vTensorProto\x12\x12\n" +
 	"\x04dims\x18\x01 \x03(\x03R\x04dims\x12\x1b\n" +
 	"\tdata_type\x18\x02 \x01(\x05R\bdataType\x12\x1d\n" +
@@ -1062,34 +853,12 @@ const file_onnxpb_proto_rawDesc = "" +
 	"\braw_data\x18\t \x01(\fR\arawData\x12\x1f\n" +
 	"\vdouble_data\x18\n" +
 	" \x03(\x01R\n" +
-	"doubleData\x12H\n" +
-	"\rexternal_data\x18\r \x03(\v2#.dlnode.onnx.StringStringEntryProtoR\fexternalData\x12#\n" +
-	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\"\xda\x01\n" +
-	"\bDataType\x12\r\n" +
-	"\tUNDEFINED\x10\x00\x12\t\n" +
-	"\x05FLOAT\x10\x01\x12\t\n" +
-	"\x05UINT8\x10\x02\x12\b\n" +
-	"\x04INT8\x10\x03\x12\n" +
-	"\n" +
-	"\x06UINT16\x10\x04\x12\t\n" +
-	"\x05INT16\x10\x05\x12\t\n" +
-	"\x05INT32\x10\x06\x12\t\n" +
-	"\x05INT64\x10\a\x12\n" +
-	"\n" +
-	"\x06STRING\x10\b\x12\b\n" +
-	"\x04BOOL\x10\t\x12\v\n" +
-	"\aFLOAT16\x10\n" +
-	"\x12\n" +
-	"\n" +
-	"\x06DOUBLE\x10\v\x12\n" +
-	"\n" +
-	"\x06UINT32\x10\f\x12\n" +
-	"\n" +
-	"\x06UINT64\x10\r\x12\r\n" +
-	"\tCOMPLEX64\x10\x0e\x12\x0e\n" +
-	"\n" +
-	"COMPLEX128\x10\x0f\x12\f\n" +
-	"\bBFLOAT16\x10\x10\"P\n" +
+	"doubleData\x12O\n" +
+	"\rexternal_data\x18\r \x03(\v2*.dlnode.onnx.TensorProto.ExternalDataEntryR\fexternalData\x12#\n" +
+	"\rdata_location\x18\x0e \x01(\x05R\fdataLocation\x1a?\n" +
+	"\x11ExternalDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"P\n" +
 	"\x0eValueInfoProto\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x04type\x18\x02 \x01(\v2\x16.dlnode.onnx.TypeProtoR\x04type\"\xa7\x01\n" +
@@ -1117,45 +886,42 @@ func file_onnxpb_proto_rawDescGZIP() []byte {
 	return file_onnxpb_proto_rawDescData
 }
 
-var file_onnxpb_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_onnxpb_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_onnxpb_proto_goTypes = []any{
-	(AttributeProto_AttributeType)(0),  // 0: dlnode.onnx.AttributeProto.AttributeType
-	(TensorProto_DataType)(0),          // 1: dlnode.onnx.TensorProto.DataType
-	(*ModelProto)(nil),                 // 2: dlnode.onnx.ModelProto
-	(*OperatorSetIdProto)(nil),         // 3: dlnode.onnx.OperatorSetIdProto
-	(*StringStringEntryProto)(nil),     // 4: dlnode.onnx.StringStringEntryProto
-	(*GraphProto)(nil),                 // 5: dlnode.onnx.GraphProto
-	(*NodeProto)(nil),                  // 6: dlnode.onnx.NodeProto
-	(*AttributeProto)(nil),             // 7: dlnode.onnx.AttributeProto
-	(*TensorProto)(nil),                // 8: dlnode.onnx.TensorProto
-	(*ValueInfoProto)(nil),             // 9: dlnode.onnx.ValueInfoProto
-	(*TypeProto)(nil),                  // 10: dlnode.onnx.TypeProto
-	(*TensorShapeProto)(nil),           // 11: dlnode.onnx.TensorShapeProto
-	(*TypeProto_Tensor)(nil),           // 12: dlnode.onnx.TypeProto.Tensor
-	(*TensorShapeProto_Dimension)(nil), // 13: dlnode.onnx.TensorShapeProto.Dimension
+	(*ModelProto)(nil),                 // 0: dlnode.onnx.ModelProto
+	(*OperatorSetIdProto)(nil),         // 1: dlnode.onnx.OperatorSetIdProto
+	(*GraphProto)(nil),                 // 2: dlnode.onnx.GraphProto
+	(*NodeProto)(nil),                  // 3: dlnode.onnx.NodeProto
+	(*AttributeProto)(nil),             // 4: dlnode.onnx.AttributeProto
+	(*TensorProto)(nil),                // 5: dlnode.onnx.TensorProto
+	(*ValueInfoProto)(nil),             // 6: dlnode.onnx.ValueInfoProto
+	(*TypeProto)(nil),                  // 7: dlnode.onnx.TypeProto
+	(*TensorShapeProto)(nil),           // 8: dlnode.onnx.TensorShapeProto
+	nil,                                // 9: dlnode.onnx.ModelProto.MetadataPropsEntry
+	nil,                                // 10: dlnode.onnx.TensorProto.ExternalDataEntry
+	(*TypeProto_Tensor)(nil),           // 11: dlnode.onnx.TypeProto.Tensor
+	(*TensorShapeProto_Dimension)(nil), // 12: dlnode.onnx.TensorShapeProto.Dimension
 }
 var file_onnxpb_proto_depIdxs = []int32{
-	5,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
-	3,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
-	4,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.StringStringEntryProto
-	6,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
-	8,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
-	9,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
-	9,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
-	7,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
-	8,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
-	0,  // 9: dlnode.onnx.AttributeProto.type:type_name -> dlnode.onnx.AttributeProto.AttributeType
-	4,  // 10: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.StringStringEntryProto
-	10, // 11: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
-	12, // 12: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
-	13, // 13: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
-	11, // 14: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	2,  // 0: dlnode.onnx.ModelProto.graph:type_name -> dlnode.onnx.GraphProto
+	1,  // 1: dlnode.onnx.ModelProto.opset_import:type_name -> dlnode.onnx.OperatorSetIdProto
+	9,  // 2: dlnode.onnx.ModelProto.metadata_props:type_name -> dlnode.onnx.ModelProto.MetadataPropsEntry
+	3,  // 3: dlnode.onnx.GraphProto.node:type_name -> dlnode.onnx.NodeProto
+	5,  // 4: dlnode.onnx.GraphProto.initializer:type_name -> dlnode.onnx.TensorProto
+	6,  // 5: dlnode.onnx.GraphProto.input:type_name -> dlnode.onnx.ValueInfoProto
+	6,  // 6: dlnode.onnx.GraphProto.output:type_name -> dlnode.onnx.ValueInfoProto
+	4,  // 7: dlnode.onnx.NodeProto.attribute:type_name -> dlnode.onnx.AttributeProto
+	5,  // 8: dlnode.onnx.AttributeProto.t:type_name -> dlnode.onnx.TensorProto
+	10, // 9: dlnode.onnx.TensorProto.external_data:type_name -> dlnode.onnx.TensorProto.ExternalDataEntry
+	7,  // 10: dlnode.onnx.ValueInfoProto.type:type_name -> dlnode.onnx.TypeProto
+	11, // 11: dlnode.onnx.TypeProto.tensor_type:type_name -> dlnode.onnx.TypeProto.Tensor
+	12, // 12: dlnode.onnx.TensorShapeProto.dim:type_name -> dlnode.onnx.TensorShapeProto.Dimension
+	8,  // 13: dlnode.onnx.TypeProto.Tensor.shape:type_name -> dlnode.onnx.TensorShapeProto
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_onnxpb_proto_init() }
@@ -1163,20 +929,19 @@ func file_onnxpb_proto_init() {
 	if File_onnxpb_proto != nil {
 		return
 	}
-	file_onnxpb_proto_msgTypes[5].OneofWrappers = []any{}
+	file_onnxpb_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_onnxpb_proto_rawDesc), len(file_onnxpb_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   12,
+			NumEnums:      0,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_onnxpb_proto_goTypes,
 		DependencyIndexes: file_onnxpb_proto_depIdxs,
-		EnumInfos:         file_onnxpb_proto_enumTypes,
 		MessageInfos:      file_onnxpb_proto_msgTypes,
 	}.Build()
 	File_onnxpb_proto = out.File
