@@ -22,7 +22,7 @@ ratio() { awk "BEGIN { printf \"%.3f\", $1 / $published }"; }
 limited() { # LABEL ARGUMENTS...
   # shellcheck disable=SC2016 # the inner shell expands them
   sh -c 'echo $$ >"$0/cgroup.procs" && exec "$@"' "$group" \
-    time -f "$1: peak %M KiB, %U s user, %S s system" -o /dev/stderr sh -c '"$@" >>train.log 2>&1' sh "$dlnode" "${@:2}"
+    time -f "$1: peak %M KiB, %U s user, %S s system" sh -c '"$@" >>train.log 2>&1' sh "$dlnode" "${@:2}"
 }
 
 train() { # GB THREADS WORDS
