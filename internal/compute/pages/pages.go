@@ -4,10 +4,7 @@
 // On a system without huge pages, only the speed differs.
 package pages
 
-import (
-	"encoding/binary"
-	"unsafe"
-)
+import "unsafe"
 
 // Make returns n zeros.
 func Make[T byte | uint16 | uint32 | float32 | float64](n int) []T {
@@ -18,13 +15,6 @@ func Make[T byte | uint16 | uint32 | float32 | float64](n int) []T {
 
 // Float32s is Make for the most common type.
 func Float32s(n int) []float32 { return Make[float32](n) }
-
-var littleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
-
-// LittleEndian returns the little-endian bytes of x without copying. ok is false on a big-endian machine.
-func LittleEndian(x []float32) (b []byte, ok bool) {
-	return BytesOf(x), littleEndian
-}
 
 // BytesOf returns the memory of x, 4 bytes for each element, in the byte order of the machine.
 func BytesOf(x []float32) []byte {
