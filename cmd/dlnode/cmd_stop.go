@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/train"
 )
 
 // stopCommand is dlnode stop.
@@ -31,7 +32,8 @@ func newStopCommand(m *Main) *cobra.Command {
 			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
-			"node has not confirmed its stop; if that node is alive, it stops as soon as the others reach it.",
+			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
+			"with them. One that is cut off until they have exited continues the run, and has to be stopped separately.",
 		RunE: does(cmd.run),
 	}
 	cmd.access.add(c)
@@ -57,14 +59,19 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	}
 	run, err := hex.DecodeString(s.Trajectory)
 	switch {
-	case s.State == "finished" || s.State == "stopping" || s.State == "stopped":
+	case s.State == "finished" || s.State == "stopped":
 		cmd.stdout.printf("%s: the run is already %s\n", ui.Clean(s.Job), s.State)
 		return nil
 	case err != nil || len(run) != 32:
 		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", addr, s.State)
 	}
 	nodes := slices.Concat(s.Members, s.Others)
-	cmd.notef("stopping %s on %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
+	if s.State == "stopping" { // it lists no members, but waits for them
+		nodes = []train.MemberStatus{{Node: s.Node, Self: true}}
+		cmd.notef("%s is already stopping; waiting for %s", ui.Clean(s.Job), ui.Clean(s.Node))
+	} else {
+		cmd.notef("stopping %s on %s", ui.Clean(s.Job), ui.Plural(len(nodes), "node"))
+	}
 	replies, failures := make([]agent.StopReply, len(nodes)), make([]error, len(nodes))
 	var requests sync.WaitGroup
 	for i, n := range nodes {
@@ -77,6 +84,8 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 	for i, n := range nodes {
 		if failures[i] == nil {
 			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
+		} else if r := replies[i]; r.Error != "" {
+			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but its newest checkpoint is from step %d: %s", n.Node, r.Step, r.Error)))
 		} else {
 			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))
 		}

@@ -200,6 +200,7 @@ type agent struct {
 	calls  sync.WaitGroup // all goroutines that this package starts for ctx
 
 	interrupt context.CancelCauseFunc // makes the node leave, from any goroutine
+	stopCopy  *checkpoint.Snapshot    // see describeCopy
 
 	named    atomic.Bool   // see checkName
 	overload atomic.Uint32 // see watchLoad

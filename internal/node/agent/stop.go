@@ -60,6 +60,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	}
 	end.Time = time.Now()
 	a.report.journal.Write(end)
+	a.describeCopy(&r)
 	if !replica.Returns(exit.Err, a.returns) && a.fork == nil {
 		a.report.parent.send(report.Line{Result: &r})
 	}

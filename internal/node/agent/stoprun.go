@@ -12,8 +12,10 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -43,7 +45,7 @@ type StopReply struct {
 	Done  bool   // it has left the cluster
 	Stays bool   // it idles instead of exiting
 	Step  uint64 // of its newest checkpoint; 0 if it has none
-	Error string // why its last state is not saved
+	Error string // why its last state, or the newer one of another node, is not saved
 }
 
 // RequestStop stops the node at addr if that trains the given run, and returns when the node has exited or idles.
@@ -86,7 +88,8 @@ func (s *server) stopIfIn(run [32]byte) bool {
 func (a *agent) completeStop(ctx context.Context) {
 	a.server.exited.Store(true)
 	a.setState("stopping", "the other nodes to save their checkpoints")
-	reply := StopReply{Done: true, Stays: a.cfg.Stay, Step: a.shareCheckpoint(ctx)}
+	reply := StopReply{Done: true, Stays: a.cfg.Stay}
+	reply.Step, reply.Error = a.shareCheckpoint(ctx)
 	if exit := a.host.Exit(); exit.Err != nil {
 		reply.Error = exit.Err.Error()
 	} else if !exit.Finished {
@@ -105,8 +108,9 @@ func (a *agent) completeStop(ctx context.Context) {
 	notify.Wait(ctx, nil, linger)
 }
 
-// shareCheckpoint returns when all nodes that can have the newest checkpoint have it, and returns the step of this node's.
-func (a *agent) shareCheckpoint(ctx context.Context) (step uint64) {
+// shareCheckpoint returns when all nodes that can have the newest checkpoint have it, and returns the step of this node's. If that
+// is not the newest, failure says why.
+func (a *agent) shareCheckpoint(ctx context.Context) (saved uint64, failure string) {
 	began := time.Now()
 	own := a.announceCheckpoint()
 	a.awaitNone(ctx, func(f view.Fact) bool { return !f.Stopped && (f.Leaving || time.Since(began) < stopPatience) })
@@ -115,16 +119,22 @@ func (a *agent) shareCheckpoint(ctx context.Context) (step uint64) {
 	}
 	others := a.others()
 	slices.SortFunc(others, func(f, g view.Fact) int { return cmp.Compare(g.Transition, f.Transition) })
+	var newest uint64
 	for _, f := range others {
 		if f.Stopped && f.Transition > own.Transition && ctx.Err() == nil {
+			newest = max(newest, f.Transition)
 			if err := a.copyCheckpoint(ctx, f.Addr); err != nil {
 				a.log.Warn("cannot copy the newer checkpoint of another node", "peer", f.ID, "error", err)
+				failure = cmp.Or(failure, fmt.Sprintf("cannot copy the newer checkpoint of %s: %v", f.ID, err))
 			}
 			own = a.announceCheckpoint()
 		}
 	}
 	a.awaitNone(ctx, func(f view.Fact) bool { return f.Stopped && f.Transition < own.Transition })
-	return own.Manifest.Step
+	if own.Transition >= newest { // another node had it too
+		failure = ""
+	}
+	return own.Manifest.Step, failure
 }
 
 // announceCheckpoint announces that this node has stopped, and returns its newest checkpoint, or zero.
@@ -162,9 +172,21 @@ func (a *agent) copyCheckpoint(ctx context.Context, addr string) error {
 	}
 	r := checkpoint.WriteOne(a.saver.store, a.task.Job.Checkpoint.Keep, snap)
 	if r.Err == nil {
-		a.saver.newest, a.saver.saved = r.Saved.Path, time.Now()
+		a.saver.newest, a.saver.saved, a.stopCopy = r.Saved.Path, time.Now(), snap
 	}
 	return errors.Join(r.Err, r.PruneErr)
+}
+
+// describeCopy makes a result describe the checkpoint that this node has copied at a stop, instead of the older state in its memory.
+func (a *agent) describeCopy(r *report.Result) {
+	var state step.Meta
+	if a.stopCopy == nil || json.Unmarshal(a.stopCopy.Meta, &state) != nil {
+		return
+	}
+	m := checkpoint.Describe(a.stopCopy)
+	r.Transition, r.Step, r.History, r.Repeats = state.Transition, state.Step, state.History, state.Repeats
+	r.ModelSHA256, r.StateSHA256 = fmt.Sprintf("%x", m.ModelDigest()), fmt.Sprintf("%x", m.Digest())
+	*bridge.Of(r) = a.stopCopy
 }
 
 // leaveGossip tells the other nodes that this one is gone.

@@ -3,7 +3,11 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -70,8 +74,43 @@ func TestAStopReachesAllNodesAndLeavesThemOneCheckpoint(t *testing.T) {
 	for name, o := range f.out {
 		store := must(checkpoint.Open(checkpoint.OS(), config(name, "").Checkpoints))(t)
 		newest := must(store.LoadVersion(task.Trajectory, slices.Max(must(store.Versions(task.Trajectory))(t))))(t)
-		if o.err != nil || o.Reason != "stopped" || newest.Step != reply.Step || o.Step > reply.Step {
+		if o.err != nil || o.Reason != "stopped" || newest.Step != reply.Step || o.Step != reply.Step {
 			t.Errorf("%s: %q at step %d (%v), with the checkpoint of step %d; want that of step %d", name, o.Reason, o.Step, o.err, newest.Step, reply.Step)
 		}
+		if want := fmt.Sprintf("%x", checkpoint.Describe(newest).ModelDigest()); o.ModelSHA256 != want {
+			t.Errorf("%s reports the model %s, but has stored %s", name, o.ModelSHA256, want)
+		}
+	}
+}
+
+func TestAStopReportsANodeThatCannotCopyTheCheckpoint(t *testing.T) {
+	t.Parallel()
+	task := changedTask(t, testjobs.Small, func(j *job.Job) { j.Epochs = 1_000_000 })
+	f := newCluster(t, task)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer f.wg.Wait()
+	defer cancel()
+	var addr atomic.Value
+	training, trains := context.WithCancel(ctx)
+	defer trains()
+	a := f.config("a", "", 2)
+	a.Status = func(s *report.Status) {
+		if addr.Store(s.GRPC); s.Progress.World == 2 && s.Progress.Step > 0 {
+			trains()
+		}
+		if s.State == "stopping" { // a file takes the place of its checkpoints
+			if err := errors.Join(os.RemoveAll(a.Checkpoints), os.WriteFile(a.Checkpoints, nil, 0o644)); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	f.start(ctx, a)
+	f.start(ctx, f.config("b", <-f.seed, 2))
+	<-training.Done()
+
+	client := rpc.NewClient(rpc.ClientConfig{})
+	defer client.Close()
+	if _, err := RequestStop(ctx, client, addr.Load().(string), task.Trajectory); err == nil || !strings.Contains(err.Error(), "cannot copy the newer checkpoint of b") {
+		t.Errorf("got %v, want the failure of the copy", err)
 	}
 }
