@@ -75,6 +75,7 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return dataError(ctx, err)
 	}
+	cmd.noteUnfinished(run)
 	open := cmd.jobData
 	if cmd.on != "" {
 		open = cmd.otherData

@@ -75,6 +75,7 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	cmd.noteUnfinished(run)
 	tuned, err := family.Restore(run.Snapshot)
 	switch {
 	case cmd.raw:

@@ -60,6 +60,9 @@ func (r *evalResult) print(out *printer, positiveClass string) {
 		if strings.Contains(c.Metric, "weighted_") {
 			text += " with sample weights, which the metrics above ignore"
 		}
+		if c.Samples < r.Samples {
+			text += fmt.Sprintf(" on %d of the samples", c.Samples)
+		}
 		t.add("baseline", text)
 	}
 	out.table(t)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -119,12 +120,24 @@ func (m *Main) openRun(path string) (*predict.Run, error) {
 	return run, exit(codeData, err)
 }
 
+// noteUnfinished warns, for the commands that use a model, if it is not the final one of its run.
+func (m *Main) noteUnfinished(run *predict.Run) {
+	var state step.Meta
+	if run.Checkpoints == nil || json.Unmarshal(run.Snapshot.Meta, &state) != nil || state.Next == step.Finish || state.Next == step.Done {
+		return
+	}
+	if maths, err := run.Maths(); err == nil {
+		m.notef("warning: this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
+	}
+}
+
 // openModel is like infer.LoadContext, with the opener of m.
 func (m *Main) openModel(ctx context.Context, path string) (*infer.Model, error) {
 	run, err := m.opener().Model(ctx, path)
 	if err != nil {
 		return nil, dataError(ctx, err)
 	}
+	m.noteUnfinished(run)
 	model, err := infer.FromSnapshot(run.Snapshot, run.Path)
 	return model, exit(codeData, err)
 }
