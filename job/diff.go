@@ -87,9 +87,9 @@ func diffMaps(path string, a, b map[string]any) []string {
 		case here && there:
 			out = append(out, diff(at, x, y)...)
 		case here:
-			out = append(out, fmt.Sprintf("%s: %s only here", at, show(x)))
+			out = append(out, fmt.Sprintf("%s: %s only here", at, brief(x, nil)))
 		default:
-			out = append(out, fmt.Sprintf("%s: %s only there", at, show(y)))
+			out = append(out, fmt.Sprintf("%s: %s only there", at, brief(y, nil)))
 		}
 	}
 	return out
@@ -130,7 +130,7 @@ func brief(v, other any) string {
 			return kind
 		}
 	}
-	const limit = 1000 // the origin of a published model has many kilobytes
+	const limit = 160 // the origin of a published model has many kilobytes
 	if text := show(v); len(text) > limit {
 		return strings.ToValidUTF8(text[:limit], "") + "…"
 	}
