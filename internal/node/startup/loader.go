@@ -84,6 +84,7 @@ func (l Loader) checkFits(ctx context.Context, j job.Job) error {
 // Task opens the dataset of a job and builds its model. The initial state is the checkpoint from; if that is nil, it is the job's
 // pretrained weights, or else random. The caller closes the task's datasets.
 func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, error) {
+	sameModel := from != nil && j.Pretrained != nil && !new(j.ExpandedAs(from.Job)).NeedsExpansion()
 	t, err := l.TaskWithoutWeights(ctx, j, from)
 	switch {
 	case err != nil:
@@ -94,6 +95,7 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 			closeData(t)
 		}
 		return loaded, err
+	case sameModel: // the state descends from the model that the job names
 	case j.Pretrained != nil && j.Pretrained.From != "":
 		l.notify("the run already has its initial state; pretrained.from, %s, is not read", j.Pretrained.From)
 	case j.Weights != nil && j.Weights.From != "":
