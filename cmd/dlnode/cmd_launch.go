@@ -200,7 +200,7 @@ func (cmd *launchCommand) checkUnused(ctx context.Context, dir string) error {
 	}
 	defer client.Close()
 	for _, n := range r.Nodes {
-		if s, err := client.status(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation {
+		if s, err := client.status(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation && n.PID != r.PID { // a single node has locked it
 			return usage("--dir: %s is in use by the launch with process id %d: stop it, or choose another directory", dir, r.PID)
 		}
 	}

@@ -44,8 +44,8 @@ func newStatusCommand(m *Main) *cobra.Command {
 		Short: "Show the state of a run that is in progress",
 		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
 			"the step time, and recent events. Any node can report all of this.\n\n" +
-			"RUN is the run directory of a launch. ADDRESS is the host, or the host:port of --grpc, of a node, as for\n" +
-			"'dlnode join'. Without either, query the latest launch in the directory " + runsDir + ".\n\n" +
+			"RUN is the run directory of a launch or of a node. ADDRESS is the host, or the host:port of --grpc, of a\n" +
+			"node, as for 'dlnode join'. Without either, query the latest run in the directory " + runsDir + ".\n\n" +
 			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
 			"root and the user who runs the node need no secret.",
 		Args: cobra.MaximumNArgs(1),
@@ -100,47 +100,47 @@ func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
 	return addr, err == nil || strings.Contains(arg, ":")
 }
 
-// findStatus asks the node at an address, or else a node of the launch in a run directory; "" stands for the newest launch.
+// findStatus asks the node at an address, or else a node that uses a run directory; "" stands for the newest run.
 func findStatus(ctx context.Context, run, addr string, client nodeClient) (*train.Status, error) {
 	if addr != "" {
 		return client.status(ctx, addr)
 	}
 	dir := run
 	if run == "" {
-		roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName))
+		roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName), filepath.Join(runsDir, "*", "*", fleet.RosterName))
 		if roster == "" {
-			return nil, noLaunch(run)
+			return nil, notRunning(run)
 		}
 		dir = filepath.Dir(roster)
 	}
 	r, err := fleet.ReadRoster(fleet.Layout(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, noLaunch(run)
+		return nil, notRunning(run)
 	}
 	if err != nil {
 		return nil, err
 	}
-	failed := fmt.Errorf("the nodes of the launch in %s are still starting: try again", dir)
+	failed := fmt.Errorf("the nodes of the run in %s are still starting: try again", dir)
 	for _, n := range r.Nodes {
 		s, err := client.status(ctx, n.GRPC)
 		if err == nil {
 			return s, nil
 		}
-		failed = fmt.Errorf("%s of the launch in %s: %w", n.Node, dir, err)
+		failed = fmt.Errorf("%s of the run in %s: %w", n.Node, dir, err)
 	}
 	return nil, failed
 }
 
-// noLaunch returns the error that no launch is running in a run directory, or in any if run is "", and says where to look instead.
-func noLaunch(run string) error {
+// notRunning returns the error that no node is training in a run directory, or in any if run is "", and says where to look instead.
+func notRunning(run string) error {
 	const byAddress = "specify a node with --addr host:port (it logs the address as grpc=)"
 	if run == "" {
-		return usage("no launch is running in the directory %s: %s", runsDir, byAddress)
+		return usage("no node is training in the directory %s: %s", runsDir, byAddress)
 	}
 	if _, err := os.Stat(run); err != nil {
-		return usage("no launch is running there: %w", err)
+		return usage("no node is training there: %w", err)
 	}
-	return usage("no launch is running in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
+	return usage("no node is training in the directory %s: 'dlnode explain %s' shows what happened; or %s", run, run, byAddress)
 }
 
 // printStatus prints a status as text.

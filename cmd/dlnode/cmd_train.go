@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -19,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -73,7 +73,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	}
 	if n.jobFile = arg; !isJobFile(arg) {
 		if err := cmd.writeJob(c.Context(), arg); err != nil {
-			return err
+			return cmd.unlessInterrupted(err)
 		}
 		n.jobFile = cmd.init.output
 	} else if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
@@ -92,10 +92,40 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	if err = n.train(ctx); is[*train.OtherTrajectoryError](err) {
 		words := append([]string{"train"}, givenFlags(c, append(trainInitFlags, "dir", "fork")...)...)
 		again := slices.Concat([]string{"dlnode"}, words, []string{"--dir", unusedPath(filepath.Clean(n.dir), ""), n.jobFile})
+		if startsFrom(n.job, n.dir) {
+			return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, shellText(again)))
+		}
 		err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo start again, and keep the earlier run:\n  %s", err, shellText(again))
 		err = withForkCommand(err, words, n.dir, n.dir, n.jobFile)
 	}
-	return n.end.exit(err)
+	return cmd.unlessInterrupted(n.end.exit(err))
+}
+
+// unlessInterrupted returns err, unless it reports a request to stop during startup. That is no failure, as it is none during training.
+func (cmd *trainCommand) unlessInterrupted(err error) error {
+	if !errors.Is(err, errInterrupted) {
+		return err
+	}
+	cmd.stderr.messagef("interrupted during startup; to resume:\n  %s\n", shellText(append([]string{"dlnode"}, cmd.args...)))
+	return nil
+}
+
+// startsFrom reports whether a job takes its initial weights from a directory.
+func startsFrom(j *job.Job, dir string) bool {
+	source, _ := os.Stat(cmp.Or(cmp.Or(j.Pretrained, &job.Pretrained{}).From, cmp.Or(j.Weights, &job.Weights{}).From))
+	run, _ := os.Stat(dir)
+	return os.SameFile(source, run) // false if either is missing
+}
+
+// unusedJobFile returns a name for a job file such that neither the file nor its run directory exists.
+func unusedJobFile(name string) string {
+	for i := 2; ; i++ {
+		next := startup.Numbered(name, i)
+		_, noFile := os.Stat(next + ".yaml")
+		if _, noRun := os.Stat(filepath.Join(runsDir, next)); noFile != nil && noRun != nil {
+			return next + ".yaml"
+		}
+	}
 }
 
 // writeJob writes the job for some data, unless an earlier command with the same data and flags has written it. The last line of the
@@ -118,11 +148,14 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 		return nil
 	default:
 		return usage("%s already exists, and was not written for this data with these flags\nTo train that job: %s\nTo write a new job, add: --output %s",
-			in.output, shellText([]string{"dlnode", "train", in.output}), shellText([]string{unusedPath(in.name, ".yaml")}))
+			in.output, shellText([]string{"dlnode", "train", in.output}), shellText([]string{unusedJobFile(in.name)}))
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	text, err := in.job(ctx, data)
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
 	if err == nil {
 		err = writeNew(in.output, []byte(text+"\n"+mark+"\n"))
 	}
@@ -135,31 +168,44 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 // warmUp is the time of training after which the estimate of a long run is reliable.
 const warmUp = 5 * time.Second
 
-// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, and the time that it needs
-// when the first steps are done.
-func announceNeeds(c *startup.Config, log *slog.Logger, listen bool) {
-	built, line, threads := c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
+// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
+// steps left, and the time that it needs when the first steps are done.
+func (n *node) announceNeeds(c *startup.Config) {
+	log, built, line, threads := n.out.log, c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
 	c.Built = func(t *step.Task) {
 		built(t)
 		text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread"))
-		if listen {
+		if n.listen {
 			text += fmt.Sprintf("; up to %.1f GB in a cluster", float64(t.Resident(threads, manyNodes))/1e9)
 		}
 		log.Info(text)
 	}
 	var began time.Time
-	first, said := uint64(0), false
+	first, said, joinAt := uint64(0), false, ""
 	c.Line = func(l train.Line) {
+		if p := l.Progress; l.Ready != nil && n.listen {
+			joinAt = l.Ready.GRPC
+		} else if joinAt != "" && p != nil && p.Step < p.Steps {
+			n.logHowToJoin(log, joinAt)
+			joinAt = ""
+		}
 		switch p := l.Progress; {
 		case said || p == nil:
 		case began.IsZero():
-			if began, first = time.Now(), p.Step; first > 0 {
+			if began, first = time.Now(), p.Step; first > 0 && first == p.Steps {
+				log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs or early_stopping.patience in %s; "+
+					"to train again, use --dir %s", first, n.jobFile, shellText([]string{unusedPath(filepath.Clean(n.dir), "")})))
+			} else if first > 0 {
 				log.Info(fmt.Sprintf("resuming at step %d of %d", first, p.Steps))
 			}
 		case p.Step > first && p.Left > 0 && p.World == 1:
 			left := time.Duration(p.Left * float64(time.Second))
 			if said = time.Since(began) >= warmUp || left < 4*warmUp; said {
-				log.Info(fmt.Sprintf("estimated time: up to %s on this machine", roundedUp(left)))
+				text := fmt.Sprintf("estimated time: about %s on this machine", roundedUp(left))
+				if n.job.EarlyStopping != nil {
+					text += ", or less with early stopping"
+				}
+				log.Info(text)
 			}
 		}
 		line(l)

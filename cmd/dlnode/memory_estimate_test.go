@@ -37,7 +37,8 @@ func TestTrainEstimatesTheMemoryForAClusterIfItListens(t *testing.T) {
 	for _, listen := range []bool{false, true} {
 		var log strings.Builder
 		c := startup.Config{Built: func(*step.Task) {}}
-		announceNeeds(&c, slog.New(slog.NewTextHandler(&log, nil)), listen)
+		n := &node{runCommand: runCommand{listen: listen}, out: &console{log: slog.New(slog.NewTextHandler(&log, nil))}}
+		n.announceNeeds(&c)
 		if c.Built(task); strings.Contains(log.String(), "GB in a cluster") != listen {
 			t.Errorf("listen is %t: %s", listen, &log)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
@@ -179,7 +180,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 			c.BaseName = n.name
 		}
 		if n.solo {
-			announceNeeds(c, n.out.log, n.listen)
+			n.announceNeeds(c)
 		}
 		if err := n.configureFlips(&c.Config); err != nil {
 			return usage("DLNODE_FLIP: %w", err)
@@ -212,7 +213,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 
 // observer returns an observer that acts when the node has its data, when it is ready, and when the run is finished.
 func (n *node) observer() train.Observer {
-	log := n.out.log
+	log, roster := n.out.log, filepath.Join(n.cfg.Dir, fleet.RosterName) // in which dlnode status finds the node
 	kernels := sync.OnceFunc(func() { logKernels(log, n.out.live) })
 	return train.Observer{
 		Task: func(t *train.Task) { kernels(); n.task = t },
@@ -221,15 +222,24 @@ func (n *node) observer() train.Observer {
 			case l.Ready != nil:
 				kernels()
 				n.logReady(l.Ready)
-				if n.listen {
+				if n.listen && !n.solo { // see announceNeeds
 					n.logHowToJoin(log, l.Ready.GRPC)
 				}
-				if n.supervised || n.jobFile == "" { // launch has a directory for all its nodes
+				if n.supervised { // launch has a directory for all its nodes
+					return
+				}
+				self := fleet.Roster{PID: l.Ready.PID, Job: n.job.Name, Started: time.Now(), Nodes: []train.Ready{*l.Ready}}
+				if err := jsonfile.Write(roster, self); err != nil {
+					log.Warn("'dlnode status' will need the address of this node", "err", err)
+				}
+				if n.jobFile == "" {
 					return
 				}
 				if err := rememberJobFile(n.cfg.Dir, n.jobFile); err != nil {
 					log.Warn("cannot record the path of the job file in the run directory", "err", err)
 				}
+			case l.Result != nil:
+				_ = os.Remove(roster) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				if n.ended.Store(true); n.cfg.Stay && !n.supervised { // otherwise report draws them
 					n.drawOwnCurves(n.cfg.Dir)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -33,6 +34,22 @@ func TestASecondNodeWithTheDefaultNameSaysThatItGetsAnother(t *testing.T) {
 	for _, part := range []string{"level=WARN", "dir=" + first, "(node host, since", "name=host-2"} {
 		if !strings.Contains(log.String(), part) {
 			t.Errorf("the log lacks %s:\n%s", part, log.String())
+		}
+	}
+}
+
+func TestAnInterruptDuringTheStartupOfTrainIsNoFailure(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir) // train writes the job there
+	writeFile(t, dir, "points.csv", "x,side\n"+strings.Repeat("1,left\n2,right\n", 10))
+	writeFile(t, dir, "job.yaml", largeFrozenLayer)
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	for _, arg := range []string{"points.csv", "job.yaml"} {
+		var stderr strings.Builder
+		code := NewMain(strings.NewReader(""), &stderr, &stderr, nil).Run(ctx, []string{"train", arg, "--http", "off"})
+		if code != codeDone || !strings.HasSuffix(stderr.String(), "during startup; to resume:\n  dlnode train "+arg+" --http off\n") {
+			t.Errorf("%s: exit code %d:\n%s", arg, code, &stderr)
 		}
 	}
 }

@@ -102,11 +102,11 @@ func (o outcome) printUses(w *printer) {
 	if !o.solo {
 		return
 	}
-	export := "model.onnx"
+	export := ".onnx"
 	if o.job.Pretrained != nil {
-		export = "tuned/"
+		export = "-tuned/"
 	}
-	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, export)
+	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, runName(o.dir)+export)
 }
 
 // isLanguageModel reports whether the run trained on a corpus, which may be packed.

@@ -178,5 +178,6 @@ func (b *writer) header(d Data, summary, use string) {
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)
 	}
-	b.line("# %s\n# All fields:  dlnode job show %s\nname: %s\n", use, d.File, d.Name)
+	b.line("# %s\n#              after training with --dir, name that directory instead of runs/%s", use, d.Name)
+	b.line("# All fields:  dlnode job show %s\nname: %s\n", d.File, d.Name)
 }

@@ -127,7 +127,7 @@ func (m method) job(d Data, from string, h head) string {
 	if d.Samples > 0 {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.name, d.Samples)
 	}
-	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+m.use+"\n# To export:   dlnode export %[1]s tuned/", "runs/"+d.Name))
+	b.header(d, summary, fmt.Sprintf("To use:      dlnode "+m.use+"\n# To export:   dlnode export %[1]s %[2]s-tuned/", "runs/"+d.Name, d.Name))
 	if m.pretrained == "" {
 		b.line("pretrained: %s", Quote(from))
 	} else {
