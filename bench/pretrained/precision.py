@@ -54,10 +54,8 @@ def edited(job: str, **fields: str) -> str:
 
 def evaluated(b: Bench, *flags: str) -> Callable[[str], float]:
     def loss(run: str) -> float:
-        found = re.search(r'"loss": *([0-9.]+)', b.run("eval", run, "--json", *flags))
-        if not found:
-            raise SystemExit("dlnode eval printed no loss")
-        return float(found[1])
+        values = json.loads(b.run("eval", run, "--json", *flags))["values"]
+        return float(next(v["value"] for v in values if v["name"] == "loss"))
     return loss
 
 
