@@ -39,7 +39,7 @@ type Chats struct {
 type ChatKeys struct {
 	Messages       string    `yaml:"messages,later,omitempty" json:"messages,omitempty"`               // key of the list of messages
 	Prompt         *[]string `yaml:"prompt,later,omitempty" json:"prompt,omitempty"`                   // keys of the user's message, whose texts are joined with an empty line
-	Completion     string    `yaml:"completion,later,omitempty" json:"completion,omitempty"`           // key of the answer
+	Completion     string    `yaml:"completion,later,omitempty" json:"completion,omitempty"`           // key of the answer; it replaces the last answer of the messages
 	System         string    `yaml:"system,later,omitempty" json:"system,omitempty"`                   // key of the system prompt
 	History        string    `yaml:"history,later,omitempty" json:"history,omitempty"`                 // key of earlier turns, as pairs of a question and its answer
 	Tools          string    `yaml:"tools,later,omitempty" json:"tools,omitempty"`                     // key of the definitions of tools
@@ -66,6 +66,9 @@ func chatKeysOf(k chat.Keys) ChatKeys {
 			return nil
 		}
 		return &keys
+	}
+	if k.UsualCompletion && k.Messages != "" { // to name it would replace the answers of the messages
+		k.Completion = ""
 	}
 	return ChatKeys{
 		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools,

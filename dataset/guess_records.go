@@ -29,12 +29,14 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 	g = &Guess{}
 	keys, err := chat.Keys{Completion: answer}.Resolve(header)
 	if errors.Is(err, chat.ErrNoChats) {
-		others := chat.Others(header, keys.Completion, keys.System, keys.History, keys.Tools)
+		others := chat.Others(header, keys.Completion, keys.System, keys.History, keys.Tools, "split")
 		switch text := chat.TextKey(header); {
 		case text != "" && (keys.Completion == "" || strings.EqualFold(keys.Completion, text)):
 			spec := newCorpus()
 			spec.Path, spec.Text, spec.SequenceLength = rows.Path, text, guessedSequence
 			return &Guess{Spec: spec}, nil
+		case slices.Contains(header, "source") && slices.Contains(header, "target") && (keys.Completion == "" || keys.Completion == "target"):
+			keys.Prompt, keys.Completion = []string{"source"}, "target"
 		case keys.Completion == "" && len(others) == 2:
 			keys.Prompt, keys.Completion = others[:1], others[1]
 		case keys.Completion != "" && text != "":
@@ -56,7 +58,7 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 
 // rejectBarePairs fails for preference pairs that have no prompt: neither in a key, nor in lists of messages.
 func rejectBarePairs(r *source.Records, path string) error {
-	keys := chat.Others(r.Header)
+	keys := chat.Others(r.Header, "source", "split")
 	if what, _ := chat.Untrainable(keys); what != chat.PreferencePairs || len(keys) != 2 || r.Len() == 0 {
 		return nil
 	}

@@ -17,6 +17,9 @@ type Keys struct {
 	Completion, System, History, Tools string
 	Role, Content                      string
 	UserRoles, AssistantRoles, Ignore  []string
+
+	// UsualCompletion is set if Resolve chose Completion. It then never replaces the last answer of the messages, as a named one does.
+	UsualCompletion bool
 }
 
 // The usual names of the keys of a record, in order of preference.
@@ -29,7 +32,7 @@ var (
 )
 
 // harmless matches the keys that describe a record or a message, but say nothing about what is to be learned.
-var harmless = regexp.MustCompile(`(?i)^(|.*_id|id|uuid|idx|index|unnamed: \d+|source|dataset|split|category|url|link|date|timestamp|lang|language|meta|metadata|parallel_tool_calls)$`)
+var harmless = regexp.MustCompile(`(?i)^(|.*_id|id|uuid|idx|index|unnamed: \d+|dataset|category|url|link|date|timestamp|lang|language|meta|metadata|parallel_tool_calls)$`)
 
 // ErrNoChats is matched by the error for records that have none of the usual keys of chats.
 var ErrNoChats = errors.New("name the key of the messages with messages, or those of a question and its answer with prompt and completion")
@@ -76,7 +79,6 @@ func (k Keys) Resolve(header []string) (Keys, error) {
 			return k, fmt.Errorf("there is no key %q (expected one of %s)", key, diag.List(header))
 		}
 	}
-	named := k.Messages != "" || k.Completion != ""
 	usual := func(key *string, names ...string) {
 		if *key == "" {
 			*key = first(Others(header, append(k.ofRecord(), k.Ignore...)...), names...)
@@ -85,9 +87,8 @@ func (k Keys) Resolve(header []string) (Keys, error) {
 	usual(&k.System, "system", "system_prompt", "system_message")
 	usual(&k.History, "history")
 	usual(&k.Tools, "tools", "functions")
-	if k.Messages == "" {
-		usual(&k.Completion, completionKeys...)
-	}
+	k.UsualCompletion = k.Completion == ""
+	usual(&k.Completion, completionKeys...)
 	if k.Messages == "" && len(k.Prompt) == 0 {
 		usual(&k.Messages, messagesKeys...)
 		k.Prompt = []string{"", ""}
@@ -100,13 +101,21 @@ func (k Keys) Resolve(header []string) (Keys, error) {
 		}
 		k.Prompt = slices.DeleteFunc(k.Prompt, func(key string) bool { return key == "" })
 	}
-	if what, remedy := Untrainable(header); what != "" && !named {
-		return k, fmt.Errorf("the records look like %s, on which dlnode does not train (%s)", what, remedy)
+	if err := k.rejectUntrainable(header); err != nil && k.Messages == "" && k.Completion == "" {
+		return k, err
 	}
 	if k.Messages == "" && (k.Completion == "" || len(k.Prompt) == 0) {
 		return k, fmt.Errorf("the keys are %s (%w)", diag.List(header), ErrNoChats)
 	}
 	return k, nil
+}
+
+// rejectUntrainable fails if the keys of a header that are not ignored are [Untrainable].
+func (k Keys) rejectUntrainable(header []string) error {
+	if what, remedy := Untrainable(Others(header, k.Ignore...)); what != "" {
+		return fmt.Errorf("the records look like %s, on which dlnode does not train (%s)", what, remedy)
+	}
+	return nil
 }
 
 // PreferencePairs is the name that [Untrainable] has for records with a better and a worse answer.

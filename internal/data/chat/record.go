@@ -55,11 +55,13 @@ func (o object) take(keys ...string) value.Value {
 }
 
 // unlearned takes the marks of an object that are 0, 1, true or false, and reports whether one says that it is not to be learned. It
-// leaves the keys to ignore.
+// leaves the keys to ignore, and a numeric label, which is a class.
 func (o object) unlearned(ignore []string) (no bool) {
 	for key, means := range marks {
 		key = first(o.keys(), key)
-		if set, ok := markValues[strings.ToLower(o[key].String())]; ok && key != "" && first(ignore, key) == "" {
+		text := strings.ToLower(o[key].String())
+		class := strings.EqualFold(key, "label") && text != "true" && text != "false"
+		if set, ok := markValues[text]; ok && !class && key != "" && first(ignore, key) == "" {
 			no = no || set == means
 			delete(o, key)
 		}
@@ -126,9 +128,20 @@ func (r reader) readTurns(o object) error {
 	if err := r.readHistory(o.take(k.History)); err != nil {
 		return err
 	}
+	before := len(r.messages)
 	if !messages.IsUndefined() {
-		if err := r.readMessages(k.Messages, messages); err != nil || r.role(len(r.messages)-1) == assistant || first(o.keys(), k.Completion) == "" {
+		if err := r.readMessages(k.Messages, messages); err != nil {
 			return err
+		}
+		last, completed := len(r.messages)-1, first(o.keys(), k.Completion) != ""
+		switch answered := r.role(last) == assistant; {
+		case answered && completed && !k.UsualCompletion:
+			r.messages = r.messages[:last]
+			delete(r.muted, last)
+		case answered:
+			return nil
+		case !completed:
+			return k.rejectUntrainable(o.keys())
 		}
 	}
 	completion := o.take(k.Completion)
@@ -137,6 +150,10 @@ func (r reader) readTurns(o object) error {
 	}
 	switch start := r.roleOf(objectOf(completion.GetItem(value.FromInt(0)))); {
 	case !messages.IsUndefined():
+		if start == user || start == system { // the completion repeats the messages
+			r.messages, r.Unused = r.messages[:before], append(r.Unused, k.Messages)
+			maps.DeleteFunc(r.muted, func(i int, _ bool) bool { return i >= before })
+		}
 		r.answers = len(r.messages)
 	case start != user && start != system: // otherwise the completion repeats the prompt
 		if err := r.readPrompt(o); err != nil {
@@ -171,6 +188,8 @@ func (r reader) readPrompt(o object) error {
 		case r.isMessages(v):
 			defer func() { r.answers = len(r.messages) }()
 			return r.readTurn(key, user, v)
+		case !v.IsTrue() && (v.Kind() == value.KindSeq || v.Kind() == value.KindMap): // an empty list is like an empty text
+			found = true
 		case !v.IsUndefined():
 			texts, found = append(texts, r.text(v)), true
 		}
@@ -218,7 +237,7 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if content.IsUndefined() && len(calls) == 0 {
 		return fmt.Errorf(": %s has no content (name its key with content)", r.order.short(v))
 	}
-	text, more, err := r.readParts(content, o)
+	text, more, err := r.readParts(role, content, o)
 	if calls = slices.Concat(calls, more); err != nil {
 		return fmt.Errorf(".content: %w", err)
 	}
@@ -239,7 +258,11 @@ func (r reader) readMessage(v value.Value) (err error) {
 			items = append(items, key, o.take(key))
 		}
 	}
-	if len(r.messages) != 1 || role != system || r.System() != text { // which would repeat the record's system prompt
+	second := len(r.messages) == 1 && role == system && r.role(0) == system
+	if second && r.System() != text {
+		r.remark(true, "that start with two different system prompts")
+	}
+	if !second || r.System() != text { // which would repeat the record's system prompt
 		r.messages = append(r.messages, r.dict(items...))
 	}
 	if err := r.leave(o, "messages."); err != nil {
@@ -249,7 +272,7 @@ func (r reader) readMessage(v value.Value) (err error) {
 }
 
 // readParts returns the text and the tool calls of a content, which may be a list of parts. It adds their reasoning to the message.
-func (r reader) readParts(content value.Value, message object) (text string, calls []value.Value, err error) {
+func (r reader) readParts(role string, content value.Value, message object) (text string, calls []value.Value, err error) {
 	parts, isList := content.AsSlice()
 	if !isList {
 		return r.text(content), nil, nil
@@ -266,6 +289,13 @@ func (r reader) readParts(content value.Value, message object) (text string, cal
 			calls = append(calls, r.nested(v))
 		default:
 			return "", nil, fmt.Errorf("the part %s is not a text; dlnode does not train on images, audio or files in chats (to train on the other chats, set on_broken: skip)", r.order.short(part))
+		}
+		if o.unlearned(r.keys.Ignore) && role == assistant {
+			r.muted[len(r.messages)] = true
+			r.remark(true, "in which a mark on a part excludes the whole answer from training")
+		}
+		if err := r.leave(o, "messages.content."); err != nil {
+			return "", nil, err
 		}
 	}
 	return strings.Join(texts, "\n"), calls, nil
