@@ -53,7 +53,7 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		delete(r.base.files, specialTokensFile) // the job has chosen other special tokens
 	}
 	var failed error
-	if !hub.IsName(published.Name, "") {
+	if published.IsLocal() {
 		r.base.dir, failed = filepath.Abs(published.Dir)
 	}
 	return cmp.Or(err, failed, d.failed())

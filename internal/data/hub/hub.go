@@ -41,11 +41,13 @@ const (
 
 // settingsFiles are the patterns of the files that Open downloads.
 var settingsFiles = []string{
-	configFile, adapterFile, "labels.json", "generation_config.json", "preprocessor_config.json", "processor_config.json",
-	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja",
-	"vocab.txt", "vocab.json", "merges.txt", "tokenizer.model", "sentencepiece.bpe.model",
+	configFile, adapterFile, "labels.json", "generation_config.json", "preprocessor_config.json",
+	"tokenizer.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja", "vocab.txt",
 	"modules.json", "sentence_bert_config.json", "config_sentence_transformers.json", "[0-9]*_*/config.json",
 }
+
+// copiedFiles are only copied into exports, which warn if one is missing. Open downloads them if it can.
+var copiedFiles = []string{"vocab.json", "merges.txt", "tokenizer.model", "sentencepiece.bpe.model", "processor_config.json"}
 
 // weightsFiles lists the names of a model's weights in order of preference. An index lists the shards of a large model.
 var weightsFiles = []string{
@@ -62,10 +64,17 @@ func isGGUF(name string) bool { return strings.EqualFold(path.Ext(name), ".gguf"
 
 // IsName reports whether s names a model on the Hub: its address, or OWNER/NAME with an optional @ and a branch, tag or commit. If dir
 // contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path. A mistyped path is thus not sent to the Hub.
+// An address or a name with a commit is a path only if it exists.
 func IsName(s, dir string) bool {
 	parts := modelName.FindStringSubmatch(hubname.Of(s))
+	if hubname.Of(s) != s || pinnedName.MatchString(s) {
+		return parts != nil && !exists(filepath.Join(dir, s))
+	}
 	return parts != nil && parts[1] != "runs" && !exists(filepath.Join(dir, parts[1]))
 }
+
+// IsLocal reports whether the model was opened by a path.
+func (m *Model) IsLocal() bool { return !pinnedName.MatchString(m.Name) }
 
 // Open returns the model that name refers to: a directory, which is relative to env.Dir, or a name on the Hub (see [IsName]). It
 // downloads everything but the weights. A name with a commit needs no network once its files are in the cache. Open also uses
@@ -174,8 +183,9 @@ func (r *repository) open(ctx context.Context, revision string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.files)) {
 		needed := func(pattern string) bool { ok, _ := path.Match(pattern, name); return ok } // the patterns are valid
-		if slices.ContainsFunc(settingsFiles, needed) {
-			if err := r.fetch(ctx, name); err != nil {
+		copied := slices.Contains(copiedFiles, name) || name == "vocab.txt" && r.lists("tokenizer.json")
+		if copied || slices.ContainsFunc(settingsFiles, needed) {
+			if err := r.fetch(ctx, name); err != nil && (!copied || ctx.Err() != nil) {
 				return err
 			}
 		}

@@ -476,3 +476,28 @@ func TestATildeInTheCachePathIsTheHomeDirectory(t *testing.T) {
 		t.Errorf("the cache is %q (%v), want models in %s", s.cache, err, home)
 	}
 }
+
+func TestFilesThatAreOnlyCopiedMayBeMissing(t *testing.T) {
+	m := newMock(t)
+	m.files["merges.txt"], m.files["vocab.txt"] = "merges", "words"
+	dir := mustLoad(t, name).Dir
+	for _, file := range []string{"merges.txt", "vocab.txt"} {
+		if err := errors.Join(os.Remove(filepath.Join(dir, file)), os.Remove(filepath.Join(m.cache, "blobs", m.gitID(file)))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("HF_HUB_OFFLINE", "1")
+	if _, err := mustLoad(t, name).Files(t.Context(), "merges.txt"); err == nil {
+		t.Error("an export is not told that a file is missing")
+	}
+}
+
+func TestAFolderOfTheOwnerHidesNeitherAnAddressNorACommit(t *testing.T) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "acme", "notes"), "")
+	for s, want := range map[string]bool{name: false, "https://huggingface.co/" + name: true, name + "@" + commit: true} {
+		if IsName(s, dir) != want {
+			t.Errorf("IsName(%s) is not %v", s, want)
+		}
+	}
+}

@@ -69,6 +69,7 @@ func (f file) checksum() string { return cmp.Or(f.SHA256, f.GitID) }
 
 var (
 	commitPattern   = regexp.MustCompile(`^[0-9a-f]{40}$`)
+	pinnedName      = regexp.MustCompile(`@[0-9a-f]{40}$`)
 	checksumPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 )
 
