@@ -35,6 +35,12 @@ type Adapter struct {
 	tokens map[string][]int // trainable_token_indices by the end of a module's name; "" matches all
 }
 
+// formerNames holds the patterns of the models that the Hub published without an owner, by their present owner.
+var formerNames = map[string]string{
+	"openai-community": `gpt2(-medium|-large|-xl)?`, "google-bert": `bert-(base|large)-[\w-]+`,
+	"distilbert": `distilgpt2|distilroberta-base|distilbert-base-[\w-]+`, "FacebookAI": `(xlm-)?roberta-(base|large)`,
+}
+
 // OpenAdapter reads the settings of an adapter. The error lists all settings that can't be applied.
 func OpenAdapter(dir string) (*Adapter, error) {
 	d := newDirectory(dir)
@@ -45,6 +51,11 @@ func OpenAdapter(dir string) (*Adapter, error) {
 	a := &Adapter{
 		Base: get(c, "base_model_name_or_path", ""), dir: d, rslora: get(c, "use_rslora", false),
 		alpha: get(c, "lora_alpha", 8.0), alphas: get[map[string]float64](c, "alpha_pattern", nil),
+	}
+	for owner, names := range formerNames {
+		if regexp.MustCompile("^("+names+")$").MatchString(a.Base) && !files.Exists(a.Base) {
+			a.Base = owner + "/" + a.Base
+		}
 	}
 	if revision := get(c, "revision", ""); a.Base == "" {
 		c.reject("base_model_name_or_path", "the name or the directory of the model that was adapted")

@@ -147,3 +147,13 @@ func TestWhatAnAdapterCannotHoldIsRejected(t *testing.T) {
 		t.Errorf("without lora: got %v", err)
 	}
 }
+
+func TestABaseWithoutAnOwnerIsFoundUnderItsPresentName(t *testing.T) {
+	t.Parallel()
+	for base, want := range map[string]string{"gpt2": "openai-community/gpt2", "bert-base-uncased": "google-bert/bert-base-uncased", "gpt2-mine": "gpt2-mine"} {
+		a, err := OpenAdapter(changed(t, "peft-scales", AdapterFile, `{"base_model_name_or_path": "`+base+`"}`))
+		if must(t, err); a.Base != want {
+			t.Errorf("got %s, want %s", a.Base, want)
+		}
+	}
+}

@@ -46,6 +46,9 @@ func (n *network) textInput(d *directory, vocabulary, segments int) (padding int
 		return 0
 	}
 	checkTokens(c, d.settings(addedTokensFile), t.Subwords)
+	bos, eos, _ := affixes(t.Subwords)
+	c.only("add_bos_token", bos)
+	c.only("add_eos_token", eos)
 	for _, key := range []string{"cls_token", "sep_token"} {
 		if id, _ := t.Subwords.ID(c.token(key)); c.has(key) && !isGeneric(c) && !slices.Contains(t.Subwords.Encode(nil, "", true), id) {
 			c.reject(key, wantOwnToken)

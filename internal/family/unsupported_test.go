@@ -25,6 +25,13 @@ func TestKeysThatTransformersDoesNotReadAreOnlyReported(t *testing.T) {
 	}
 }
 
+func TestAnEncoderMayStateTheTokensThatItAdds(t *testing.T) {
+	t.Parallel()
+	_, err := Open(changed(t, "bert", tokenizerConfigFile, `{"add_bos_token": true, "add_eos_token": true}`), Options{})
+	must(t, err)
+	checkRejects(t, "bert", tokenizerConfigFile, `{"add_bos_token": false, "add_eos_token": false}`)
+}
+
 func TestAMissingFileIsNotGuessed(t *testing.T) {
 	t.Parallel()
 	unknown := errors.New("unknown")
