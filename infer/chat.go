@@ -3,7 +3,6 @@ package infer
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"iter"
 )
@@ -33,14 +32,11 @@ func (m *Model) ChatTo(ctx context.Context, w io.Writer, messages []Message, s S
 	return m.answering(messages).write(ctx, w, s)
 }
 
-// CheckChat returns a warning if a chat exceeds the model's sequence length, and an error if the chat template rejects it. The error
+// CheckChat returns a warning if a chat exceeds the model's context window, and an error if the chat template rejects it. The error
 // matches [ErrIncompatible] if the model is not a language model.
 func (m *Model) CheckChat(messages []Message) (warnings []string, err error) {
 	r := m.answering(messages)
-	if r.invalid == nil && len(r.ids) > m.preprocess().Windows.Length {
-		warnings = append(warnings, fmt.Sprintf("the chat has %d tokens, but the model reads only the last %d (sequence_length)", len(r.ids), m.preprocess().Windows.Length))
-	}
-	return warnings, r.invalid
+	return m.checkLength("chat", r.ids), r.invalid
 }
 
 func (m *Model) answering(messages []Message) request {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/family"
 )
 
 // Sampling configures text generation. The fields have the same meaning as in Hugging Face's generate. The zero value is greedy
@@ -114,8 +115,8 @@ func (m *Model) language() (*dataset.Windows, error) {
 	return nil, inference.Incompatible(fmt.Errorf("%s is not a language model: it must be trained on data of the kind corpus or chats", m.name()))
 }
 
-// CheckPrompt returns a warning if tokenization alters a prompt, and an error if no token remains. The error matches
-// [ErrIncompatible] if the model is not a language model. An empty prompt is valid and starts a new text or line.
+// CheckPrompt returns a warning if tokenization alters a prompt or if it exceeds the model's context window, and an error if no token
+// remains. The error matches [ErrIncompatible] if the model is not a language model. An empty prompt is valid and starts a new text or line.
 func (m *Model) CheckPrompt(prompt string) (warnings []string, err error) {
 	w, err := m.language()
 	switch {
@@ -130,7 +131,15 @@ func (m *Model) CheckPrompt(prompt string) (warnings []string, err error) {
 	if read := w.Read(prompt); read != prompt {
 		warnings = append(warnings, fmt.Sprintf("the prompt has out-of-vocabulary characters; the model reads it as %q", read))
 	}
-	return warnings, nil
+	return append(warnings, m.checkLength("prompt", w.Begin(prompt))...), nil
+}
+
+// checkLength returns a warning if the tokens of a prompt or a chat exceed the context window.
+func (m *Model) checkLength(what string, ids []int32) []string {
+	if w := m.preprocess().Windows; w != nil && len(ids) > w.Length && len(ids) > family.ContextOf(m.job, w) {
+		return []string{fmt.Sprintf("the %s has %d tokens, but the model reads only the last %d", what, len(ids), family.ContextOf(m.job, w))}
+	}
+	return nil
 }
 
 // neutralSettings holds generation settings of Transformers that are not implemented, with the values at which they have no effect.

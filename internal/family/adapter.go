@@ -84,7 +84,9 @@ func (r *Run) peftConfig(l *nn.Lora) *peftConfig {
 		Type: "LORA", Base: r.base.dir, Rank: l.Rank, Alpha: cmp.Or(l.Alpha, float64(l.Rank)),
 		Ranks: map[string]int{}, Alphas: map[string]float64{}, Tokens: map[string][]int{},
 	}
-	if c.Base == "" {
+	if c.Base == "" && r.Local {
+		c.Base = "./" + r.Name
+	} else if c.Base == "" {
 		c.Base, c.Revision, _ = strings.Cut(r.Name, "@")
 	}
 	var config struct{ Architectures []string }

@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/job"
@@ -46,6 +48,7 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
 	m.Merged = newDirectory(published.Dir).read(MergedFile) != nil
+	m.Local = published.IsLocal() && strings.Contains(m.Name, "/") && numerics.Of(j.Numerics) > numerics.V4
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 	}
 	all := contents{weightsFile: tensors, ConfigFile: indented(config)}
 	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
-		more, err := addModelfile(all, dir, w)
+		more, err := addModelfile(all, dir, w, ContextOf(r.Job, w))
 		if notes = append(notes, more...); err != nil {
 			return nil, err
 		}

@@ -89,7 +89,10 @@ func TestAModelfileGivesThePromptsOfTheChatTemplate(t *testing.T) {
 		w, err := dataset.OpenWindows(dir, 8)
 		must(t, err)
 		w.Model.Template, w.Model.System = c.source, c.system
-		file, warnings := modelfile(w)
+		file, warnings := modelfile(w, 8192)
+		if !strings.HasSuffix(file, "\n# PARAMETER num_ctx 8192\n") {
+			t.Errorf("the model's context is missing from %s", file)
+		}
 		if got := strings.Join(warnings, "\n"); (got == "") != (c.warning == "") || !strings.Contains(got, c.warning) {
 			t.Errorf("%q: got the warnings %q, want %q", c.source, got, c.warning)
 		}

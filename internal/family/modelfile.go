@@ -17,8 +17,8 @@ import (
 )
 
 // addModelfile adds the Modelfile to an export. If the one in dir differs, the user may have edited it, so it adds that under a new name.
-func addModelfile(all contents, dir string, w *dataset.Windows) (notes []string, err error) {
-	text, notes := modelfile(w)
+func addModelfile(all contents, dir string, w *dataset.Windows, context int) (notes []string, err error) {
+	text, notes := modelfile(w, context)
 	all[modelfileName] = strings.NewReader(text)
 	old, err := os.ReadFile(filepath.Join(dir, modelfileName))
 	for name, n := oldModelfile, 2; err == nil && string(old) != text; name, n = fmt.Sprint(oldModelfile, n), n+1 {
@@ -31,7 +31,7 @@ func addModelfile(all contents, dir string, w *dataset.Windows) (notes []string,
 
 // modelfile returns the Modelfile with which Ollama prompts a chat model, samples and stops as dlnode generate does. The warnings say
 // where it falls short of that.
-func modelfile(w *dataset.Windows) (text string, warnings []string) {
+func modelfile(w *dataset.Windows, context int) (text string, warnings []string) {
 	var b strings.Builder
 	b.WriteString("# Usage: ollama create NAME -f Modelfile\n# For the same tokens as in training, convert this directory with llama.cpp, and replace the dot with the path of the GGUF file.\nFROM .\n")
 	stops := w.Ends()
@@ -66,6 +66,9 @@ func modelfile(w *dataset.Windows) (text string, warnings []string) {
 	fmt.Fprintf(&b, "PARAMETER temperature %v\nPARAMETER top_k %v\nPARAMETER top_p %v\nPARAMETER repeat_penalty 1\n", temperature, k, p)
 	if w.Length > ollamaContext {
 		fmt.Fprintf(&b, "PARAMETER num_ctx %d\n", w.Length)
+	}
+	if context > max(w.Length, ollamaContext) {
+		fmt.Fprintf(&b, "# Ollama truncates a chat to num_ctx tokens, and allocates memory for all of them. The model allows:\n# PARAMETER num_ctx %d\n", context)
 	}
 	return b.String(), warnings
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -25,6 +26,7 @@ type Origin struct {
 	Unread  []string          `json:"unread,omitempty"`  // the settings that are ignored: see [directory.unread]
 	Pooling bool              `json:"pooling,omitempty"` // the classifier replaces the pooling of sentence-transformers
 	Merged  bool              `json:"merged,omitempty"`  // Name is an adapter or a run, whose weights were merged
+	Local   bool              `json:"local,omitempty"`   // Name is a relative path, although it has the form OWNER/NAME
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing
 }
 
@@ -41,4 +43,15 @@ func OriginOf(m *job.Maths) (*Origin, error) {
 		return nil, fmt.Errorf("pretrained.origin: %w", err)
 	}
 	return o, nil
+}
+
+// ContextOf returns the number of tokens that a language model reads when it generates: the length of its training samples, or the
+// context of the published model that it started from, if that is longer.
+func ContextOf(m *job.Maths, text *dataset.Windows) int {
+	if o, err := OriginOf(m); err == nil {
+		if published, err := FromConfig([]byte(o.Files[ConfigFile]), Options{}); err == nil {
+			return max(text.Length, published.Length)
+		}
+	}
+	return text.Length
 }

@@ -18,7 +18,8 @@ import (
 // Generate continues a prompt with a language model. It yields the text piece by piece until it reaches MaxTokens or the
 // end-of-text token, ctx is done, or the caller stops. The same arguments give the same text on every processor.
 //
-// The context window is the sequence length of the training samples. When it is full, its oldest quarter is dropped.
+// The context window is that of the published model that the run started from, or else the sequence length of the training samples.
+// When it is full, its oldest quarter is dropped.
 func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampling) iter.Seq2[string, error] {
 	var ids []int32
 	if p.text != nil {
@@ -94,7 +95,7 @@ func (p *Predictor) newGenerator(ids []int32, sampling Sampling) (*generator, er
 // fitWindow moves the context window so that it ends with the last token, and makes the KV cache large enough for it. A cache for the
 // whole context of a published model could take gigabytes, so it grows fourfold when it is full, and the tokens are read again.
 func (g *generator) fitWindow() (err error) {
-	window := g.text.Length
+	window := g.window
 	if g.decoder == nil || g.decoder.Cap() < min(window, len(g.ids)) {
 		if g.decoder, err = nn.NewDecoder(g.spec, []int{min(window, 4*len(g.ids))}, 1); err != nil {
 			return fmt.Errorf("generate: %w", err)

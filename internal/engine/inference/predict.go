@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -29,6 +30,7 @@ type Predictor struct {
 	spaces  sync.Pool         // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
+	window  int              // the tokens of its context
 }
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape. The model is frozen and shares the checkpoint's memory.
@@ -78,16 +80,16 @@ func Build(snap *checkpoint.Snapshot, input []int, frozen bool) (*Predictor, err
 	if p.Model, p.params, err = tensors.Load(model, spec, build, snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v are incompatible with the model in the checkpoint: %w", input, err)
 	}
-	if pre != nil && pre.Preprocess != nil {
-		p.setLanguage(spec, pre.Preprocess.Windows)
+	if pre != nil && pre.Preprocess != nil && pre.Preprocess.Windows != nil {
+		p.setLanguage(m, spec, pre.Preprocess.Windows)
 	}
 	return p, nil
 }
 
 // setLanguage keeps what Generate needs to build a decoder, which shares the tensors that the model holds.
-func (p *Predictor) setLanguage(spec nn.Spec, text *dataset.Windows) {
+func (p *Predictor) setLanguage(m *job.Maths, spec nn.Spec, text *dataset.Windows) {
 	spec.Frozen, spec.HoldFrozen, spec.HeldBy = p.Model.NumParams() == 0, len(p.Model.HeldTensors()) > 0, p.Model
-	p.spec, p.text = spec, text
+	p.spec, p.text, p.window = spec, text, family.ContextOf(m, text)
 }
 
 // OfTask returns the model of a task with the given parameters of all layers, which it shares.
@@ -99,7 +101,7 @@ func OfTask(t *task.Task, params []float32) *Predictor {
 	}
 	if pre := info.Preprocess; pre != nil && pre.Windows != nil {
 		spec, _ := t.Job.NetworkFor(info) // the task was built from it
-		p.setLanguage(spec, pre.Windows)
+		p.setLanguage(&t.Job.Maths, spec, pre.Windows)
 	}
 	return p
 }

@@ -102,9 +102,21 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 }
 
 func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {
-	name := r.Name // a run stores no path, but its job file has it
-	if j, err := job.Load(JobFile(checkpoint)); err == nil && j.Pretrained != nil && j.Pretrained.Name() == name {
+	name, file := r.Name, JobFile(checkpoint) // a run stores no path, but its job file has it
+	if j, err := job.Load(file); err == nil && j.Pretrained != nil && j.Pretrained.Name() == name {
 		name = j.Pretrained.From
+	}
+	if r.Local && !filepath.IsAbs(name) {
+		name = "./" + name
+	}
+	// A path is relative to the working directory of the training, which is usually that of the job file or one above it.
+	for dir := file; dir != filepath.Dir(dir) && file != "" && !filepath.IsAbs(name); {
+		dir = filepath.Dir(dir)
+		if path := filepath.Join(dir, name); files.Exists(path) {
+			name = path
+		} else if hub.IsName(name, dir) {
+			break
+		}
 	}
 	base, err := s.open(ctx, name)
 	if err != nil {
