@@ -66,7 +66,7 @@ func methodFor(d Data, m *family.Model) method {
 	default:
 		how.name, how.rate, how.batch, how.micro, how.epochs, how.steps = "full fine-tuning", "0.00005", 16, 8, 3, 150
 		how.fields, how.stopsEarly = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001", true
-		how.frozen = false
+		how.frozen, how.int8 = false, true
 		how.shrink(d)
 	}
 	return how

@@ -24,8 +24,8 @@ func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {
 		{sentences, 33, 2, "{global: 17, microbatch: 5}", "\nvalidation"},
 		{sentences, 2000, 77, "head_l2: 0.0005 |trainable_from", "\nvalidation|steps_per_epoch"},
 		{sentences, 50_000, 1000, "head_l2: 2.2e-05 |\nvalidation: {split: 0.1}", "early_stopping"},
-		{sentences, 2000, 6, "head: embedding|\nlora:|\nvalidation: {split: 0.1}", "head_l2|early_stopping"},
-		{encoder, 2000, 6, "initial: 0.00005|early_stopping", "head: embedding|\nlora:"},
+		{sentences, 2000, 6, "head: embedding|\nlora:|\nvalidation: {split: 0.1}|shared_base: true", "head_l2|early_stopping|int8"},
+		{encoder, 2000, 6, "initial: 0.00005|early_stopping|\nprecision: int8", "head: embedding|\nlora:|shared_base"},
 		{encoder, 40, 2, "initial: 0.00005", "early_stopping"},
 		{model(family.Classifier, 0, "x", "y"), 2000, 2, "head_l2|trainable_from", "head: embedding"},
 		{model(family.Classifier, 0, "B", "A", "C"), 2000, 2, "initial: 0.001,|trainable_from", "head_l2"}, // the penalty would erase the trained head
