@@ -90,7 +90,7 @@ func TestA16BitFactorChangesNoBit(t *testing.T) {
 	each(t, func(t *testing.T) {
 		src, alone, shared, count := source(51), new(Scratch), sharing(3), 0
 		someProducts(t, &src, func(p Product, half Half) {
-			if count++; testing.Short() && count%7 != 0 {
+			if count++; testing.Short() && count%7 != 0 && p.M > 1 {
 				return // an emulator takes long
 			}
 			for _, p.Int8 = range []bool{false, true} {

@@ -86,6 +86,8 @@ var ownTests = map[string]func(t *testing.T){
 	"unpackAdd64":     TestPackingIsItsLoop,
 	"widenBFloat16":   TestEvery16BitNumberIsWidenedExactly,
 	"widenFloat16":    TestEvery16BitNumberIsWidenedExactly,
+	"addRowsBFloat16": TestA16BitFactorChangesNoBit,
+	"addRowsFloat16":  TestA16BitFactorChangesNoBit,
 }
 
 // vectorFunctions returns the rest of the table, which the tests below call.
