@@ -154,7 +154,8 @@ func (a *admission) onEcho(from *peer) {
 	}
 }
 
-// report tells the coordinator which nodes have answered, if all have or partial is set.
+// report tells the coordinator which nodes have answered, if all have or partial is set. A report that lacks a member revokes an
+// admission, so it waits until the echoes have had time to arrive: two probes may come together.
 func (a *admission) report(partial bool) {
 	var r Reached
 	complete, members := true, true
@@ -168,7 +169,7 @@ func (a *admission) report(partial bool) {
 	if complete {
 		a.probe = nil
 	}
-	if complete || partial {
+	if complete || partial && (members || a.since(a.began) >= a.cfg.Retry/2) {
 		if members && !a.admitted {
 			a.admitted = true
 			a.waitFor("")

@@ -232,3 +232,16 @@ func TestANodeWaitsForOthersThatCallsDoNotReach(t *testing.T) {
 		t.Error("it does not begin alone when the other node has left")
 	}
 }
+
+// An incomplete report revokes an admission. With slow steps, that would happen at the end of each step, and the node would never join.
+func TestANodeReportsMissingEchoesOnlyAfterTheyHadTimeToArrive(t *testing.T) {
+	m, now := aMachine(2)
+	coordinator := Fact{ID: "n1", Incarnation: 2, Addr: "1", Trajectory: m.self.Trajectory}
+	reports := func(after time.Duration) bool {
+		m.Receive(now.Add(after), Msg{From: coordinator, Probe: &Probe{[]Member{{ID: "n1", Incarnation: 2, Addr: "1", Entry: 1}}}})
+		return slices.ContainsFunc(m.Take(), func(e Effect) bool { s, ok := e.(Send); return ok && s.Msg.Reached != nil })
+	}
+	if first, atOnce, later := reports(0), reports(time.Millisecond), reports(m.cfg.Retry); first || atOnce || !later {
+		t.Errorf("it reports after the first probe: %v, after one that follows at once: %v, after a later one: %v", first, atOnce, later)
+	}
+}
