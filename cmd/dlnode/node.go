@@ -135,8 +135,8 @@ func (n *node) claimName() (release func() error, err error) {
 	}
 }
 
-// announce logs that the node starts and, when ctx ends, that it stops. stop cancels the latter.
-func (n *node) announce(ctx context.Context) (stop func() bool) {
+// announce logs that the node starts and, when ctx ends, that it stops. stop cancels the latter, or waits until it is logged.
+func (n *node) announce(ctx context.Context) (stop func()) {
 	log := n.out.log
 	if n.solo {
 		log.Info("run directory: " + n.cfg.Dir)
@@ -146,11 +146,18 @@ func (n *node) announce(ctx context.Context) (stop func() bool) {
 	if n.emptyJoin {
 		log.Warn("--join is empty: this node trains alone until others join it")
 	}
-	return context.AfterFunc(ctx, func() {
+	logged := make(chan struct{})
+	cancel := context.AfterFunc(ctx, func() {
+		defer close(logged)
 		if !n.ended.Load() {
 			log.Info("stopping after the current step, or without it if it takes long")
 		}
 	})
+	return func() {
+		if !cancel() {
+			<-logged
+		}
+	}
 }
 
 // serveHealth starts serving health checks at the address of --health.
