@@ -132,7 +132,7 @@ func Metadata(r io.ReaderAt, size int64) (map[string]string, error) {
 		}
 		content, err := io.ReadAll(io.NewSectionReader(r, f.start, f.hi-f.start))
 		var one ModelProto
-		if err == nil && proto.Unmarshal(content, &one) == nil { // other programs may store bytes that are not UTF-8
+		if err == nil && proto.Unmarshal(content, &one) == nil { // frameworks may store bytes that are not UTF-8
 			maps.Copy(all, one.MetadataProps)
 		}
 		return err
