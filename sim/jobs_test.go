@@ -115,16 +115,16 @@ func TestWholeJobsEndTheSameOnAnyNodesAndKernels(t *testing.T) {
 	}
 }
 
-// unevenWorkload has texts of uneven length, whose microbatches are assigned by their cost.
-func unevenWorkload(t *testing.T) *Workload {
+// wholeWorkload returns the workload of a job of testjobs.Whole.
+func wholeWorkload(t *testing.T, name string) *Workload {
 	t.Helper()
 	all := testjobs.Whole()
-	return workloadOfTestJob(t, all[slices.IndexFunc(all, func(f testjobs.File) bool { return f.Name == "uneven" })])
+	return workloadOfTestJob(t, all[slices.IndexFunc(all, func(f testjobs.File) bool { return f.Name == name })])
 }
 
 func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
 	t.Parallel()
-	w := unevenWorkload(t)
+	w := wholeWorkload(t, "uneven")
 	tokens := func(step uint64, r shard.Range) (n int) {
 		x, y := make([]float32, w.Task.Trained.InputLen()), make([]float32, 1)
 		for unit := r.Lo; unit < r.Hi; unit++ {
@@ -162,7 +162,7 @@ func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
 // The flags -from and -seeds select the schedules, as for TestSeeds.
 func TestUnevenTextsSurviveRandomFaults(t *testing.T) {
 	t.Parallel()
-	for _, r := range runAll([]*Workload{unevenWorkload(t)}, *from, *seeds/4, false) {
+	for _, r := range runAll([]*Workload{wholeWorkload(t, "uneven"), wholeWorkload(t, "unevenrounds")}, *from, *seeds/4, false) {
 		if r.Failure != nil {
 			t.Errorf("seed %d: %s", r.Seed, r.Failure)
 		}

@@ -24,7 +24,7 @@ type costs struct {
 	values []uint16
 }
 
-// costMemory is the memory of worker.nextCosts.
+// costMemory is the memory of worker.nextCosts and worker.countTokens.
 type costMemory struct {
 	sample  []float32
 	indices []int
@@ -37,26 +37,40 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	if a.Alone || !t.hasCosts(a.Kind) || a.Step+1 >= t.TotalSteps() {
 		return costs{}
 	}
-	m, n, inputs := &w.costs, t.Plan.Microbatches(a.Step+1), t.Trained.InputLen()
-	if m.sample == nil {
-		m.sample, m.values = make([]float32, inputs+t.Trained.TargetLen()), make([]uint16, t.Plan.Microbatches(0))
+	n := t.Plan.Microbatches(a.Step + 1)
+	if w.costs.values == nil {
+		w.costs.values = make([]uint16, t.Plan.Microbatches(0))
 	}
-	w.loading.Store(true)
-	defer w.loading.Store(false)
-	c := costs{min(r.Lo, n), m.values[:0]}
+	c := costs{min(r.Lo, n), w.costs.values[:0]}
 	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
-		tokens := 0
-		m.indices = t.Plan.Samples(a.Step+1, unit, m.indices)
-		for _, i := range m.indices {
-			if _, err := dataset.ReadContext(w.ctx, t.Train, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
-				return c // the other costs stay unknown, and the next step reports the error
-			}
-			w.work.Add(1)
-			tokens += t.Trained.Tokens(m.sample[:inputs])
+		tokens, err := w.countTokens(a.Step+1, shard.Range{Lo: unit, Hi: unit + 1})
+		if err != nil {
+			break // the other costs stay unknown, and the next step reports the error
 		}
 		c.values = append(c.values, uint16(min(1+16*tokens/t.Plan.Micro, math.MaxUint16)))
 	}
 	return c
+}
+
+// countTokens returns the number of tokens in some microbatches of a step.
+func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error) {
+	t, m, inputs := w.task, &w.costs, w.task.Trained.InputLen()
+	if m.sample == nil {
+		m.sample = make([]float32, inputs+t.Trained.TargetLen())
+	}
+	w.loading.Store(true)
+	defer w.loading.Store(false)
+	for mb := r.Lo; mb < r.Hi; mb++ {
+		m.indices = t.Plan.Samples(step, mb, m.indices)
+		for _, i := range m.indices {
+			if _, err := dataset.ReadContext(w.ctx, t.Train, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
+				return 0, err
+			}
+			w.work.Add(1)
+			tokens += t.Trained.Tokens(m.sample[:inputs])
+		}
+	}
+	return tokens, nil
 }
 
 // costsLen returns the maximum length of encoded costs in a header.

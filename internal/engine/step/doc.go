@@ -33,7 +33,7 @@
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
 //	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large embeddings
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
-//	rounds.go, moments.go                   local steps and the outer step
+//	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
 //	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step
 //	judge.go, spotcheck.go                  the verdict on an attempt

@@ -167,6 +167,9 @@ func (j *judge) plannedSamples() (count, idSum uint64) {
 }
 
 func (j *judge) describeWrongSamples(ranges []shard.Range) string {
+	if j.attempt.Kind == Update && j.task.dealsShares() { // the judge reads no samples, so it doesn't know the deal
+		return "check that all nodes have the same data"
+	}
 	text := "each node loaded its share"
 	for rank, r := range ranges {
 		var count, sum uint64

@@ -112,14 +112,17 @@ func (r *rounds) start(t *Task, s *State) *roundStart {
 
 func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch) error {
 	t, v, start := w.task, w.virtual, w.attempt.round
+	if err := w.dealRound(); err != nil {
+		return err
+	}
 	local := v.result[:len(params)]
 	copyVectors(w.parallel, [][]float32{local, v.second}, [][]float32{params, start.second})
 	for i, rate := range start.rates {
 		step, next := w.attempt.Step+uint64(i), then
 		if i+1 < len(start.rates) {
-			next = t.firstMicrobatch(Update, step+1, unit)
+			next = firstOf(step+1, w.deal.share(t, step+1, unit))
 		}
-		share, gradient := r.share(t, step, unit), v.gradient
+		share, gradient := w.deal.share(t, step, unit), v.gradient
 		if share.Len() <= 1 {
 			gradient = w.grads
 		}

@@ -94,11 +94,17 @@ func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
 		return microbatch{k, step, unit}
 	}
 	if step < t.TotalSteps() && unit < t.scheme.units(t, step) {
-		if share := t.scheme.share(t, step, unit); share.Len() > 0 {
-			return microbatch{Update, step, share.Lo}
-		}
+		return firstOf(step, t.scheme.share(t, step, unit))
 	}
 	return microbatch{}
+}
+
+// firstOf returns the first of some microbatches of a step, or the zero value if there is none.
+func firstOf(step uint64, r shard.Range) microbatch {
+	if r.Len() == 0 {
+		return microbatch{}
+	}
+	return microbatch{Update, step, r.Lo}
 }
 
 // microbatchesOf returns the microbatches of a step that belong to the given units.

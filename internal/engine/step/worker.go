@@ -29,6 +29,7 @@ type worker struct {
 	unsummed  int             // blocks of grads below this one are not in the engine's sum yet
 	excess    int             // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	costs     costMemory
+	deal      deal // of the last round
 	hash      sampleHash
 	count     uint64                  // samples of the attempt so far
 	idSum     uint64                  // of their ids

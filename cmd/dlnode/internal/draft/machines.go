@@ -17,12 +17,12 @@ const (
 
 	// Short rounds need fewer samples, so they are as short as the exchange and the waiting allow.
 	fewestLocalSteps = 4
-	localSteps       = 25 // the most for the sake of the exchange, and the number if the costs are unknown
-	unevenLocalSteps = 50 // the most for the sake of waiting
+	localSteps       = 25 // the most, and the number if the costs are unknown
+	evenRound        = 32 // steps in which dealing the samples reduces a wait as long as a step to about 1 %
 
 	// Shares of the computing time.
 	exchangeShare = 1. / 16 // for the end of a round
-	waitingShare  = 1. / 10 // for waiting for the machine with the most tokens
+	waitingShare  = 1. / 10 // for waiting for the machine with the most tokens, in a step without sync
 	exactShare    = 1. / 8  // for both, below which a job needs no sync
 )
 
@@ -58,11 +58,9 @@ func (w Work) roundLength(workers, samples int) int {
 	if w.FLOPs == 0 {
 		return localSteps
 	}
-	steps := func(perRound float64, most int) int {
-		return int(min(math.Ceil(perRound/float64(samples)), float64(most)))
-	}
-	uneven := w.waiting(workers) / waitingShare
-	return max(fewestLocalSteps, steps(w.exchange(roundedExchange)/exchangeShare, localSteps), steps(uneven*uneven, unevenLocalSteps))
+	n := float64(samples)
+	steps := max(fewestLocalSteps, w.exchange(roundedExchange)/exchangeShare/n, w.waiting(workers)/math.Sqrt(n)*evenRound)
+	return int(math.Ceil(min(steps, localSteps)))
 }
 
 // exactIsCheap reports whether machines with some samples each lose little time in steps without sync.
@@ -94,7 +92,7 @@ func plan(j *job.Job, w Work, machines int) (batch job.Batch, workers, local int
 		epochs = min(epochs, stop.Patience+1)
 	}
 	kind, length := j.Optimizer.Kind(), w.roundLength(workers, each*micro)
-	inRounds := steps*epochs >= minStepsInRounds && 2*steps >= min(length, localSteps) && (kind == "adam" || kind == "adamw")
+	inRounds := steps*epochs >= minStepsInRounds && 2*steps >= length && (kind == "adam" || kind == "adamw")
 	// The gradient of a head or of adapters is small, and a head's time is that of loading cached features.
 	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds)
 	switch {

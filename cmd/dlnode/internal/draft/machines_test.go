@@ -59,8 +59,8 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 		work                 Work
 		global, micro, local int
 	}{
-		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6}, 16, 2, 38},
-		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2}, 16, 2, unevenLocalSteps},
+		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6}, 16, 2, 20},
+		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2}, 16, 2, localSteps},
 		"a short run balances single chats":       {lora, Work{1000, 2_400_000, 100e9, 0.6}, 16, 1, 0},
 		"even windows need only short rounds":     {lora, Work{16_000, 2_400_000, 140e9, 0}, 16, 2, fewestLocalSteps},
 		"much arithmetic for few bytes is exact":  {lora, Work{16_000, 2_400_000, 1000e9, 0}, 16, 2, 0},
