@@ -32,7 +32,7 @@ type trainCommand struct {
 // The flags that train shares with init and with run.
 var (
 	trainInitFlags = []string{"from", "target", "encoding", "machines", "output"}
-	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "bind", "grpc", "advertise", "secret-file"}
+	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file"}
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
@@ -58,6 +58,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 	output := fl.Lookup("output")
 	cmd.init.output, output.DefValue, output.Usage = "", "", "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
 	fl.Lookup("dir").Usage = "run `directory`; if it contains an earlier run, that run is resumed (default runs/NAME)"
+	fl.Lookup("expect-for").Usage = "timeout of --expect"
 	fl.Lookup("http").Usage = "`host:port` of the live page, or off (default a free port that only this machine can reach)"
 	return c
 }
