@@ -11,6 +11,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -23,14 +24,16 @@ import (
 var Command = harness.Command[Comparison]{
 	Name: "cluster", Args: "JOB", Summary: "a job on a scale model of several machines beside one machine (needs root)",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Comparison] {
-		c := &comparer{job: setFlag(flags)}
+		c := &comparer{job: setFlag(flags), oneFields: jobFile{}}
+		flags.Var(c.oneFields, "set-alone", "like -set, but `fields` of one machine only; with another batch size, its steps are converted to the same samples")
 		c.bench.flags(flags)
 		c.model.flags(flags)
 		harness.List(flags, &c.steps, "steps", "", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) {
 			return strconv.ParseUint(s, 10, 64)
 		})
 		flags.StringVar(&c.mode, "mode", "window", "window: compute the time of the run from a part of it; whole: measure the run, up to -steps;\n"+
-			"standby: let nodes go on standby, and measure the steps after that; alone: measure only one machine")
+			"standby: let nodes go on standby, and measure the steps after that; alone: measure only one machine;\n"+
+			"start: measure the time to the first step, if all machines but the first use dlnode join")
 		return c.compare
 	},
 }
@@ -39,9 +42,9 @@ var Command = harness.Command[Comparison]{
 type comparer struct {
 	bench
 	model
-	mode  string
-	job   jobFile
-	steps []uint64 // at which the time of the run is shown
+	mode           string
+	job, oneFields jobFile
+	steps          []uint64 // at which the time of the run is shown
 
 	task   *step.Task
 	one    window // of one machine without sync
@@ -49,9 +52,9 @@ type comparer struct {
 }
 
 func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison, err error) {
-	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone}
+	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone, "start": c.start}
 	if modes[c.mode] == nil || slices.Contains(c.steps, 0) {
-		return c.result, errors.New("-mode must be window, whole, standby or alone, and -steps at least 1")
+		return c.result, errors.New("-mode must be window, whole, standby, alone or start, and -steps at least 1")
 	}
 	if err := c.resolve(); err != nil {
 		return c.result, err
@@ -71,15 +74,38 @@ func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison,
 	if err := c.prepare(ctx, env); err != nil {
 		return c.result, err
 	}
-	if c.one, err = c.alone(ctx, c.model, c.job); err != nil {
-		return c.result, fmt.Errorf("one machine: %w", err)
-	}
-	c.result = Comparison{Speeds: c.speeds(), Step: Times{One: c.one.step}, Evaluation: Times{One: c.one.evaluation}}
+	c.result.Speeds = c.speeds()
 	c.note("%v.", c.model)
 	c.note("%s: global batch %d, %d steps an epoch, %s.", c.task.Job.Name, c.task.Job.Batch.Global, c.task.StepsPerEpoch(), syncText(c.task.Job))
-	c.note("One machine without sync: %s.", describe(c.one.full))
+	if c.mode != "start" {
+		if err := c.measureOne(ctx); err != nil {
+			return c.result, fmt.Errorf("one machine: %w", err)
+		}
+	}
 	err = modes[c.mode](ctx)
 	return c.result, err
+}
+
+// measureOne measures one machine. Its step stands for as many samples as a step of the cluster.
+func (c *comparer) measureOne(ctx context.Context) error {
+	j, err := c.baseline().parse()
+	if err != nil {
+		return err
+	}
+	if c.one, err = c.alone(ctx, c.model, c.baseline()); err != nil {
+		return err
+	}
+	c.one.step = c.one.step * time.Duration(c.task.Job.Batch.Global) / time.Duration(j.Batch.Global)
+	c.result.Step.One, c.result.Evaluation.One = c.one.step, c.one.evaluation
+	c.note("One machine without sync, global batch %d: %s.", j.Batch.Global, describe(c.one.full))
+	return nil
+}
+
+// baseline returns the job of one machine.
+func (c *comparer) baseline() jobFile {
+	f := c.job.without("sync")
+	maps.Copy(f, c.oneFields)
+	return f
 }
 
 func (c *comparer) note(format string, args ...any) {
@@ -141,6 +167,14 @@ func (c *comparer) whole(ctx context.Context) error {
 		c.result.Epochs = append(c.result.Epochs, Epoch{e.Step, training + evaluating, e.Values})
 	}
 	return nil
+}
+
+// start measures how long the machines take to prepare the data and the model, and to copy them.
+func (c *comparer) start(ctx context.Context) (err error) {
+	if c.result.Start.One, err = c.coldStart(ctx, c.model, 1, c.baseline()); err == nil {
+		c.result.Start.Cluster, err = c.coldStart(ctx, c.model, c.machines, c.job)
+	}
+	return err
 }
 
 // free measures a cluster that may put nodes on standby.

@@ -14,6 +14,7 @@ type Comparison struct {
 	Notes               []string // what was measured
 	Speeds              float64  // sum of the machines' speeds
 	Step, Evaluation    Times    // measured; a step of the cluster has its share of the end of a full round
+	Start               Times    // from the first command to the first step
 	LocalStep, RoundEnd time.Duration
 	Runs                []Run // one for each number of -steps
 	Whole               bool  // the cluster's times in Runs are measured, not computed
@@ -55,6 +56,7 @@ func (c Comparison) Tables() []*table.Table {
 			times.Add(name, short(t.One))
 		}
 	}
+	add("start, measured", c.Start)
 	add("step, measured", c.Step)
 	add("evaluation, measured", c.Evaluation)
 	how := "computed"

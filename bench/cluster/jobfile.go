@@ -68,6 +68,14 @@ func (f jobFile) endless(epochSteps int) jobFile {
 	return f.without("early_stopping").with("steps_per_epoch", epochSteps).with("epochs", 100_000)
 }
 
+func (f jobFile) write(path string) error {
+	text, err := yaml.Marshal(f)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, text, 0o644)
+}
+
 func (f jobFile) parse() (*job.Job, error) {
 	text, err := yaml.Marshal(f)
 	if err != nil {

@@ -20,6 +20,7 @@ type bench struct {
 
 	updates  int           // a window has at least so many updates of full length,
 	duration time.Duration // and they last so long on this computer
+	brief    bool          // one update of warm-up, and no short rounds
 	settle   int           // number of updates of full length before the window
 	patience time.Duration // of the nodes' clock, until it counts as decided that no node goes on standby
 }
@@ -27,6 +28,7 @@ type bench struct {
 func (b *bench) flags(flags *flag.FlagSet) {
 	harness.Count(flags, &b.updates, "updates", 3, "minimum `number` of steps, or of rounds of full length, in a window")
 	flags.DurationVar(&b.duration, "duration", 3*time.Second, "minimum duration of a window on this computer")
+	flags.BoolVar(&b.brief, "brief", false, "for expensive steps: warm up with one step or round, and measure no short rounds")
 	flags.IntVar(&b.settle, "settle", 0, "number of steps, or of rounds of full length, that the cluster takes before its window")
 	flags.DurationVar(&b.patience, "patience", 15*time.Second, "how long the machines may take to put a node on standby")
 }
@@ -82,6 +84,9 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	j, err := t.job.parse()
 	if err != nil {
 		return p, err
+	}
+	if b.brief {
+		warmUp, short = 1, 0
 	}
 	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil}
 	length := localSteps(j)
@@ -149,7 +154,7 @@ func allTrained(m model, spans []span) error {
 	return nil
 }
 
-// alone measures one machine of speed 1 without sync. In a scale model all machines train apart at the same time, so that they
+// alone measures one machine of speed 1. In a scale model all machines train apart at the same time, so that they
 // compete for this computer's caches and memory as they do in the cluster. Each validates only its share of the samples.
 func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	if m.latency = 0; m.slow != 1 {
@@ -158,19 +163,26 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	if !m.scaled() {
 		m.machines = 1
 	}
-	f = f.without("sync")
 	j, err := f.parse()
 	if err != nil {
 		return window{}, err
 	}
 	if j.Validation != nil {
-		if err := f.Set(fmt.Sprintf("validation: {split: %f}", j.Validation.Split/float64(m.machines))); err != nil {
+		f = f.without("validation")
+		if err := f.Set(fmt.Sprintf("validation: {split: %g}", j.Validation.Split/float64(m.machines))); err != nil {
 			return window{}, err
 		}
 	}
 	w, err := b.measure(ctx, trial{model: m, job: f, apart: true}, warmUpAlone, 0)
 	w.evaluation *= time.Duration(m.machines)
 	return w, err
+}
+
+// coldStart returns the time from the first command until the first step begins, on some machines of a model.
+func (b *bench) coldStart(ctx context.Context, m model, machines int, f jobFile) (time.Duration, error) {
+	m.machines = machines
+	timelines, err := b.train(ctx, trial{model: m, job: f, cold: true, enough: func(l *timeline) bool { return !l.started.IsZero() }})
+	return timelines[0].started.Sub(timelines[0].launched), err
 }
 
 // Choice is what a cluster did that was free to put nodes on standby.

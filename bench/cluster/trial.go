@@ -2,15 +2,13 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -20,7 +18,8 @@ import (
 type trial struct {
 	model
 	job            jobFile
-	apart          bool   // each machine trains alone
+	apart          bool   // each machine trains alone, with another seed
+	cold           bool   // only the first machine has the job and its files, and has not decoded them
 	standby        bool   // nodes may go on standby
 	fullRoundsFrom uint64 // see overlay/ramp.go.txt
 	enough         func(*timeline) bool
@@ -36,6 +35,7 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 		if err := s.limit(); err != nil {
 			return err
 		}
+		timelines[0].launched = time.Now()
 		tails, err := b.startNodes(s, t)
 		if err != nil {
 			return err
@@ -53,23 +53,30 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 
 // startNodes starts the nodes and returns their journals.
 func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err error) {
-	text, err := yaml.Marshal(t.job)
-	if err != nil {
-		return nil, err
-	}
-	file := filepath.Join(s.dir, "job.yaml")
-	if err := os.WriteFile(file, text, 0o644); err != nil {
-		return nil, err
-	}
 	env := []string{fmt.Sprint("BENCH_FULL_ROUNDS_FROM=", t.fullRoundsFrom)}
 	if t.scaled() {
 		env = append(env, fmt.Sprintf("BENCH_CLOCK_STRETCH=%.0f", 1000*t.stretch()), fmt.Sprint("BENCH_CLOCK_ORIGIN=", time.Now().UnixNano()))
 	}
+	if t.cold {
+		env = append(env, "DLNODE_DATA="+filepath.Join(s.dir, "data"), "DLNODE_SECRET="+rand.Text())
+	}
 	for i := range t.machines {
-		n := rig.Node{Name: fmt.Sprint("node-", i), Dir: s.dir, Program: string(b.program), Job: file, Through: s.inGroup(i), Standby: t.standby, Env: env}
-		if t.apart || t.machines == 1 {
+		n := rig.Node{Name: fmt.Sprint("node-", i), Dir: s.dir, Program: string(b.program), Through: s.inGroup(i), Standby: t.standby, Env: env}
+		n.Job = filepath.Join(s.dir, n.Name+".yaml")
+		if t.apart {
+			t.job = t.job.with("seed", i)
+		}
+		if err := t.job.write(n.Job); err != nil {
+			return nil, err
+		}
+		switch {
+		case t.apart || t.machines == 1:
 			n.Place.Exec = s.network.Exec(i)
-		} else {
+		case t.cold && i > 0:
+			n.Place, n.Invited = s.network.Place(i), s.network.Place(0).Server
+		case t.cold:
+			n.Place, n.Expect, n.Flags = s.network.Place(i), t.machines, []string{"--listen", "--expect-for", "1h"}
+		default:
 			n.Place, n.Expect = s.network.Place(i), t.machines
 			for other := range t.machines {
 				if other != i {

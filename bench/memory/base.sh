@@ -2,6 +2,7 @@
 # Measures what the frozen base of a LoRA run costs. It needs Linux, root and iproute2, and works in the current directory.
 #
 #   base.sh train DLNODE MODEL GB THREADS [WORDS]   memory and disk space of a run, its resumption and its uses, under a cgroup limit
+#   base.sh speed DLNODE MODEL GB THREADS [WORDS]   only the run, with three steps; the seconds of each, of which the first is a warm-up
 #   base.sh join DLNODE MODEL NODES MBIT            seconds and bytes until each of some nodes that join together has the base
 #
 # The job is that of 'dlnode init' with steps of one chat, which has WORDS tokens and a few for its template.
@@ -25,17 +26,26 @@ limited() { # LABEL ARGUMENTS...
     time -f "$1: peak %M KiB, %U s user, %S s system" sh -c '"$@" >>train.log 2>&1' sh "$dlnode" "${@:2}"
 }
 
-train() { # GB THREADS WORDS
+first_run() { # CHATS GB THREADS WORDS
   group=/sys/fs/cgroup/dlnode-base-$$ limit=memory.max
   if [ -d /sys/fs/cgroup/memory ]; then
     group=/sys/fs/cgroup/memory$(sed -n 's/.*:memory://p' /proc/self/cgroup)/dlnode-base-$$ limit=memory.limit_in_bytes
   fi
   mkdir "$group"
   trap 'rmdir "$group"' EXIT
-  echo $(($1 * 1000000000)) >"$group/$limit"
-  write_job "${3:-470}" "${CHATS:-1}"
-  limited train run --name a --dir run --threads "$2" job.yaml
+  echo $(($2 * 1000000000)) >"$group/$limit"
+  write_job "${4:-470}" "$1"
+  limited train run --name a --dir run --threads "$3" job.yaml
   echo "run directory: $(ratio "$(du -bs run | cut -f1)") times the published weights"
+}
+
+speed() { # GB THREADS WORDS
+  first_run 3 "$@"
+  sed -nE '/"kind":"update"/s/.*"ms":([0-9.]+).*/\1/p' run/journal.jsonl | awk '{ printf "step %d: %.2f s\n", NR, $1 / 1000 }'
+}
+
+train() { # GB THREADS WORDS
+  first_run 1 "$@"
   sed -i 's/^epochs:.*/epochs: 2/' job.yaml
   limited resume run --name a --dir run --threads "$2" job.yaml
   echo "after a second epoch: $(ratio "$(du -bs run | cut -f1)") times"

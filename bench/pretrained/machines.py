@@ -38,12 +38,12 @@ def lora(work: pathlib.Path, args: argparse.Namespace) -> Job:
     samples, held = 4096, 128
     solutions = [json.loads(line)["answer"] for line in args.socratic.read_text().splitlines()]
     pairs = [line.split(" ** ", 1) for solution in solutions for line in solution.splitlines() if " ** " in line]
-    (work / "chats").mkdir()
+    (work / "chats").mkdir(exist_ok=True)
     for name, part in ("train", pairs[:samples]), ("valid", pairs[-held:]):
         lines = (json.dumps({"system": "Solve.", "prompt": question, "completion": answer}) + "\n" for question, answer in part)
         (work / "chats" / f"{name}.jsonl").write_text("".join(lines))
-    eight: Fields = {"batch": {"global": 16, "microbatch": 2}, "sync": {"virtual_workers": 8, "local_steps": 12}}
-    return Job(["chats", "--from", "HuggingFaceTB/SmolLM2-135M-Instruct"], {}, samples, (4, 8, 16), eight)
+    eight: Fields = {"batch": {"global": 16, "microbatch": 2}, "sync": {"virtual_workers": 8, "local_steps": 11}}
+    return Job([str(work / "chats"), "--from", "HuggingFaceTB/SmolLM2-135M-Instruct"], {}, samples, (4, 8, 16), eight)
 
 
 def encoder(work: pathlib.Path, args: argparse.Namespace) -> Job:
@@ -53,20 +53,26 @@ def encoder(work: pathlib.Path, args: argparse.Namespace) -> Job:
     random.Random(0).shuffle(reviews)
     with open(work / "reviews.csv", "w", newline="") as out:
         csv.writer(out).writerows([("text", "label"), *((" ".join(text.split()[-20:]), label) for text, label in reviews[:samples + held])])
-    eight: Fields = {"batch": {"global": 64, "microbatch": 8}, "sync": {"virtual_workers": 8, "local_steps": 8}}
+    eight: Fields = {"batch": {"global": 64, "microbatch": 8}, "sync": {"virtual_workers": 8, "local_steps": 10}}
     fields: Fields = {"pretrained": "sentence-transformers/all-MiniLM-L6-v2", "validation": {"split": held / (samples + held)}}
-    return Job(["reviews.csv", "--from", "distilbert/distilbert-base-uncased"], fields, samples, (8, 16, 32), eight)
+    return Job([str(work / "reviews.csv"), "--from", "distilbert/distilbert-base-uncased"], fields, samples, (8, 16, 32), eight)
 
 
-def curve(dlnode: pathlib.Path, work: pathlib.Path, job: Job, fields: Fields) -> Curve:
-    """Trains on each sample once, with fields in place of those of init.yaml."""
+def write_job(dlnode: pathlib.Path, work: pathlib.Path, job: Job, fields: Fields) -> pathlib.Path:
+    """Writes a job that trains on each sample once, with fields in place of those of dlnode init."""
+    if not (work / "init.yaml").exists():
+        subprocess.run([dlnode, "init", *job.init, "-o", work / "init.yaml"], check=True, capture_output=True)
     batch = fields["batch"]
     assert isinstance(batch, dict)
     fields = job.fields | fields | {"epochs": VALIDATIONS, "steps_per_epoch": job.samples // VALIDATIONS // batch["global"], "early_stopping": None}
     kept = [line for line in (work / "init.yaml").read_text().splitlines() if line.split(":")[0] not in fields]
     (work / "job.yaml").write_text("\n".join(kept + [f"{name}: {json.dumps(value)}" for name, value in fields.items() if value]) + "\n")
+    return work / "job.yaml"
+
+
+def curve(dlnode: pathlib.Path, work: pathlib.Path, job: Job, fields: Fields) -> Curve:
     with tempfile.TemporaryDirectory(dir=work) as run:
-        done = subprocess.run([dlnode, "run", "--threads", "1", "--dir", run, "job.yaml"], cwd=work, capture_output=True, text=True)
+        done = subprocess.run([dlnode, "run", "--threads", "1", "--dir", run, write_job(dlnode, work, job, fields)], capture_output=True, text=True)
         if done.returncode:
             raise SystemExit(done.stderr)
         records = [json.loads(line) for line in (pathlib.Path(run) / "journal.jsonl").read_text().splitlines()]
@@ -95,7 +101,6 @@ def main() -> None:
         with tempfile.TemporaryDirectory() as directory:
             work = pathlib.Path(directory)
             job = jobs[name](work, args)
-            subprocess.run([args.dlnode, "init", *job.init, "-o", "init.yaml"], cwd=work, check=True, capture_output=True)
             runs: dict[str, Fields] = {"eight machines": job.eight}
             runs |= {f"one machine, batch {n}": {"batch": {"global": n, "microbatch": min(n, 8)}} for n in job.batches}
             curves = {}

@@ -14,12 +14,13 @@ import (
 // Timeout bounds a wait for something that happens soon unless the computer is overloaded.
 const Timeout = 2 * time.Minute
 
-// Node is a process of dlnode run to start.
+// Node is a process of dlnode run or dlnode join to start.
 type Node struct {
 	Name    string
 	Dir     string // of the run; the node has the directory Name and the log Name.log in it
 	Program string
 	Job     string   // the job file
+	Invited string   // instead of Job: the address for dlnode join
 	Through []string // command that starts the program, such as Cgroup.Exec or an emulator
 	Place   Place    // zero: this computer's network, with the default addresses
 	Threads int      // 0: 1
@@ -44,6 +45,9 @@ func (n Node) Start() (*Process, error) {
 	}
 	dir := filepath.Join(n.Dir, n.Name)
 	run := []string{n.Program, "run", n.Job, "--name", n.Name, "--dir", dir, "--events", "--supervised", "--threads", strconv.Itoa(max(1, n.Threads))}
+	if n.Invited != "" {
+		run[1], run[2] = "join", n.Invited
+	}
 	if n.Place.Gossip != "" {
 		run = append(run, "--bind", n.Place.Gossip, "--grpc", n.Place.Server, "--insecure")
 	}

@@ -1,0 +1,141 @@
+"""Computes how much sooner eight machines finish two hours of fine-tuning, from windows of the scale model. It needs root.
+
+    python long_runs.py DLNODE BENCH DATA GSM8K WORK [--jobs two-nodes lora encoder]
+
+BENCH is the program of this module, DATA has aclImdb_v1_labelled.tar.gz, and GSM8K is the data directory of openai/grade-school-math. Run it
+in the directory bench. WORK keeps each measurement, so the script resumes after an interruption.
+
+The jobs are those of dlnode init --machines 8. Their data are repeated until one machine needs about two hours; machines.py counts samples
+on data without repetitions. The time of a run is the sum of:
+
+    start        from the first command to the first step, with decoding and copying; unscaled, so all nodes share this computer's CPUs
+    training     the time of a step in a window, times the steps; one machine stops at the loss of eight
+    validation   the time per sample in a window, times the samples
+    checkpoints  one for each 100 steps, each as a pause as long as a real write; a cluster also spends one step on the audit
+
+two-nodes checks the method: two real nodes train the LoRA job of machines.py, first for a window and then to its end.
+"""
+import argparse
+import csv
+import json
+import math
+import pathlib
+import random
+import re
+import subprocess
+import tarfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+import machines
+from huggingface_hub import snapshot_download
+
+LINKS = "1gbit", "100mbit"
+CHECKPOINT_STEPS = 100
+WINDOW_VALIDATION = 64  # samples
+
+
+@dataclass
+class Job:
+    write: Callable[[pathlib.Path, argparse.Namespace], tuple[pathlib.Path, str, int]]  # returns the data, the model and the number of samples
+    batch: int  # the best of one machine, and
+    share: float  # the share of the samples of eight that it needs, both from machines.py
+
+
+def chats(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
+    lines = (args.gsm8k / "train.jsonl").read_text().splitlines(keepends=True) * 7
+    (work / "chats.jsonl").write_text("".join(lines))
+    return work / "chats.jsonl", "HuggingFaceTB/SmolLM2-135M-Instruct", len(lines)
+
+
+def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
+    with tarfile.open(args.data / "aclImdb_v1_labelled.tar.gz") as tar:
+        rows = [(file.read().decode(), m.name.split("/")[2]) for m in tar if re.search("/(pos|neg)/", m.name) and (file := tar.extractfile(m))] * 3
+    random.Random(0).shuffle(rows)
+    with open(work / "reviews.csv", "w", newline="") as out:
+        csv.writer(out).writerows([("text", "label"), *rows])
+    # Without its modules for sentence embeddings, MiniLM is a plain encoder, of which init trains all weights.
+    files = ["config.json", "model.safetensors", "tokenizer.json", "tokenizer_config.json"]
+    snapshot_download("sentence-transformers/all-MiniLM-L6-v2", allow_patterns=files, local_dir=work / "minilm")
+    return work / "reviews.csv", str(work / "minilm"), len(rows)
+
+
+JOBS = {"lora": Job(chats, 8, 1.0), "encoder": Job(reviews, 8, 0.95)}
+
+
+def checkpoint_seconds(dlnode: pathlib.Path, job: pathlib.Path) -> float:
+    """Returns the duration of a checkpoint after the first, on one thread."""
+    run = job.with_name("checkpoint")
+    if not run.exists():
+        short = re.sub(r"(?m)^(batch|sync|  virtual_workers|  local_steps|epochs|validation|early_stopping):.*\n", "", job.read_text())
+        run.with_suffix(".yaml").write_text(short + "batch: 1\nepochs: 1\nsteps_per_epoch: 10\n")
+        subprocess.run([dlnode, "run", "--threads", "1", "--dir", run, run.with_suffix(".yaml")], check=True, capture_output=True)
+    records = [json.loads(line) for line in (run / "journal.jsonl").read_text().splitlines()]
+    return float([r["ms"] for r in records if r.get("kind") == "checkpoint"][-1]) / 1000
+
+
+def compare(bench: pathlib.Path, job: pathlib.Path, label: str, *flags: str) -> Any:
+    """Returns the result of bench cluster."""
+    result = job.with_name(f"{label}.json")
+    if not result.exists():
+        subprocess.run([bench, "cluster", "-json", result, *flags, job], check=True)
+    return json.loads(result.read_text())
+
+
+def two_nodes(args: argparse.Namespace) -> str:
+    work = args.work / "two-nodes"
+    work.mkdir(parents=True, exist_ok=True)
+    job = machines.lora(work, argparse.Namespace(socratic=args.gsm8k / "test_socratic.jsonl"))
+    file, seconds = machines.write_job(args.dlnode, work, job, job.eight | {"seed": 1}), []
+    for mode in "window", "whole":
+        result = compare(args.bench, file, mode, "-mode", mode, "-machines", "2", "-unscaled", "-link", "100mbit", "-brief", "-updates", "2")
+        seconds.append(sum(result["Runs"][0][part]["Cluster"] for part in ("Training", "Evaluating")) / 1e9)
+    return f"Two real nodes on 100 Mbit/s: {seconds[0]:.0f} s computed from a window, {seconds[1]:.0f} s measured."
+
+
+def rows_of(name: str, args: argparse.Namespace) -> list[str]:
+    job, work = JOBS[name], args.work / name
+    work.mkdir(parents=True, exist_ok=True)
+    data, model, samples = job.write(work, args)
+    file = work / "job.yaml"
+    if not file.exists():
+        subprocess.run([args.dlnode, "init", data, "--from", model, "--machines", "8", "-o", file], check=True, capture_output=True)
+    fields = "batch: {global:", "epochs:", "validation: {split:"
+    batch, epochs, split = (float(re.findall(rf"(?m)^{field} ([0-9.]+)", file.read_text())[0]) for field in fields)
+    checkpoint, rows = checkpoint_seconds(args.dlnode, file), []
+    for link in LINKS:
+        flags = "-link", link, "-set-alone", f"batch: {{global: {job.batch}, microbatch: {job.batch}}}"
+        start = compare(args.bench, file, f"start-{link}", *flags, "-mode", "start", "-unscaled")["Start"]
+        few = f"validation: {{split: {(WINDOW_VALIDATION - 0.5) / samples}}}"  # a split is rounded up
+        window = compare(args.bench, file, f"window-{link}", *flags, "-brief", "-updates", "2", "-set", few)
+        total = {}
+        for side, share, size in ("One", job.share, job.batch), ("Cluster", 1, batch):
+            trained, step = samples * (1 - split) * epochs * share, window["Step"][side] / 1e9
+            parts = [
+                start[side] / 1e9,
+                trained / batch * step,
+                math.ceil(epochs * share) * samples * split / WINDOW_VALIDATION * window["Evaluation"][side] / 1e9,
+                math.ceil(trained / size / CHECKPOINT_STEPS) * (checkpoint + (step if side == "Cluster" else 0)),
+            ]
+            total[side] = sum(parts)
+            speedup = f"**{total['One'] / total[side]:.1f}**" if side == "Cluster" else ""
+            cells = [f"{name}, {link}", "8" if side == "Cluster" else "1", *(f"{seconds:.0f} s" for seconds in parts), f"{total[side] / 60:.1f} min", speedup]
+            rows.append(f"| {' | '.join(cells)} |")
+    return rows
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    for name in "dlnode", "bench", "data", "gsm8k", "work":
+        parser.add_argument(name, type=lambda path: pathlib.Path(path).resolve())
+    parser.add_argument("--jobs", nargs="+", choices=["two-nodes", *JOBS], default=["two-nodes", *JOBS])
+    args = parser.parse_args()
+    if "two-nodes" in args.jobs:
+        print(two_nodes(args), end="\n\n", flush=True)
+    rows = [row for name in args.jobs if name in JOBS for row in rows_of(name, args)]
+    print("| job, link | machines | start | training | validation | checkpoints | total | speedup |\n|---|--:|--:|--:|--:|--:|--:|--:|", *rows, sep="\n")
+
+
+if __name__ == "__main__":
+    main()
