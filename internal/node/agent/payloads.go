@@ -79,7 +79,7 @@ func (s *sharedData) get(ctx context.Context) (*dataset.Share, error) {
 	return s.data, nil
 }
 
-// part returns a part of a file, or the whole file if length is 0.
+// part returns a compressed part of a file, or the whole file if length is 0.
 func (s *sharedData) part(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
 	data, err := s.get(ctx)
 	if err != nil {
@@ -90,5 +90,5 @@ func (s *sharedData) part(ctx context.Context, name string, offset int64, length
 	}
 	blob := make([]byte, length)
 	n, err := data.Part(ctx, name, offset, blob, func(int) error { return nil })
-	return blob[:n], err
+	return pull.Compress(blob[:n]), err
 }

@@ -190,11 +190,13 @@ func (p *peerData) Part(ctx context.Context, name string, off int64, dst []byte,
 		return 0, fmt.Errorf("a read of %d bytes from %s exceeds the limit of %d for peer transfers", len(dst), name, rpc.MaxPart)
 	}
 	err = p.read(ctx, name, partTimeout, func(ctx context.Context, addr string) error {
-		got, err := pull.Data.Join(name).Get(ctx, p.client, addr, off, len(dst))
+		got, err := p.client.Part(ctx, addr, rpc.PartRequest{Name: name, Offset: off, Length: len(dst)}, pull.CompressedLimit(len(dst)), pull.Data.Silence)
 		if err != nil {
 			return err
 		}
-		n = copy(dst, got)
+		if n, err = pull.Decompress(dst, got); err != nil {
+			return corrupt(err)
+		}
 		return corrupt(check(n))
 	})
 	return n, err

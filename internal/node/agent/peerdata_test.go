@@ -46,7 +46,7 @@ func newTestData(t *testing.T, servers ...view.Fact) (*peerData, *testlog.Text) 
 
 // good answers with the offset as 8 bytes, as get expects.
 func good(_ context.Context, r rpc.PartRequest) ([]byte, error) {
-	return binary.LittleEndian.AppendUint64(nil, uint64(r.Offset)), nil
+	return pull.Compress(binary.LittleEndian.AppendUint64(nil, uint64(r.Offset))), nil
 }
 
 func TestReadLargerThanAnAnswerFails(t *testing.T) {

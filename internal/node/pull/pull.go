@@ -36,7 +36,7 @@ var (
 	History = Payload{"past/", 64 << 20, 30 * time.Second}
 	// Checkpoints is the checkpoint directory: see [Answer].
 	Checkpoints = Payload{"checkpoints/", 1 << 20, 10 * time.Second}
-	// Data holds the files of the dataset.
+	// Data holds the files of the dataset. Whole files are sent as they are; for parts, see [Compress].
 	Data = Payload{"", 1 << 30, 3 * time.Second}
 )
 

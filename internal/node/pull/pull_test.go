@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -107,5 +108,20 @@ func TestRequestsNameTheirPayloads(t *testing.T) {
 		if got, rest := Of(name); got != want || got.Join(rest).Name != name {
 			t.Errorf("%s is %q of %+v, want %+v", name, rest, got, want)
 		}
+	}
+}
+
+func TestPaddingIsNotSent(t *testing.T) {
+	t.Parallel()
+	part := append([]byte("a short text"), make([]byte, 64<<10)...)
+	sent, dst := Compress(part), make([]byte, len(part)+1)
+	if n, err := Decompress(dst, sent); err != nil || !bytes.Equal(dst[:n], part) || len(sent) > 100 {
+		t.Errorf("%d bytes were sent as %d and arrived as %d, error %v", len(part), len(sent), n, err)
+	}
+	if _, err := Decompress(dst[:len(part)-1], sent); err == nil {
+		t.Error("a part that is longer than requested is accepted")
+	}
+	if _, err := Decompress(dst, sent[:len(sent)-1]); err == nil {
+		t.Error("a truncated part is accepted")
 	}
 }
