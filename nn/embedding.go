@@ -239,7 +239,8 @@ func (m *Model) Paddings() (ids []int) {
 	return ids
 }
 
-// SkipsPadding reports whether the time of a sample in training depends on its number of [Model.Tokens].
+// SkipsPadding reports whether the time of a sample in training depends on its number of [Model.Tokens]. Rounds of local steps
+// assign samples by their tokens only if it does, so the answer is part of the numerics version.
 func (m *Model) SkipsPadding() bool {
 	return slices.ContainsFunc(m.masks, func(p maskPlan) bool { return p.read.len() < p.steps && (!p.returned || blockedLossOf(m) != nil) })
 }

@@ -60,11 +60,12 @@ func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error)
 	}
 	w.loading.Store(true)
 	defer w.loading.Store(false)
+	pass := dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(step)}
 	for mb := r.Lo; mb < r.Hi; mb++ {
 		m.indices = t.Plan.Samples(step, mb, m.indices)
 		for _, i := range m.indices {
-			if _, err := dataset.ReadContext(w.ctx, t.Train, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
-				return 0, err
+			if _, err := dataset.ReadIn(w.ctx, t.Train, pass, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
+				return 0, fmt.Errorf("dataset %s: sample %d: %w", t.Train.Info().Name, i, err)
 			}
 			w.work.Add(1)
 			tokens += t.Trained.Tokens(m.sample[:inputs])

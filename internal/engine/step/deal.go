@@ -3,6 +3,7 @@ package step
 import (
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -42,6 +43,10 @@ func (w *worker) dealRound() error {
 	tokens := make([][]int, UpdateSteps(t, first))
 	for i := range tokens {
 		step := first + uint64(i)
+		for mb := range t.Plan.Microbatches(step) { // remote samples arrive together
+			w.costs.indices = t.Plan.Samples(step, mb, w.costs.indices)
+			dataset.Prefetch(t.Train, w.costs.indices)
+		}
 		for unit := range UpdateUnits(t, first) {
 			n, err := w.countTokens(step, t.scheme.share(t, step, unit))
 			if err != nil {

@@ -14,7 +14,7 @@ import (
 // rounds is the scheme of jobs with several local steps. In a round, each virtual worker
 //
 //  1. copies the parameters and Adam's second moment from the state,
-//  2. takes the round's steps on its share of each batch, with the job's Adam or AdamW but without a first moment,
+//  2. takes the round's steps on its share of each batch (see deal), with the job's Adam or AdamW but without a first moment,
 //  3. contributes its change of the parameters, and its second moment as sums of rows and columns.
 //
 // The outer step applies the mean change with Nesterov momentum, as in DiLoCo (Douillard et al. 2023, arXiv 2311.08105), and rebuilds the
@@ -112,7 +112,8 @@ func (r *rounds) start(t *Task, s *State) *roundStart {
 
 func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch) error {
 	t, v, start := w.task, w.virtual, w.attempt.round
-	if err := w.dealRound(); err != nil {
+	var err error
+	if w.timed(&w.loadTime, func() { err = w.dealRound() }); err != nil {
 		return err
 	}
 	local := v.result[:len(params)]

@@ -22,7 +22,7 @@ type scheme interface {
 	steps(t *Task, first uint64) int
 	// units returns the number of units of that update. No update has more than the first of the run.
 	units(t *Task, first uint64) int
-	// share returns the microbatches of a step that belong to a unit.
+	// share returns the microbatches of a step that belong to a unit. After the first step of a round, a deal may exchange them.
 	share(t *Task, step uint64, unit int) shard.Range
 	// compute computes a unit and adds it to the sums of the worker's engine. then is the microbatch that the worker will
 	// probably need afterwards.
