@@ -33,7 +33,7 @@ var Command = harness.Command[Comparison]{
 		})
 		flags.StringVar(&c.mode, "mode", "window", "window: compute the time of the run from a part of it; whole: measure the run, up to -steps;\n"+
 			"standby: let nodes go on standby, and measure the steps after that; alone: measure only one machine;\n"+
-			"start: measure the time to the first step, if all machines but the first use dlnode join")
+			"start: measure the time until all machines have the model and the data, which all but the first copy with dlnode join")
 		return c.compare
 	},
 }

@@ -14,7 +14,7 @@ type Comparison struct {
 	Notes               []string // what was measured
 	Speeds              float64  // sum of the machines' speeds
 	Step, Evaluation    Times    // measured; a step of the cluster has its share of the end of a full round
-	Start               Times    // from the first command to the first step
+	Start               Times    // from the first command until all machines have the model and the data
 	LocalStep, RoundEnd time.Duration
 	Runs                []Run // one for each number of -steps
 	Whole               bool  // the cluster's times in Runs are measured, not computed

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // bench holds what all measurements share.
@@ -178,11 +181,28 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	return w, err
 }
 
-// coldStart returns the time from the first command until the first step begins, on some machines of a model.
-func (b *bench) coldStart(ctx context.Context, m model, machines int, f jobFile) (time.Duration, error) {
-	m.machines = machines
-	timelines, err := b.train(ctx, trial{model: m, job: f, cold: true, enough: func(l *timeline) bool { return !l.started.IsZero() }})
-	return timelines[0].started.Sub(timelines[0].launched), err
+// coldStart returns the time from the first command until some machines of a model are ready to train: the first has prepared the data and
+// the model, and the others have copied both. They wait for one more machine, so that training does not compete for this computer's CPUs.
+func (b *bench) coldStart(ctx context.Context, m model, count int, f jobFile) (took time.Duration, err error) {
+	m.machines = count
+	err = withMachines(m, b.dir, func(s *machines) error {
+		began := time.Now()
+		if err := s.limit(); err != nil {
+			return err
+		}
+		if _, err := b.startNodes(s, trial{model: m, job: f, cold: true}); err != nil {
+			return err
+		}
+		err := s.await(ctx, func() (bool, error) {
+			copied := func(p *rig.Process) bool {
+				return slices.ContainsFunc(p.Output().Events, func(e report.Event) bool { return strings.HasPrefix(e.Text, "this node has a copy") })
+			}
+			return s.processes[0].Output().Ready != nil && !slices.ContainsFunc(s.processes[1:], func(p *rig.Process) bool { return !copied(p) }), nil
+		})
+		took = time.Duration(float64(time.Since(began)) / m.stretch())
+		return err
+	})
+	return took, err
 }
 
 // Choice is what a cluster did that was free to put nodes on standby.

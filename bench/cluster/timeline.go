@@ -22,7 +22,6 @@ type change struct {
 
 // timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
 type timeline struct {
-	launched time.Time // when the first command was given
 	started  time.Time // when the first group of nodes started
 	changes  []change  // by state version
 	epochs   []journal.Record

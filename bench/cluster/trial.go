@@ -35,7 +35,6 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 		if err := s.limit(); err != nil {
 			return err
 		}
-		timelines[0].launched = time.Now()
 		tails, err := b.startNodes(s, t)
 		if err != nil {
 			return err
@@ -70,12 +69,12 @@ func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err err
 			return nil, err
 		}
 		switch {
-		case t.apart || t.machines == 1:
-			n.Place.Exec = s.network.Exec(i)
 		case t.cold && i > 0:
 			n.Place, n.Invited = s.network.Place(i), s.network.Place(0).Server
 		case t.cold:
-			n.Place, n.Expect, n.Flags = s.network.Place(i), t.machines, []string{"--listen", "--expect-for", "1h"}
+			n.Place, n.Expect, n.Flags = s.network.Place(i), t.machines+1, []string{"--listen", "--expect-for", "1h"}
+		case t.apart || t.machines == 1:
+			n.Place.Exec = s.network.Exec(i)
 		default:
 			n.Place, n.Expect = s.network.Place(i), t.machines
 			for other := range t.machines {

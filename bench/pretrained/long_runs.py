@@ -3,13 +3,13 @@
     python long_runs.py DLNODE BENCH DATA GSM8K WORK [--jobs two-nodes lora encoder]
 
 BENCH is the program of this module, DATA has aclImdb_v1_labelled.tar.gz, and GSM8K is the data directory of openai/grade-school-math. Run it
-in the directory bench. WORK keeps each measurement, so the script resumes after an interruption.
+in the directory bench. WORK keeps each measurement, so the script resumes after an interruption; use a new one for another build.
 
 The jobs are those of dlnode init --machines 8. Their data are repeated until one machine needs about two hours; machines.py counts samples
 on data without repetitions. The time of a run is the sum of:
 
-    start        from the first command to the first step, with decoding and copying; unscaled, so all nodes share this computer's CPUs
-    training     the time of a step in a window, times the steps; one machine stops at the loss of eight
+    start        decoding the data, loading the model and copying both; unscaled, so all nodes share this computer's CPUs
+    training     extrapolated from a warm-up and two full rounds or steps; one machine stops at the loss of eight
     validation   the time per sample in a window, times the samples
     checkpoints  one for each 100 steps, each as a pause as long as a real write; a cluster also spends one step on the audit
 
@@ -33,12 +33,12 @@ from huggingface_hub import snapshot_download
 
 LINKS = "1gbit", "100mbit"
 CHECKPOINT_STEPS = 100
-WINDOW_VALIDATION = 64  # samples
 
 
 @dataclass
 class Job:
     write: Callable[[pathlib.Path, argparse.Namespace], tuple[pathlib.Path, str, int]]  # returns the data, the model and the number of samples
+    validation: int  # samples in a window
     batch: int  # the best of one machine, and
     share: float  # the share of the samples of eight that it needs, both from machines.py
 
@@ -61,7 +61,7 @@ def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path,
     return work / "reviews.csv", str(work / "minilm"), len(rows)
 
 
-JOBS = {"lora": Job(chats, 8, 1.0), "encoder": Job(reviews, 8, 0.95)}
+JOBS = {"lora": Job(chats, 48, 4, 0.87), "encoder": Job(reviews, 192, 8, 0.95)}
 
 
 def checkpoint_seconds(dlnode: pathlib.Path, job: pathlib.Path) -> float:
@@ -89,7 +89,8 @@ def two_nodes(args: argparse.Namespace) -> str:
     job = machines.lora(work, argparse.Namespace(socratic=args.gsm8k / "test_socratic.jsonl"))
     file, seconds = machines.write_job(args.dlnode, work, job, job.eight | {"seed": 1}), []
     for mode in "window", "whole":
-        result = compare(args.bench, file, mode, "-mode", mode, "-machines", "2", "-unscaled", "-link", "100mbit", "-brief", "-updates", "2")
+        flags = "-machines", "2", "-unscaled", "-link", "100mbit", "-brief", "-updates", "2", "-set-alone", "{batch: 2, validation: {split: 0.001}}"
+        result = compare(args.bench, file, mode, "-mode", mode, *flags)
         seconds.append(sum(result["Runs"][0][part]["Cluster"] for part in ("Training", "Evaluating")) / 1e9)
     return f"Two real nodes on 100 Mbit/s: {seconds[0]:.0f} s computed from a window, {seconds[1]:.0f} s measured."
 
@@ -107,15 +108,15 @@ def rows_of(name: str, args: argparse.Namespace) -> list[str]:
     for link in LINKS:
         flags = "-link", link, "-set-alone", f"batch: {{global: {job.batch}, microbatch: {job.batch}}}"
         start = compare(args.bench, file, f"start-{link}", *flags, "-mode", "start", "-unscaled")["Start"]
-        few = f"validation: {{split: {(WINDOW_VALIDATION - 0.5) / samples}}}"  # a split is rounded up
+        few = f"validation: {{split: {(job.validation - 0.5) / samples}}}"  # a split is rounded up
         window = compare(args.bench, file, f"window-{link}", *flags, "-brief", "-updates", "2", "-set", few)
-        total = {}
+        run, total = window["Runs"][0], {}
         for side, share, size in ("One", job.share, job.batch), ("Cluster", 1, batch):
             trained, step = samples * (1 - split) * epochs * share, window["Step"][side] / 1e9
             parts = [
                 start[side] / 1e9,
-                trained / batch * step,
-                math.ceil(epochs * share) * samples * split / WINDOW_VALIDATION * window["Evaluation"][side] / 1e9,
+                trained / batch / run["Steps"] * run["Training"][side] / 1e9,
+                math.ceil(epochs * share) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
                 math.ceil(trained / size / CHECKPOINT_STEPS) * (checkpoint + (step if side == "Cluster" else 0)),
             ]
             total[side] = sum(parts)

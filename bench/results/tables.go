@@ -29,7 +29,7 @@ func (r *runner) tables() []pageTable {
 		{"two-nodes", r.twoNodes},
 		firstTable(r, "many-nodes", nodes.Command),
 		firstTable(r, "one-process", training.Command, "-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3"),
-		firstTable(r, "lora", lora.Command, "-python", r.python),
+		firstTable(r, "lora", lora.Command, "-python", r.python, "-steps", "10", "-rounds", "3"),
 		firstTable(r, "memory", memory.Command),
 		firstTable(r, "recovery", nodes.Recovery),
 	}
