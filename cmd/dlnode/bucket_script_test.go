@@ -52,7 +52,10 @@ func rejectUploads(ts *testscript.TestScript, service *fakes3.Server) {
 	}
 }
 
-// await FILE waits until a file exists. Its name may be a pattern.
+// await FILE [TEXT] waits until a file exists, and contains a text. Its name may be a pattern.
 func await(ts *testscript.TestScript, args []string) {
-	poll(ts, args[0], func() bool { found, _ := filepath.Glob(ts.MkAbs(args[0])); return len(found) > 0 })
+	poll(ts, strings.Join(args, ": "), func() bool {
+		found, _ := filepath.Glob(ts.MkAbs(args[0]))
+		return len(found) > 0 && (len(args) == 1 || strings.Contains(ts.ReadFile(found[0]), args[1]))
+	})
 }

@@ -28,6 +28,10 @@ type Invitation struct {
 	Label  string // of the cluster
 	Nodes  int    // as in cluster.Config
 
+	// Any node may coordinate the first view, so all must know for how many nodes that waits, and for how much longer.
+	Expect    int
+	ExpectFor time.Duration
+
 	EverySteps, EveryMinutes, Keep, Replicas, MinNodes int  // as in job.Running
 	SharedBase                                         bool // likewise
 }
@@ -56,6 +60,10 @@ func (s *server) encodedInvitation() ([]byte, error) {
 	}
 	inv := s.invitation()
 	inv.Finished, inv.Gossip = status.State == "finished", status.Gossip
+	nodes, limit := s.agent.expectation()
+	if left := limit - time.Since(s.agent.started); left > 0 {
+		inv.Expect, inv.ExpectFor = nodes, left
+	}
 	return json.Marshal(inv)
 }
 
@@ -86,6 +94,14 @@ func (a *agent) joined() *Joined {
 		return nil
 	}
 	return a.cfg.FromPeers.Joined
+}
+
+// expectation returns Expect and ExpectFor, which a joined node takes from its invitation.
+func (a *agent) expectation() (nodes int, limit time.Duration) {
+	if j := a.joined(); j != nil {
+		return j.Expect, cmp.Or(a.cfg.ExpectFor, j.ExpectFor)
+	}
+	return a.cfg.Expect, a.cfg.ExpectFor
 }
 
 // expectedNodes returns cluster.Config.Nodes. A joined node has no --expect, and takes the number from its invitation.

@@ -109,8 +109,9 @@ func (a *agent) start(s *step.State) error {
 	a.saver.start(a.task.Job.Checkpoint.Keep)
 	a.self = a.newFact()
 	a.self.Trajectory, a.self.Transition = a.task.Trajectory, s.Transition
+	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
-		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: a.cfg.Expect, ExpectFor: a.cfg.ExpectFor,
+		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 	}, s, a)
