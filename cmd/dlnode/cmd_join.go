@@ -50,7 +50,7 @@ func newJoinCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join ADDRESS",
 		Short: "Add this machine to the run on another machine",
-		Long: "Add this machine to a run that was started with 'dlnode run --listen'. ADDRESS is the host, or the\n" +
+		Long: "Add this machine to a run that was started with --listen. ADDRESS is the host, or the\n" +
 			"host:port of --grpc, of any node of that run. The job, the data and the weights are copied from the\n" +
 			"cluster; this node opens no file or URL that the job names.\n\n" +
 			"The cluster secret is read from --secret-file, from DLNODE_SECRET, or from the file dlnode/secret in\n" +

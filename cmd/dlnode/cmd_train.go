@@ -72,6 +72,9 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	if err := n.check(); err != nil {
 		return err
 	}
+	if n.expect > 1 && !n.listen && n.bind == "" {
+		return usage("--expect needs --listen, so that the other machines can join")
+	}
 	if n.jobFile = arg; !isJobFile(arg) {
 		if err := cmd.writeJob(c.Context(), arg); err != nil {
 			return cmd.unlessInterrupted(err)
