@@ -32,7 +32,7 @@ var Command = harness.Command[Comparison]{
 			return strconv.ParseUint(s, 10, 64)
 		})
 		flags.StringVar(&c.mode, "mode", "window", "window: compute the time of the run from a part of it; whole: measure the run, up to -steps;\n"+
-			"standby: let nodes go on standby, and measure the steps after that; alone: measure only one machine;\n"+
+			"standby: let nodes go on standby, and measure the steps after that; alone, together: a window of only one machine, or only the cluster;\n"+
 			"start: measure the time until all machines have the model and the data, which all but the first copy with dlnode join")
 		return c.compare
 	},
@@ -52,9 +52,9 @@ type comparer struct {
 }
 
 func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison, err error) {
-	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone, "start": c.start}
+	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone, "together": c.window, "start": c.start}
 	if modes[c.mode] == nil || slices.Contains(c.steps, 0) {
-		return c.result, errors.New("-mode must be window, whole, standby, alone or start, and -steps at least 1")
+		return c.result, errors.New("-mode must be window, whole, standby, alone, together or start, and -steps at least 1")
 	}
 	if err := c.resolve(); err != nil {
 		return c.result, err
@@ -77,7 +77,7 @@ func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison,
 	c.result.Speeds = c.speeds()
 	c.note("%v.", c.model)
 	c.note("%s: global batch %d, %d steps an epoch, %s.", c.task.Job.Name, c.task.Job.Batch.Global, c.task.StepsPerEpoch(), syncText(c.task.Job))
-	if c.mode != "start" {
+	if c.mode != "start" && c.mode != "together" {
 		if err := c.measureOne(ctx); err != nil {
 			return c.result, fmt.Errorf("one machine: %w", err)
 		}
@@ -171,9 +171,7 @@ func (c *comparer) whole(ctx context.Context) error {
 
 // start measures how long the machines take to prepare the data and the model, and to copy them.
 func (c *comparer) start(ctx context.Context) (err error) {
-	if c.result.Start.One, err = c.coldStart(ctx, c.model, 1, c.baseline()); err == nil {
-		c.result.Start.Cluster, err = c.coldStart(ctx, c.model, c.machines, c.job)
-	}
+	c.result.Start, err = c.coldStart(ctx, c.model, c.job)
 	return err
 }
 

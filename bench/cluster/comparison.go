@@ -54,6 +54,8 @@ func (c Comparison) Tables() []*table.Table {
 			times.Add(name, short(t.One), short(t.Cluster), table.Fixed(t.Speedup(), 2), table.Percent(c.Efficiency(t)))
 		case t.One > 0:
 			times.Add(name, short(t.One))
+		case t.Cluster > 0:
+			times.Add(name, "", short(t.Cluster))
 		}
 	}
 	add("start, measured", c.Start)

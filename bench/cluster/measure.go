@@ -31,7 +31,7 @@ type bench struct {
 func (b *bench) flags(flags *flag.FlagSet) {
 	harness.Count(flags, &b.updates, "updates", 3, "minimum `number` of steps, or of rounds of full length, in a window")
 	flags.DurationVar(&b.duration, "duration", 3*time.Second, "minimum duration of a window on this computer")
-	flags.BoolVar(&b.brief, "brief", false, "for expensive steps: warm up with one step or round, and measure no short rounds")
+	flags.BoolVar(&b.brief, "brief", false, "for expensive steps: warm up only until a step or round is not repeated, and measure no short rounds")
 	flags.IntVar(&b.settle, "settle", 0, "number of steps, or of rounds of full length, that the cluster takes before its window")
 	flags.DurationVar(&b.patience, "patience", 15*time.Second, "how long the machines may take to put a node on standby")
 }
@@ -71,7 +71,7 @@ type window struct {
 // windowPlan says which steps of a run are measured.
 type windowPlan struct {
 	shortFrom, shortTo, fullFrom uint64
-	evaluates                    bool
+	evaluates, brief             bool
 }
 
 func (p windowPlan) cut(t *timeline) (w window) {
@@ -79,6 +79,9 @@ func (p windowPlan) cut(t *timeline) (w window) {
 	w.warmUp = slices.DeleteFunc(spansOf(all, step.Update, 0), func(s span) bool { return s.step > p.shortFrom })
 	w.short = slices.DeleteFunc(spansOf(all, step.Update, p.shortFrom), func(s span) bool { return s.step > p.shortTo })
 	w.full, w.evaluations = spansOf(all, step.Update, p.fullFrom), spansOf(all, step.Evaluate, 0)
+	for p.brief && len(w.full) > 0 && w.full[0].again { // the sums have not found their grids yet
+		w.warmUp, w.full = append(w.warmUp, w.full[0]), w.full[1:]
+	}
 	return w
 }
 
@@ -91,7 +94,7 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	if b.brief {
 		warmUp, short = 1, 0
 	}
-	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil}
+	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil, brief: b.brief}
 	length := localSteps(j)
 	if length > 1 {
 		first := min(length, shortRound)
@@ -144,6 +147,9 @@ func (b *bench) measure(ctx context.Context, t trial, warmUp, short int) (all wi
 		}
 	}
 	all.cost = fit(updates, all.evaluations)
+	if b.brief { // a few rounds of nearly equal length can't tell a round's overhead from its steps
+		all.step, all.overhead = perStep(updates), 0
+	}
 	all.start = all.excess(all.warmUp) / time.Duration(len(timelines))
 	return all, nil
 }
@@ -181,25 +187,26 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	return w, err
 }
 
-// coldStart returns the time from the first command until some machines of a model are ready to train: the first has prepared the data and
-// the model, and the others have copied both. They wait for one more machine, so that training does not compete for this computer's CPUs.
-func (b *bench) coldStart(ctx context.Context, m model, count int, f jobFile) (took time.Duration, err error) {
-	m.machines = count
+// coldStart returns the time until the first machine has prepared the data and the model, which it does with one whole CPU, and the time
+// until the others have also copied both. They wait for one more machine, so that they don't train meanwhile.
+func (b *bench) coldStart(ctx context.Context, m model, f jobFile) (took Times, err error) {
+	lacksData := func(p *rig.Process) bool {
+		return !slices.ContainsFunc(p.Output().Events, func(e report.Event) bool { return strings.HasPrefix(e.Text, "this node has a copy") })
+	}
 	err = withMachines(m, b.dir, func(s *machines) error {
 		began := time.Now()
-		if err := s.limit(); err != nil {
-			return err
-		}
 		if _, err := b.startNodes(s, trial{model: m, job: f, cold: true}); err != nil {
 			return err
 		}
-		err := s.await(ctx, func() (bool, error) {
-			copied := func(p *rig.Process) bool {
-				return slices.ContainsFunc(p.Output().Events, func(e report.Event) bool { return strings.HasPrefix(e.Text, "this node has a copy") })
-			}
-			return s.processes[0].Output().Ready != nil && !slices.ContainsFunc(s.processes[1:], func(p *rig.Process) bool { return !copied(p) }), nil
-		})
-		took = time.Duration(float64(time.Since(began)) / m.stretch())
+		if err := s.processes[0].Await(ctx, func(o rig.Output) bool { return o.Ready != nil }); err != nil {
+			return err
+		}
+		took.One, began = time.Since(began), time.Now()
+		if err := s.limit(); err != nil {
+			return err
+		}
+		err := s.await(ctx, func() (bool, error) { return !slices.ContainsFunc(s.processes[1:], lacksData), nil })
+		took.Cluster = took.One + time.Duration(float64(time.Since(began))/m.stretch())
 		return err
 	})
 	return took, err

@@ -8,8 +8,9 @@ in the directory bench. WORK keeps each measurement, so the script resumes after
 The jobs are those of dlnode init --machines 8. Their data are repeated until one machine needs about two hours; machines.py counts samples
 on data without repetitions. The time of a run is the sum of:
 
-    start        decoding the data, loading the model and copying both; unscaled, so all nodes share this computer's CPUs
-    training     extrapolated from a warm-up and two full rounds or steps; one machine stops at the loss of eight
+    start        decoding the data, loading the model and copying both; on machines of one core, since this is partly serial
+    training     extrapolated from a warm-up and a full round or step; one machine stops at the loss of eight. The slower
+                 link adds to each round what it adds to a round on tiny samples
     validation   the time per sample in a window, times the samples
     checkpoints  one for each 100 steps, each as a pause as long as a real write; a cluster also spends one step on the audit
 
@@ -31,20 +32,22 @@ from typing import Any
 import machines
 from huggingface_hub import snapshot_download
 
-LINKS = "1gbit", "100mbit"
+FAST, SLOW = "1gbit", "100mbit"
 CHECKPOINT_STEPS = 100
+EXTRA_ROUNDS = 20  # because the first rounds of a run are short or repeated
 
 
 @dataclass
 class Job:
     write: Callable[[pathlib.Path, argparse.Namespace], tuple[pathlib.Path, str, int]]  # returns the data, the model and the number of samples
+    tiny: tuple[str, str, str]  # the extension, header and repeated lines of a file with tiny samples
     validation: int  # samples in a window
     batch: int  # the best of one machine, and
     share: float  # the share of the samples of eight that it needs, both from machines.py
 
 
 def chats(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
-    lines = (args.gsm8k / "train.jsonl").read_text().splitlines(keepends=True) * 7
+    lines = (args.gsm8k / "train.jsonl").read_text().splitlines(keepends=True) * 4
     (work / "chats.jsonl").write_text("".join(lines))
     return work / "chats.jsonl", "HuggingFaceTB/SmolLM2-135M-Instruct", len(lines)
 
@@ -61,7 +64,10 @@ def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path,
     return work / "reviews.csv", str(work / "minilm"), len(rows)
 
 
-JOBS = {"lora": Job(chats, 48, 4, 0.87), "encoder": Job(reviews, 192, 8, 0.95)}
+JOBS = {
+    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, 0.71),
+    "encoder": Job(reviews, (".csv", "text,label\n", "a good film,pos\na bad film,neg\n"), 128, 8, 1.0),
+}
 
 
 def checkpoint_seconds(dlnode: pathlib.Path, job: pathlib.Path) -> float:
@@ -83,6 +89,17 @@ def compare(bench: pathlib.Path, job: pathlib.Path, label: str, *flags: str) -> 
     return json.loads(result.read_text())
 
 
+def round_seconds(bench: pathlib.Path, file: pathlib.Path, job: Job, link: str) -> float:
+    """Returns the time of a round of two steps on tiny samples, which is mostly its exchange."""
+    data = file.with_name("tiny" + job.tiny[0])
+    data.write_text(job.tiny[1] + job.tiny[2] * 400)
+    fields = "batch: {global: 8, microbatch: 1}, sync: {virtual_workers: 8, local_steps: 2}, validation: null, early_stopping: null"
+    tiny = file.with_name("tiny.yaml")
+    tiny.write_text(re.sub(r"(?m)^(    path:).*", rf"\1 {data}", file.read_text()))
+    flags = "-link", link, "-mode", "together", "-cores", "2", "-brief", "-updates", "2", "-set", f"{{{fields}, optimizer: {{adamw: 0.00005}}}}"
+    return 2 * float(compare(bench, tiny, f"round-{link}", *flags)["Step"]["Cluster"]) / 1e9
+
+
 def two_nodes(args: argparse.Namespace) -> str:
     work = args.work / "two-nodes"
     work.mkdir(parents=True, exist_ok=True)
@@ -91,7 +108,9 @@ def two_nodes(args: argparse.Namespace) -> str:
     for mode in "window", "whole":
         flags = "-machines", "2", "-unscaled", "-link", "100mbit", "-brief", "-updates", "2", "-set-alone", "{batch: 2, validation: {split: 0.001}}"
         result = compare(args.bench, file, mode, "-mode", mode, *flags)
-        seconds.append(sum(result["Runs"][0][part]["Cluster"] for part in ("Training", "Evaluating")) / 1e9)
+        run = result["Runs"][0]
+        training = run["Training"]["Cluster"] if mode == "whole" else result["Step"]["Cluster"] * run["Steps"]
+        seconds.append((training + run["Evaluating"]["Cluster"]) / 1e9)
     return f"Two real nodes on 100 Mbit/s: {seconds[0]:.0f} s computed from a window, {seconds[1]:.0f} s measured."
 
 
@@ -102,27 +121,28 @@ def rows_of(name: str, args: argparse.Namespace) -> list[str]:
     file = work / "job.yaml"
     if not file.exists():
         subprocess.run([args.dlnode, "init", data, "--from", model, "--machines", "8", "-o", file], check=True, capture_output=True)
-    fields = "batch: {global:", "epochs:", "validation: {split:"
-    batch, epochs, split = (float(re.findall(rf"(?m)^{field} ([0-9.]+)", file.read_text())[0]) for field in fields)
-    checkpoint, rows = checkpoint_seconds(args.dlnode, file), []
-    for link in LINKS:
-        flags = "-link", link, "-set-alone", f"batch: {{global: {job.batch}, microbatch: {job.batch}}}"
-        start = compare(args.bench, file, f"start-{link}", *flags, "-mode", "start", "-unscaled")["Start"]
-        few = f"validation: {{split: {(job.validation - 0.5) / samples}}}"  # a split is rounded up
-        window = compare(args.bench, file, f"window-{link}", *flags, "-brief", "-updates", "2", "-set", few)
-        run, total = window["Runs"][0], {}
-        for side, share, size in ("One", job.share, job.batch), ("Cluster", 1, batch):
-            trained, step = samples * (1 - split) * epochs * share, window["Step"][side] / 1e9
-            parts = [
-                start[side] / 1e9,
-                trained / batch / run["Steps"] * run["Training"][side] / 1e9,
-                math.ceil(epochs * share) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
-                math.ceil(trained / size / CHECKPOINT_STEPS) * (checkpoint + (step if side == "Cluster" else 0)),
-            ]
-            total[side] = sum(parts)
-            speedup = f"**{total['One'] / total[side]:.1f}**" if side == "Cluster" else ""
-            cells = [f"{name}, {link}", "8" if side == "Cluster" else "1", *(f"{seconds:.0f} s" for seconds in parts), f"{total[side] / 60:.1f} min", speedup]
-            rows.append(f"| {' | '.join(cells)} |")
+    fields = "batch: {global:", "epochs:", "validation: {split:", "  local_steps:"
+    batch, epochs, split, local_steps = (float(re.findall(rf"(?m)^{field} ([0-9.]+)", file.read_text())[0]) for field in fields)
+    checkpoint = checkpoint_seconds(args.dlnode, file)
+    few = f"validation: {{split: {(job.validation - 0.5) / samples}}}"  # a split is rounded up
+    alone = f"batch: {{global: {job.batch}, microbatch: {job.batch}}}"
+    window = compare(args.bench, file, f"window-{FAST}", "-link", FAST, "-brief", "-updates", "1", "-set", few, "-set-alone", alone)
+    run, rows, totals = window["Runs"][0], [], []
+    excess = max(0, window["Step"]["One"] - 8 * window["Step"]["Cluster"])  # noise: one machine could compute the microbatches of eight
+    run["Training"]["One"] -= excess * run["Steps"]
+    for label, side, link in ("one", "One", FAST), (f"eight, {FAST}", "Cluster", FAST), (f"eight, {SLOW}", "Cluster", SLOW):
+        share, size, audit = (job.share, job.batch, 0) if side == "One" else (1, batch, window["Step"][side] / 1e9)
+        trained = samples * (1 - split) * epochs * share
+        delay = round_seconds(args.bench, file, job, SLOW) - round_seconds(args.bench, file, job, FAST) if link == SLOW else 0
+        parts = [
+            compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"][side] / 1e9,
+            trained / batch * (run["Training"][side] / 1e9 / run["Steps"] + delay / local_steps) + EXTRA_ROUNDS * delay,
+            math.ceil(epochs * share) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
+            math.ceil(trained / size / CHECKPOINT_STEPS) * (checkpoint + audit),
+        ]
+        totals.append(sum(parts))
+        cells = [name, label, *(f"{seconds:.0f} s" for seconds in parts), f"{totals[-1] / 60:.1f} min", f"{totals[0] / totals[-1]:.1f}"]
+        rows.append(f"| {' | '.join(cells)} |")
     return rows
 
 
@@ -135,7 +155,7 @@ def main() -> None:
     if "two-nodes" in args.jobs:
         print(two_nodes(args), end="\n\n", flush=True)
     rows = [row for name in args.jobs if name in JOBS for row in rows_of(name, args)]
-    print("| job, link | machines | start | training | validation | checkpoints | total | speedup |\n|---|--:|--:|--:|--:|--:|--:|--:|", *rows, sep="\n")
+    print("| job | machines | start | training | validation | checkpoints | total | speedup |\n|---|---|--:|--:|--:|--:|--:|--:|", *rows, sep="\n")
 
 
 if __name__ == "__main__":
