@@ -96,10 +96,10 @@ func (a *agent) joined() *Joined {
 	return a.cfg.FromPeers.Joined
 }
 
-// expectation returns Expect and ExpectFor, which a joined node takes from its invitation.
+// expectation returns Expect and ExpectFor, which a joined node takes from its invitation unless it has its own limit, as after a restart.
 func (a *agent) expectation() (nodes int, limit time.Duration) {
-	if j := a.joined(); j != nil {
-		return j.Expect, cmp.Or(a.cfg.ExpectFor, j.ExpectFor)
+	if j := a.joined(); j != nil && a.cfg.ExpectFor == 0 {
+		return j.Expect, j.ExpectFor
 	}
 	return a.cfg.Expect, a.cfg.ExpectFor
 }
