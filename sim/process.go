@@ -498,7 +498,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		p.readIDs = p.readIDs[:0]
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
 		if !p.rehearsing {
-			p.c.checks.computed(p, a, p.readIDs[:min(int(c.Count), len(p.readIDs))]) // spot checks come after these
+			p.c.checks.computed(p, a, p.trainedIDs(a, c))
 		}
 		done(c, err)
 	}

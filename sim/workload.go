@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // Workload is a small training job that runs in milliseconds. It is immutable, so schedules can share it.
@@ -207,6 +208,23 @@ func (r *recordingDataset) Read(i int, x, y []float32) (uint64, error) {
 	}
 	r.p.readIDs = append(r.p.readIDs, id)
 	return id, err
+}
+
+// trainedIDs returns the samples of a contribution among those that its computation has read. Spot checks come after them. Before them, a
+// round on texts may have read all of its samples to count their tokens.
+func (p *process) trainedIDs(a *step.Attempt, c step.Contribution) []uint64 {
+	t, n, counted := p.c.workload.Task, int(c.Count), 0
+	first, sum := p.readIDs[:min(n, len(p.readIDs))], uint64(0)
+	for _, id := range first {
+		sum += shard.Mix(id)
+	}
+	if sum == c.IDSum || a.Kind != step.Update || t.Job.Sync == nil {
+		return first
+	}
+	for i := range step.UpdateSteps(t, a.Step) {
+		counted += t.Plan.Count(a.Step + i)
+	}
+	return p.readIDs[min(counted, len(p.readIDs)):min(counted+n, len(p.readIDs))]
 }
 
 // hashVectors returns a hash that differs whenever a single element differs.
