@@ -35,7 +35,6 @@ var avx512Functions = map[string]any{
 	"exp":                expAVX512,
 	"tanh":               tanhAVX512,
 	"sigmoid":            sigmoidAVX512,
-	"log":                logAVX512,
 	"elu":                eluAVX512,
 	"gelu":               geluAVX512,
 	"geluGrad":           geluGradAVX512,
@@ -137,7 +136,6 @@ func reluGradAVX512(dx, dy, y []float32)
 func expAVX512(dst, x []float32)
 func tanhAVX512(dst, x []float32)
 func sigmoidAVX512(dst, x []float32)
-func logAVX512(dst, x []float32)
 func eluAVX512(dst, x []float32)
 func geluAVX512(dst, x []float32)
 func geluGradAVX512(dx, dy, x []float32)

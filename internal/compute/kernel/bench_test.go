@@ -66,7 +66,6 @@ func BenchmarkVector(b *testing.B) {
 	measure(b, "Exp", n, func() { Exp(v, x) })
 	measure(b, "Tanh", n, func() { Tanh(v, x) })
 	measure(b, "Sigmoid", n, func() { Sigmoid(v, x) })
-	measure(b, "Log", n, func() { Log(v, x) })
 	measure(b, "ReLU", n, func() { ReLU(v, x) })
 	measure(b, "AddBias", n, func() { AddBias(v, x) })
 	measure(b, "Sum", n, func() { Sum(x) })

@@ -6,22 +6,16 @@ var (
 	expKernel     = define("exp", expGeneric)
 	tanhKernel    = define("tanh", tanhGeneric)
 	sigmoidKernel = define("sigmoid", sigmoidGeneric)
-	logKernel     = define("log", logGeneric)
 )
 
 // These functions have float32 arguments and results, but compute in float64, without fused
 // operations. So they are fast in portable Go too, and the result is correctly rounded for all
 // but about one argument in a thousand. The error stays below 0.501 ulp: over every thirteenth
-// float32 the greatest was 0.500005 ulp (Exp 0.500002, Log 0.500001, Tanh 0.500005, Sigmoid
-// 0.500001).
+// float32 the greatest was 0.500005 ulp (Exp 0.500002, Tanh 0.500005, Sigmoid 0.500001).
 
 // Exp sets dst[i] to e^x[i]. Large x give +Inf, very negative ones +0.
 // dst may be x.
 func Exp(dst, x []float32) { apply(expKernel, dst, x) }
-
-// Log sets dst[i] to the natural logarithm of x[i]: -Inf for ±0, NaN for
-// negative x. dst may be x.
-func Log(dst, x []float32) { apply(logKernel, dst, x) }
 
 // Tanh sets dst[i] to the hyperbolic tangent of x[i]; ±0 gives ±0. dst may be x.
 func Tanh(dst, x []float32) { apply(tanhKernel, dst, x) }
@@ -105,38 +99,3 @@ func sigmoidGeneric(dst, x []float32) {
 		dst[i] = quiet32(float32(1 / (1 + exp64(-float64(e)))))
 	}
 }
-
-func logGeneric(dst, x []float32) {
-	for i, e := range x {
-		dst[i] = log32(e)
-	}
-}
-
-// log32 takes x = m*2^k with m in [√½, √2) and f = m-1, s = f/(2+f): the
-// logarithm is k*ln2 + 2(s + s³/3 + ... + s^15/15). Every float32, subnormal or
-// not, is a normal float64, so that m and k are plain bit fields.
-func log32(x float32) float32 {
-	switch {
-	case x != x || x < 0:
-		return math.Float32frombits(nanBits32)
-	case x == 0:
-		return float32(math.Inf(-1))
-	case x > math.MaxFloat32:
-		return x
-	}
-	// Subtracting the bits of √½ puts the carry out of the mantissa at √2.
-	const sqrtHalf = 0x3fe6a09e667f3bcd
-	u := math.Float64bits(float64(x)) - sqrtHalf
-	k := float64(int64(u) >> 52)
-	f := math.Float64frombits(u&(1<<52-1)+sqrtHalf) - 1
-	s := f / (2 + f)
-	z := float64(s * s)
-	p := 2.0 / 15
-	for _, c := range &logCoeff {
-		p = float64(p*z) + c
-	}
-	return float32(float64(k*ln2Hi) + (float64(s*p) + float64(k*ln2Lo)))
-}
-
-// logCoeff are 2/13 down to 2/1.
-var logCoeff = [7]float64{2.0 / 13, 2.0 / 11, 2.0 / 9, 2.0 / 7, 2.0 / 5, 2.0 / 3, 2}

@@ -82,7 +82,7 @@ func judge(got float32, truth float64) (bad bool, err float64) {
 }
 
 func TestElementaryFunctionsAtTheEdges(t *testing.T) {
-	inf, nan, minus := float32(math.Inf(1)), float32(math.NaN()), float32(math.Copysign(0, -1))
+	inf, minus := float32(math.Inf(1)), float32(math.Copysign(0, -1))
 	each(t, func(t *testing.T) {
 		for _, c := range []struct {
 			name    string
@@ -96,12 +96,6 @@ func TestElementaryFunctionsAtTheEdges(t *testing.T) {
 			{"Exp", Exp, -103, 0x1p-149},
 			{"Exp", Exp, -104.5, 0},
 			{"Exp", Exp, 88.73, inf},
-			{"Log", Log, 1, 0},
-			{"Log", Log, 0, -inf},
-			{"Log", Log, minus, -inf},
-			{"Log", Log, inf, inf},
-			{"Log", Log, -1, nan},
-			{"Log", Log, -inf, nan},
 			{"Tanh", Tanh, minus, minus},
 			{"Tanh", Tanh, 0, 0},
 			{"Tanh", Tanh, inf, 1},

@@ -20081,448 +20081,6 @@ underone:
 done:
 	RET
 
-TEXT ·logVec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst_base+0(FP), R1
-	MOVD x_base+24(FP), R25
-	MOVD x_len+32(FP), R2
-
-many:
-	CMP $8, R2
-	BLT undermany
-	FMOVQ 0(R25), F0
-	WORD $0x6f00e401 // movi v1.2d, #0x0
-	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
-	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 16(R25), F3
-	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
-	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 800(R0), F5
-	WORD $0x6ee58446 // sub v6.2d, v2.2d, v5.2d
-	WORD $0x6ee58405 // sub v5.2d, v0.2d, v5.2d
-	FMOVQ 784(R0), F7
-	WORD $0x4ee784c8 // add v8.2d, v6.2d, v7.2d
-	WORD $0x4ee784a7 // add v7.2d, v5.2d, v7.2d
-	WORD $0x6f4c0508 // ushr v8.2d, v8.2d, #52
-	WORD $0x6f4c04e7 // ushr v7.2d, v7.2d, #52
-	FMOVQ 816(R0), F9
-	WORD $0x4ee98508 // add v8.2d, v8.2d, v9.2d
-	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
-	FMOVQ 832(R0), F9
-	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 848(R0), F9
-	WORD $0x4e291cc6 // and v6.16b, v6.16b, v9.16b
-	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
-	FMOVQ 800(R0), F9
-	WORD $0x4ee984c6 // add v6.2d, v6.2d, v9.2d
-	WORD $0x4ee984a5 // add v5.2d, v5.2d, v9.2d
-	FMOVQ 736(R0), F9
-	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
-	FMOVQ 784(R0), F9
-	WORD $0x4e69d4ca // fadd v10.2d, v6.2d, v9.2d
-	WORD $0x4e69d4a9 // fadd v9.2d, v5.2d, v9.2d
-	WORD $0x6e6afcc6 // fdiv v6.2d, v6.2d, v10.2d
-	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
-	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
-	WORD $0x6e65dcaa // fmul v10.2d, v5.2d, v5.2d
-	FMOVQ 800(R0), F11
-	WORD $0x6eeb848c // sub v12.2d, v4.2d, v11.2d
-	WORD $0x6eeb846b // sub v11.2d, v3.2d, v11.2d
-	FMOVQ 784(R0), F13
-	WORD $0x4eed858e // add v14.2d, v12.2d, v13.2d
-	WORD $0x4eed856d // add v13.2d, v11.2d, v13.2d
-	WORD $0x6f4c05ce // ushr v14.2d, v14.2d, #52
-	WORD $0x6f4c05ad // ushr v13.2d, v13.2d, #52
-	FMOVQ 816(R0), F15
-	WORD $0x4eef85ce // add v14.2d, v14.2d, v15.2d
-	WORD $0x4eef85ad // add v13.2d, v13.2d, v15.2d
-	FMOVQ 832(R0), F15
-	WORD $0x4eefd5ce // fsub v14.2d, v14.2d, v15.2d
-	WORD $0x4eefd5ad // fsub v13.2d, v13.2d, v15.2d
-	FMOVQ 848(R0), F15
-	WORD $0x4e2f1d8c // and v12.16b, v12.16b, v15.16b
-	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
-	FMOVQ 800(R0), F15
-	WORD $0x4eef858c // add v12.2d, v12.2d, v15.2d
-	WORD $0x4eef856b // add v11.2d, v11.2d, v15.2d
-	FMOVQ 736(R0), F15
-	WORD $0x4eefd58c // fsub v12.2d, v12.2d, v15.2d
-	WORD $0x4eefd56b // fsub v11.2d, v11.2d, v15.2d
-	FMOVQ 784(R0), F15
-	WORD $0x4e6fd590 // fadd v16.2d, v12.2d, v15.2d
-	WORD $0x4e6fd56f // fadd v15.2d, v11.2d, v15.2d
-	WORD $0x6e70fd8c // fdiv v12.2d, v12.2d, v16.2d
-	WORD $0x6e6ffd6b // fdiv v11.2d, v11.2d, v15.2d
-	WORD $0x6e6cdd8f // fmul v15.2d, v12.2d, v12.2d
-	WORD $0x6e6bdd70 // fmul v16.2d, v11.2d, v11.2d
-	FMOVQ 864(R0), F17
-	FMOVQ 864(R0), F18
-	WORD $0x6e69de33 // fmul v19.2d, v17.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde54 // fmul v20.2d, v18.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 880(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 896(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 912(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 928(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 944(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de73 // fmul v19.2d, v19.2d, v9.2d
-	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	WORD $0x6e6fde94 // fmul v20.2d, v20.2d, v15.2d
-	WORD $0x6e70de52 // fmul v18.2d, v18.2d, v16.2d
-	FMOVQ 960(R0), F21
-	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
-	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
-	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
-	WORD $0x4e75d652 // fadd v18.2d, v18.2d, v21.2d
-	WORD $0x6e69de69 // fmul v9.2d, v19.2d, v9.2d
-	WORD $0x6e6ade2a // fmul v10.2d, v17.2d, v10.2d
-	WORD $0x6e6fde8f // fmul v15.2d, v20.2d, v15.2d
-	WORD $0x6e70de50 // fmul v16.2d, v18.2d, v16.2d
-	FMOVQ 784(R0), F17
-	WORD $0x4e71d529 // fadd v9.2d, v9.2d, v17.2d
-	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
-	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
-	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
-	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
-	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
-	FMOVQ 576(R0), F9
-	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
-	WORD $0x6e69dce9 // fmul v9.2d, v7.2d, v9.2d
-	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
-	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
-	FMOVQ 560(R0), F9
-	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
-	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
-	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
-	FMOVQ 976(R0), F7
-	WORD $0x4e61e448 // fcmeq v8.2d, v2.2d, v1.2d
-	WORD $0x4e61e409 // fcmeq v9.2d, v0.2d, v1.2d
-	WORD $0x6ea81ce6 // bit v6.16b, v7.16b, v8.16b
-	WORD $0x6ea91ce5 // bit v5.16b, v7.16b, v9.16b
-	FMOVQ 368(R0), F7
-	WORD $0x6e61e448 // fcmge v8.2d, v2.2d, v1.2d
-	WORD $0x6e61e409 // fcmge v9.2d, v0.2d, v1.2d
-	WORD $0x6ee81ce6 // bif v6.16b, v7.16b, v8.16b
-	WORD $0x6ee91ce5 // bif v5.16b, v7.16b, v9.16b
-	FMOVQ 992(R0), F7
-	WORD $0x4e67e448 // fcmeq v8.2d, v2.2d, v7.2d
-	WORD $0x4e67e407 // fcmeq v7.2d, v0.2d, v7.2d
-	WORD $0x6ea81c46 // bit v6.16b, v2.16b, v8.16b
-	WORD $0x6ea71c05 // bit v5.16b, v0.16b, v7.16b
-	WORD $0x6e6fdd80 // fmul v0.2d, v12.2d, v15.2d
-	WORD $0x6e70dd62 // fmul v2.2d, v11.2d, v16.2d
-	FMOVQ 576(R0), F7
-	WORD $0x6e67ddc8 // fmul v8.2d, v14.2d, v7.2d
-	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
-	WORD $0x4e68d400 // fadd v0.2d, v0.2d, v8.2d
-	WORD $0x4e67d442 // fadd v2.2d, v2.2d, v7.2d
-	FMOVQ 560(R0), F7
-	WORD $0x6e67ddc8 // fmul v8.2d, v14.2d, v7.2d
-	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
-	WORD $0x4e68d400 // fadd v0.2d, v0.2d, v8.2d
-	WORD $0x4e67d442 // fadd v2.2d, v2.2d, v7.2d
-	FMOVQ 976(R0), F7
-	WORD $0x4e61e488 // fcmeq v8.2d, v4.2d, v1.2d
-	WORD $0x4e61e469 // fcmeq v9.2d, v3.2d, v1.2d
-	WORD $0x6ea81ce0 // bit v0.16b, v7.16b, v8.16b
-	WORD $0x6ea91ce2 // bit v2.16b, v7.16b, v9.16b
-	FMOVQ 368(R0), F7
-	WORD $0x6e61e488 // fcmge v8.2d, v4.2d, v1.2d
-	WORD $0x6e61e461 // fcmge v1.2d, v3.2d, v1.2d
-	WORD $0x6ee81ce0 // bif v0.16b, v7.16b, v8.16b
-	WORD $0x6ee11ce2 // bif v2.16b, v7.16b, v1.16b
-	FMOVQ 992(R0), F1
-	WORD $0x4e61e487 // fcmeq v7.2d, v4.2d, v1.2d
-	WORD $0x4e61e461 // fcmeq v1.2d, v3.2d, v1.2d
-	WORD $0x6ea71c80 // bit v0.16b, v4.16b, v7.16b
-	WORD $0x6ea11c62 // bit v2.16b, v3.16b, v1.16b
-	WORD $0x0e6168c1 // fcvtn v1.2s, v6.2d
-	WORD $0x4e6168a1 // fcvtn2 v1.4s, v5.2d
-	FMOVQ 64(R0), F3
-	WORD $0x4e21e424 // fcmeq v4.4s, v1.4s, v1.4s
-	WORD $0x6ee41c61 // bif v1.16b, v3.16b, v4.16b
-	FMOVQ F1, 0(R1)
-	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
-	WORD $0x4e616840 // fcvtn2 v0.4s, v2.2d
-	FMOVQ 64(R0), F1
-	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
-	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
-	FMOVQ F0, 16(R1)
-	ADD $32, R1, R1
-	ADD $32, R25, R25
-	SUB $8, R2, R2
-	JMP many
-
-undermany:
-
-one:
-	CMP $4, R2
-	BLT underone
-	FMOVQ 0(R25), F0
-	WORD $0x6f00e401 // movi v1.2d, #0x0
-	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
-	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 800(R0), F3
-	WORD $0x6ee38444 // sub v4.2d, v2.2d, v3.2d
-	WORD $0x6ee38403 // sub v3.2d, v0.2d, v3.2d
-	FMOVQ 784(R0), F5
-	WORD $0x4ee58486 // add v6.2d, v4.2d, v5.2d
-	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	WORD $0x6f4c04c6 // ushr v6.2d, v6.2d, #52
-	WORD $0x6f4c04a5 // ushr v5.2d, v5.2d, #52
-	FMOVQ 816(R0), F7
-	WORD $0x4ee784c6 // add v6.2d, v6.2d, v7.2d
-	WORD $0x4ee784a5 // add v5.2d, v5.2d, v7.2d
-	FMOVQ 832(R0), F7
-	WORD $0x4ee7d4c6 // fsub v6.2d, v6.2d, v7.2d
-	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 848(R0), F7
-	WORD $0x4e271c84 // and v4.16b, v4.16b, v7.16b
-	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
-	FMOVQ 800(R0), F7
-	WORD $0x4ee78484 // add v4.2d, v4.2d, v7.2d
-	WORD $0x4ee78463 // add v3.2d, v3.2d, v7.2d
-	FMOVQ 736(R0), F7
-	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
-	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 784(R0), F7
-	WORD $0x4e67d488 // fadd v8.2d, v4.2d, v7.2d
-	WORD $0x4e67d467 // fadd v7.2d, v3.2d, v7.2d
-	WORD $0x6e68fc84 // fdiv v4.2d, v4.2d, v8.2d
-	WORD $0x6e67fc63 // fdiv v3.2d, v3.2d, v7.2d
-	WORD $0x6e64dc87 // fmul v7.2d, v4.2d, v4.2d
-	WORD $0x6e63dc68 // fmul v8.2d, v3.2d, v3.2d
-	FMOVQ 864(R0), F9
-	WORD $0x6e67dd2a // fmul v10.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 880(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 896(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 912(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 928(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 944(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 960(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd47 // fmul v7.2d, v10.2d, v7.2d
-	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
-	FMOVQ 784(R0), F9
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
-	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
-	FMOVQ 576(R0), F7
-	WORD $0x6e67dcc8 // fmul v8.2d, v6.2d, v7.2d
-	WORD $0x6e67dca7 // fmul v7.2d, v5.2d, v7.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
-	FMOVQ 560(R0), F7
-	WORD $0x6e67dcc6 // fmul v6.2d, v6.2d, v7.2d
-	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
-	FMOVQ 976(R0), F5
-	WORD $0x4e61e446 // fcmeq v6.2d, v2.2d, v1.2d
-	WORD $0x4e61e407 // fcmeq v7.2d, v0.2d, v1.2d
-	WORD $0x6ea61ca4 // bit v4.16b, v5.16b, v6.16b
-	WORD $0x6ea71ca3 // bit v3.16b, v5.16b, v7.16b
-	FMOVQ 368(R0), F5
-	WORD $0x6e61e446 // fcmge v6.2d, v2.2d, v1.2d
-	WORD $0x6e61e401 // fcmge v1.2d, v0.2d, v1.2d
-	WORD $0x6ee61ca4 // bif v4.16b, v5.16b, v6.16b
-	WORD $0x6ee11ca3 // bif v3.16b, v5.16b, v1.16b
-	FMOVQ 992(R0), F1
-	WORD $0x4e61e445 // fcmeq v5.2d, v2.2d, v1.2d
-	WORD $0x4e61e401 // fcmeq v1.2d, v0.2d, v1.2d
-	WORD $0x6ea51c44 // bit v4.16b, v2.16b, v5.16b
-	WORD $0x6ea11c03 // bit v3.16b, v0.16b, v1.16b
-	WORD $0x0e616880 // fcvtn v0.2s, v4.2d
-	WORD $0x4e616860 // fcvtn2 v0.4s, v3.2d
-	FMOVQ 64(R0), F1
-	WORD $0x4e20e402 // fcmeq v2.4s, v0.4s, v0.4s
-	WORD $0x6ee21c20 // bif v0.16b, v1.16b, v2.16b
-	FMOVQ F0, 0(R1)
-	ADD $16, R1, R1
-	ADD $16, R25, R25
-	SUB $4, R2, R2
-	JMP one
-
-underone:
-	CBZ R2, done
-	NEG R2, R2
-	ADD R2<<2, R0, R2
-	FMOVQ 32(R2), F0
-	WORD $0x6f00e401 // movi v1.2d, #0x0
-	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
-	WORD $0x4eb1b800 // addv s0, v0.4s
-	FMOVS F0, R2
-	NEGW R2, R26
-	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
-	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 800(R0), F3
-	WORD $0x6ee38404 // sub v4.2d, v0.2d, v3.2d
-	WORD $0x6ee38443 // sub v3.2d, v2.2d, v3.2d
-	FMOVQ 784(R0), F5
-	WORD $0x4ee58486 // add v6.2d, v4.2d, v5.2d
-	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	WORD $0x6f4c04c6 // ushr v6.2d, v6.2d, #52
-	WORD $0x6f4c04a5 // ushr v5.2d, v5.2d, #52
-	FMOVQ 816(R0), F7
-	WORD $0x4ee784c6 // add v6.2d, v6.2d, v7.2d
-	WORD $0x4ee784a5 // add v5.2d, v5.2d, v7.2d
-	FMOVQ 832(R0), F7
-	WORD $0x4ee7d4c6 // fsub v6.2d, v6.2d, v7.2d
-	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 848(R0), F7
-	WORD $0x4e271c84 // and v4.16b, v4.16b, v7.16b
-	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
-	FMOVQ 800(R0), F7
-	WORD $0x4ee78484 // add v4.2d, v4.2d, v7.2d
-	WORD $0x4ee78463 // add v3.2d, v3.2d, v7.2d
-	FMOVQ 736(R0), F7
-	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
-	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 784(R0), F7
-	WORD $0x4e67d488 // fadd v8.2d, v4.2d, v7.2d
-	WORD $0x4e67d467 // fadd v7.2d, v3.2d, v7.2d
-	WORD $0x6e68fc84 // fdiv v4.2d, v4.2d, v8.2d
-	WORD $0x6e67fc63 // fdiv v3.2d, v3.2d, v7.2d
-	WORD $0x6e64dc87 // fmul v7.2d, v4.2d, v4.2d
-	WORD $0x6e63dc68 // fmul v8.2d, v3.2d, v3.2d
-	FMOVQ 864(R0), F9
-	WORD $0x6e67dd2a // fmul v10.2d, v9.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 880(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 896(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 912(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 928(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 944(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd4a // fmul v10.2d, v10.2d, v7.2d
-	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 960(R0), F11
-	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
-	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
-	WORD $0x6e67dd47 // fmul v7.2d, v10.2d, v7.2d
-	WORD $0x6e68dd28 // fmul v8.2d, v9.2d, v8.2d
-	FMOVQ 784(R0), F9
-	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
-	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
-	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
-	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
-	FMOVQ 576(R0), F7
-	WORD $0x6e67dcc8 // fmul v8.2d, v6.2d, v7.2d
-	WORD $0x6e67dca7 // fmul v7.2d, v5.2d, v7.2d
-	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
-	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
-	FMOVQ 560(R0), F7
-	WORD $0x6e67dcc6 // fmul v6.2d, v6.2d, v7.2d
-	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
-	FMOVQ 976(R0), F5
-	WORD $0x4e61e406 // fcmeq v6.2d, v0.2d, v1.2d
-	WORD $0x4e61e447 // fcmeq v7.2d, v2.2d, v1.2d
-	WORD $0x6ea61ca4 // bit v4.16b, v5.16b, v6.16b
-	WORD $0x6ea71ca3 // bit v3.16b, v5.16b, v7.16b
-	FMOVQ 368(R0), F5
-	WORD $0x6e61e406 // fcmge v6.2d, v0.2d, v1.2d
-	WORD $0x6e61e441 // fcmge v1.2d, v2.2d, v1.2d
-	WORD $0x6ee61ca4 // bif v4.16b, v5.16b, v6.16b
-	WORD $0x6ee11ca3 // bif v3.16b, v5.16b, v1.16b
-	FMOVQ 992(R0), F1
-	WORD $0x4e61e405 // fcmeq v5.2d, v0.2d, v1.2d
-	WORD $0x4e61e441 // fcmeq v1.2d, v2.2d, v1.2d
-	WORD $0x6ea51c04 // bit v4.16b, v0.16b, v5.16b
-	WORD $0x6ea11c43 // bit v3.16b, v2.16b, v1.16b
-	WORD $0x0e61689e // fcvtn v30.2s, v4.2d
-	WORD $0x4e61687e // fcvtn2 v30.4s, v3.2d
-	FMOVQ 64(R0), F0
-	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
-	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
-	MOVD R1, R25
-	CALL storeFirst<>(SB) // R25, R26, V30
-
-done:
-	RET
-
 TEXT ·eluVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
@@ -20994,7 +20552,7 @@ many:
 	FMOVQ 752(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 1008(R0), F7
+	FMOVQ 800(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
@@ -21002,42 +20560,42 @@ many:
 	FMOVQ 752(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 1008(R0), F9
+	FMOVQ 800(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 1024(R0), F5
+	FMOVQ 816(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
 	FMOVQ 736(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 832(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 1056(R0), F13
+	FMOVQ 848(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 1024(R0), F13
+	FMOVQ 816(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
 	FMOVQ 736(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 1040(R0), F15
+	FMOVQ 832(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 1056(R0), F17
+	FMOVQ 848(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 1072(R0), F17
-	FMOVQ 1072(R0), F18
+	FMOVQ 864(R0), F17
+	FMOVQ 864(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1088(R0), F21
+	FMOVQ 880(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21046,7 +20604,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1104(R0), F21
+	FMOVQ 896(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21055,7 +20613,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1120(R0), F21
+	FMOVQ 912(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21064,7 +20622,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1136(R0), F21
+	FMOVQ 928(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21073,7 +20631,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1152(R0), F21
+	FMOVQ 944(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21082,7 +20640,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1168(R0), F21
+	FMOVQ 960(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21091,7 +20649,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1184(R0), F21
+	FMOVQ 976(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21100,7 +20658,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1200(R0), F21
+	FMOVQ 992(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21109,7 +20667,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1216(R0), F21
+	FMOVQ 1008(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21118,7 +20676,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1232(R0), F21
+	FMOVQ 1024(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21127,7 +20685,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1248(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21136,7 +20694,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1264(R0), F21
+	FMOVQ 1056(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21145,7 +20703,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1280(R0), F17
+	FMOVQ 1072(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21156,12 +20714,12 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1296(R0), F15
+	FMOVQ 1088(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1296(R0), F17
+	FMOVQ 1088(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	FMOVQ 432(R0), F17
@@ -21354,94 +20912,94 @@ one:
 	FMOVQ 752(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 1008(R0), F5
+	FMOVQ 800(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1024(R0), F3
+	FMOVQ 816(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
 	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1040(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 848(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1088(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1104(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1120(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1136(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1152(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1168(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1184(R0), F11
+	FMOVQ 976(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 992(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1216(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1232(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1248(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1264(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	FMOVQ 432(R0), F9
@@ -21556,94 +21114,94 @@ underone:
 	FMOVQ 752(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 1008(R0), F5
+	FMOVQ 800(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1024(R0), F3
+	FMOVQ 816(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
 	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1040(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 848(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1088(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1104(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1120(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1136(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1152(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1168(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1184(R0), F11
+	FMOVQ 976(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 992(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1216(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1232(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1248(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1264(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	FMOVQ 432(R0), F9
@@ -21762,7 +21320,7 @@ many:
 	FMOVQ 752(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 1008(R0), F7
+	FMOVQ 800(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
@@ -21770,42 +21328,42 @@ many:
 	FMOVQ 752(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 1008(R0), F9
+	FMOVQ 800(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 1024(R0), F5
+	FMOVQ 816(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
 	FMOVQ 736(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 832(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 1056(R0), F13
+	FMOVQ 848(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 1024(R0), F13
+	FMOVQ 816(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
 	FMOVQ 736(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 1040(R0), F15
+	FMOVQ 832(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 1056(R0), F17
+	FMOVQ 848(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 1072(R0), F17
-	FMOVQ 1072(R0), F18
+	FMOVQ 864(R0), F17
+	FMOVQ 864(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1088(R0), F21
+	FMOVQ 880(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21814,7 +21372,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1104(R0), F21
+	FMOVQ 896(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21823,7 +21381,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1120(R0), F21
+	FMOVQ 912(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21832,7 +21390,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1136(R0), F21
+	FMOVQ 928(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21841,7 +21399,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1152(R0), F21
+	FMOVQ 944(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21850,7 +21408,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1168(R0), F21
+	FMOVQ 960(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21859,7 +21417,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1184(R0), F21
+	FMOVQ 976(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21868,7 +21426,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1200(R0), F21
+	FMOVQ 992(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21877,7 +21435,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1216(R0), F21
+	FMOVQ 1008(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21886,7 +21444,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1232(R0), F21
+	FMOVQ 1024(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21895,7 +21453,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1248(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21904,7 +21462,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1264(R0), F21
+	FMOVQ 1056(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21913,7 +21471,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1280(R0), F17
+	FMOVQ 1072(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21924,12 +21482,12 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1296(R0), F15
+	FMOVQ 1088(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1296(R0), F17
+	FMOVQ 1088(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	FMOVQ 432(R0), F17
@@ -22073,7 +21631,7 @@ many:
 	WORD $0x6e74de10 // fmul v16.2d, v16.2d, v20.2d
 	WORD $0x4e75d5ef // fadd v15.2d, v15.2d, v21.2d
 	WORD $0x4e74d610 // fadd v16.2d, v16.2d, v20.2d
-	FMOVQ 1312(R0), F17
+	FMOVQ 1104(R0), F17
 	WORD $0x6e71dd08 // fmul v8.2d, v8.2d, v17.2d
 	WORD $0x6e71dcc6 // fmul v6.2d, v6.2d, v17.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
@@ -22087,7 +21645,7 @@ many:
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
 	WORD $0x6ea21d26 // bit v6.16b, v9.16b, v2.16b
 	WORD $0x6ea01d05 // bit v5.16b, v8.16b, v0.16b
-	FMOVQ 1312(R0), F0
+	FMOVQ 1104(R0), F0
 	WORD $0x6e60dd42 // fmul v2.2d, v10.2d, v0.2d
 	WORD $0x6e60dce0 // fmul v0.2d, v7.2d, v0.2d
 	WORD $0x4ee2d562 // fsub v2.2d, v11.2d, v2.2d
@@ -22141,94 +21699,94 @@ one:
 	FMOVQ 752(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 1008(R0), F5
+	FMOVQ 800(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1024(R0), F3
+	FMOVQ 816(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
 	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1040(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 848(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1088(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1104(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1120(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1136(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1152(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1168(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1184(R0), F11
+	FMOVQ 976(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 992(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1216(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1232(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1248(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1264(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	FMOVQ 432(R0), F9
@@ -22306,7 +21864,7 @@ one:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1104(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
@@ -22353,94 +21911,94 @@ underone:
 	FMOVQ 752(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 1008(R0), F5
+	FMOVQ 800(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 1024(R0), F3
+	FMOVQ 816(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
 	FMOVQ 736(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 1040(R0), F7
+	FMOVQ 832(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 1056(R0), F9
+	FMOVQ 848(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1088(R0), F11
+	FMOVQ 880(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1104(R0), F11
+	FMOVQ 896(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1120(R0), F11
+	FMOVQ 912(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1136(R0), F11
+	FMOVQ 928(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1152(R0), F11
+	FMOVQ 944(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1168(R0), F11
+	FMOVQ 960(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1184(R0), F11
+	FMOVQ 976(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 992(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1216(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1232(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1248(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1264(R0), F11
+	FMOVQ 1056(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	FMOVQ 432(R0), F9
@@ -22518,7 +22076,7 @@ underone:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1312(R0), F9
+	FMOVQ 1104(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
@@ -22565,22 +22123,22 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1328(R0), F5
+	FMOVQ 1120(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1344(R0), F5
+	FMOVQ 1136(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1328(R0), F5
+	FMOVQ 1120(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1344(R0), F5
+	FMOVQ 1136(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
@@ -22776,12 +22334,12 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1328(R0), F3
+	FMOVQ 1120(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1344(R0), F3
+	FMOVQ 1136(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
@@ -22897,12 +22455,12 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1328(R0), F3
+	FMOVQ 1120(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1344(R0), F3
+	FMOVQ 1136(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
@@ -23021,22 +22579,22 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1328(R0), F4
+	FMOVQ 1120(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1344(R0), F0
+	FMOVQ 1136(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1328(R0), F0
+	FMOVQ 1120(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1344(R0), F0
+	FMOVQ 1136(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
@@ -23250,12 +22808,12 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1328(R0), F2
+	FMOVQ 1120(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1344(R0), F0
+	FMOVQ 1136(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
@@ -23381,12 +22939,12 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1328(R0), F2
+	FMOVQ 1120(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1344(R0), F1
+	FMOVQ 1136(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
@@ -23515,42 +23073,42 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1360(R0), F5
+	FMOVQ 1152(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1376(R0), F5
+	FMOVQ 1168(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1360(R0), F5
+	FMOVQ 1152(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1376(R0), F5
+	FMOVQ 1168(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
 	WORD $0x6e68dd05 // fmul v5.2d, v8.2d, v8.2d
 	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
-	FMOVQ 1392(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x6e6bdca5 // fmul v5.2d, v5.2d, v11.2d
 	WORD $0x6e6bdd29 // fmul v9.2d, v9.2d, v11.2d
-	FMOVQ 1408(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd4a5 // fadd v5.2d, v5.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x6e66dd29 // fmul v9.2d, v9.2d, v6.2d
 	WORD $0x6e6add4b // fmul v11.2d, v10.2d, v10.2d
 	WORD $0x6e67dcec // fmul v12.2d, v7.2d, v7.2d
-	FMOVQ 1392(R0), F13
+	FMOVQ 1184(R0), F13
 	WORD $0x6e6ddd6b // fmul v11.2d, v11.2d, v13.2d
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
-	FMOVQ 1408(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x6e6add6b // fmul v11.2d, v11.2d, v10.2d
@@ -23740,22 +23298,22 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1360(R0), F3
+	FMOVQ 1152(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1376(R0), F3
+	FMOVQ 1168(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1184(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1408(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
@@ -23868,22 +23426,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1360(R0), F3
+	FMOVQ 1152(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1376(R0), F3
+	FMOVQ 1168(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1392(R0), F7
+	FMOVQ 1184(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1408(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
@@ -23999,42 +23557,42 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1360(R0), F4
+	FMOVQ 1152(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1376(R0), F0
+	FMOVQ 1168(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1360(R0), F0
+	FMOVQ 1152(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1376(R0), F0
+	FMOVQ 1168(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
 	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
-	FMOVQ 1392(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x6e66dc07 // fmul v7.2d, v0.2d, v6.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1408(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6e64dce7 // fmul v7.2d, v7.2d, v4.2d
 	WORD $0x6e65dcc6 // fmul v6.2d, v6.2d, v5.2d
 	WORD $0x6e62dc48 // fmul v8.2d, v2.2d, v2.2d
 	WORD $0x6e61dc29 // fmul v9.2d, v1.2d, v1.2d
-	FMOVQ 1392(R0), F10
+	FMOVQ 1184(R0), F10
 	WORD $0x6e6add0b // fmul v11.2d, v8.2d, v10.2d
 	WORD $0x6e6add2a // fmul v10.2d, v9.2d, v10.2d
-	FMOVQ 1408(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
@@ -24186,10 +23744,10 @@ many:
 	FMOVQ 736(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	FMOVQ 1424(R0), F12
+	FMOVQ 1216(R0), F12
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x6e6cdc63 // fmul v3.2d, v3.2d, v12.2d
-	FMOVQ 1440(R0), F12
+	FMOVQ 1232(R0), F12
 	WORD $0x4e6cd400 // fadd v0.2d, v0.2d, v12.2d
 	WORD $0x4e6cd463 // fadd v3.2d, v3.2d, v12.2d
 	WORD $0x6e64dc00 // fmul v0.2d, v0.2d, v4.2d
@@ -24205,10 +23763,10 @@ many:
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
-	FMOVQ 1424(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x6e64dd05 // fmul v5.2d, v8.2d, v4.2d
 	WORD $0x6e64dd24 // fmul v4.2d, v9.2d, v4.2d
-	FMOVQ 1440(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -24260,22 +23818,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1360(R0), F2
+	FMOVQ 1152(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1376(R0), F0
+	FMOVQ 1168(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1392(R0), F4
+	FMOVQ 1184(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1408(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
@@ -24358,10 +23916,10 @@ one:
 	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1424(R0), F6
+	FMOVQ 1216(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1440(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
@@ -24407,22 +23965,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1360(R0), F2
+	FMOVQ 1152(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1376(R0), F1
+	FMOVQ 1168(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1392(R0), F4
+	FMOVQ 1184(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1408(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
@@ -24505,10 +24063,10 @@ underone:
 	FMOVQ 736(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1424(R0), F6
+	FMOVQ 1216(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1440(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
@@ -24556,7 +24114,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -24588,7 +24146,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edc21 // fmul v1.4s, v1.4s, v30.4s
 	WORD $0x6e3fdc42 // fmul v2.4s, v2.4s, v31.4s
-	FMOVQ 1456(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4ebed464 // fsub v4.4s, v3.4s, v30.4s
 	WORD $0x4ebfd463 // fsub v3.4s, v3.4s, v31.4s
 	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
@@ -24618,7 +24176,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
 	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -24650,7 +24208,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edfc3 // fmul v3.4s, v30.4s, v30.4s
 	WORD $0x6e3fdfe4 // fmul v4.4s, v31.4s, v31.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc3e // fmul v30.4s, v1.4s, v3.4s
@@ -24730,7 +24288,7 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4e25d466 // fadd v6.4s, v3.4s, v5.4s
 	WORD $0x4e25d485 // fadd v5.4s, v4.4s, v5.4s
 	WORD $0x6e26dc26 // fmul v6.4s, v1.4s, v6.4s
@@ -24765,7 +24323,7 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1456(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4e23d7c4 // fadd v4.4s, v30.4s, v3.4s
 	WORD $0x4e23d7e3 // fadd v3.4s, v31.4s, v3.4s
 	WORD $0x6e24dc24 // fmul v4.4s, v1.4s, v4.4s
@@ -24792,7 +24350,7 @@ TEXT ·relu6Vec256(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1472(R0), F1
+	FMOVQ 1264(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD x_len+32(FP), R2
 
@@ -24864,7 +24422,7 @@ loop:
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1472(R0), F6
+	FMOVQ 1264(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -24899,7 +24457,7 @@ underloop:
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1472(R0), F4
+	FMOVQ 1264(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -24934,34 +24492,34 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1488(R0), F5
+	FMOVQ 1280(R0), F5
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6ee2e425 // fcmgt v5.2d, v1.2d, v2.2d
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1504(R0), F0
+	FMOVQ 1296(R0), F0
 	WORD $0x6ee0e4a6 // fcmgt v6.2d, v5.2d, v0.2d
 	WORD $0x6e651c06 // bsl v6.16b, v0.16b, v5.16b
 	WORD $0x6ee0e445 // fcmgt v5.2d, v2.2d, v0.2d
 	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
-	FMOVQ 1504(R0), F0
+	FMOVQ 1296(R0), F0
 	WORD $0x6e60fcc2 // fdiv v2.2d, v6.2d, v0.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1488(R0), F5
+	FMOVQ 1280(R0), F5
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
 	WORD $0x6ee3e424 // fcmgt v4.2d, v1.2d, v3.2d
 	WORD $0x6e631c24 // bsl v4.16b, v1.16b, v3.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1296(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1296(R0), F1
 	WORD $0x6e61fc63 // fdiv v3.2d, v3.2d, v1.2d
 	WORD $0x6e61fca1 // fdiv v1.2d, v5.2d, v1.2d
 	WORD $0x0e616842 // fcvtn v2.2s, v2.2d
@@ -24990,19 +24548,19 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1488(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1504(R0), F0
+	FMOVQ 1296(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1504(R0), F0
+	FMOVQ 1296(R0), F0
 	WORD $0x6e60fc21 // fdiv v1.2d, v1.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e616821 // fcvtn v1.2s, v1.2d
@@ -25029,19 +24587,19 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1488(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e621c20 // bsl v0.16b, v1.16b, v2.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 1296(R0), F1
 	WORD $0x6ee1e462 // fcmgt v2.2d, v3.2d, v1.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1504(R0), F0
+	FMOVQ 1296(R0), F0
 	WORD $0x6e60fc41 // fdiv v1.2d, v2.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -25068,11 +24626,11 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1472(R0), F5
+	FMOVQ 1264(R0), F5
 	WORD $0x6e25fc21 // fdiv v1.4s, v1.4s, v5.4s
 	WORD $0x6e25fc42 // fdiv v2.4s, v2.4s, v5.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -25106,11 +24664,11 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1472(R0), F3
+	FMOVQ 1264(R0), F3
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	WORD $0x6e23fc42 // fdiv v2.4s, v2.4s, v3.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1456(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -25144,40 +24702,40 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1520(R0), F4
+	FMOVQ 1312(R0), F4
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee0e481 // fcmgt v1.2d, v4.2d, v0.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1488(R0), F0
+	FMOVQ 1280(R0), F0
 	WORD $0x4e60d4a4 // fadd v4.2d, v5.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1504(R0), F6
+	FMOVQ 1296(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e404 // fcmgt v4.2d, v0.2d, v6.2d
 	WORD $0x6e601cc4 // bsl v4.16b, v6.16b, v0.16b
 	WORD $0x6e67dca0 // fmul v0.2d, v5.2d, v7.2d
 	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
-	FMOVQ 1504(R0), F4
+	FMOVQ 1296(R0), F4
 	WORD $0x6e64fc00 // fdiv v0.2d, v0.2d, v4.2d
 	WORD $0x6e64fc21 // fdiv v1.2d, v1.2d, v4.2d
-	FMOVQ 1520(R0), F4
+	FMOVQ 1312(R0), F4
 	WORD $0x6ee3e485 // fcmgt v5.2d, v4.2d, v3.2d
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1488(R0), F2
+	FMOVQ 1280(R0), F2
 	WORD $0x4e62d4a4 // fadd v4.2d, v5.2d, v2.2d
 	WORD $0x4e62d462 // fadd v2.2d, v3.2d, v2.2d
-	FMOVQ 1504(R0), F6
+	FMOVQ 1296(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e444 // fcmgt v4.2d, v2.2d, v6.2d
 	WORD $0x6e621cc4 // bsl v4.16b, v6.16b, v2.16b
 	WORD $0x6e67dca2 // fmul v2.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
-	FMOVQ 1504(R0), F4
+	FMOVQ 1296(R0), F4
 	WORD $0x6e64fc42 // fdiv v2.2d, v2.2d, v4.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -25205,22 +24763,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1520(R0), F2
+	FMOVQ 1312(R0), F2
 	WORD $0x6ee1e443 // fcmgt v3.2d, v2.2d, v1.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee0e441 // fcmgt v1.2d, v2.2d, v0.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1488(R0), F0
+	FMOVQ 1280(R0), F0
 	WORD $0x4e60d462 // fadd v2.2d, v3.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1504(R0), F4
+	FMOVQ 1296(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e402 // fcmgt v2.2d, v0.2d, v4.2d
 	WORD $0x6e601c82 // bsl v2.16b, v4.16b, v0.16b
 	WORD $0x6e65dc60 // fmul v0.2d, v3.2d, v5.2d
 	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
-	FMOVQ 1504(R0), F2
+	FMOVQ 1296(R0), F2
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -25247,22 +24805,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1520(R0), F2
+	FMOVQ 1312(R0), F2
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee1e440 // fcmgt v0.2d, v2.2d, v1.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1488(R0), F1
+	FMOVQ 1280(R0), F1
 	WORD $0x4e61d462 // fadd v2.2d, v3.2d, v1.2d
 	WORD $0x4e61d401 // fadd v1.2d, v0.2d, v1.2d
-	FMOVQ 1504(R0), F4
+	FMOVQ 1296(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e422 // fcmgt v2.2d, v1.2d, v4.2d
 	WORD $0x6e611c82 // bsl v2.16b, v4.16b, v1.16b
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1504(R0), F2
+	FMOVQ 1296(R0), F2
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -25298,20 +24856,20 @@ many:
 	WORD $0x4e6178a5 // fcvtl2 v5.2d, v5.4s
 	WORD $0x4e62d447 // fadd v7.2d, v2.2d, v2.2d
 	WORD $0x4e60d408 // fadd v8.2d, v0.2d, v0.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dcc7 // fmul v7.2d, v6.2d, v7.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
-	FMOVQ 1504(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69fce7 // fdiv v7.2d, v7.2d, v9.2d
 	WORD $0x6e69fd08 // fdiv v8.2d, v8.2d, v9.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x6e69e44a // fcmge v10.2d, v2.2d, v9.2d
 	WORD $0x6e69e409 // fcmge v9.2d, v0.2d, v9.2d
 	WORD $0x6eaa1cc7 // bit v7.16b, v6.16b, v10.16b
 	WORD $0x6ea91ca8 // bit v8.16b, v5.16b, v9.16b
-	FMOVQ 1520(R0), F5
+	FMOVQ 1312(R0), F5
 	WORD $0x6e62e4a2 // fcmge v2.2d, v5.2d, v2.2d
 	WORD $0x6e60e4a0 // fcmge v0.2d, v5.2d, v0.2d
 	WORD $0x6ea21c27 // bit v7.16b, v1.16b, v2.16b
@@ -25321,20 +24879,20 @@ many:
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
 	WORD $0x4e64d485 // fadd v5.2d, v4.2d, v4.2d
 	WORD $0x4e63d466 // fadd v6.2d, v3.2d, v3.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dc45 // fmul v5.2d, v2.2d, v5.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
-	FMOVQ 1504(R0), F9
+	FMOVQ 1296(R0), F9
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e69fcc6 // fdiv v6.2d, v6.2d, v9.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1280(R0), F9
 	WORD $0x6e69e48a // fcmge v10.2d, v4.2d, v9.2d
 	WORD $0x6e69e469 // fcmge v9.2d, v3.2d, v9.2d
 	WORD $0x6eaa1c45 // bit v5.16b, v2.16b, v10.16b
 	WORD $0x6ea91c06 // bit v6.16b, v0.16b, v9.16b
-	FMOVQ 1520(R0), F0
+	FMOVQ 1312(R0), F0
 	WORD $0x6e64e402 // fcmge v2.2d, v0.2d, v4.2d
 	WORD $0x6e63e400 // fcmge v0.2d, v0.2d, v3.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -25371,20 +24929,20 @@ one:
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
 	WORD $0x4e62d445 // fadd v5.2d, v2.2d, v2.2d
 	WORD $0x4e60d406 // fadd v6.2d, v0.2d, v0.2d
-	FMOVQ 1488(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc85 // fmul v5.2d, v4.2d, v5.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1504(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1488(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x6e67e448 // fcmge v8.2d, v2.2d, v7.2d
 	WORD $0x6e67e407 // fcmge v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c85 // bit v5.16b, v4.16b, v8.16b
 	WORD $0x6ea71c66 // bit v6.16b, v3.16b, v7.16b
-	FMOVQ 1520(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -25420,20 +24978,20 @@ underone:
 	WORD $0x4e617bc4 // fcvtl2 v4.2d, v30.4s
 	WORD $0x4e60d405 // fadd v5.2d, v0.2d, v0.2d
 	WORD $0x4e62d446 // fadd v6.2d, v2.2d, v2.2d
-	FMOVQ 1488(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x6e66dc86 // fmul v6.2d, v4.2d, v6.2d
-	FMOVQ 1504(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1488(R0), F7
+	FMOVQ 1280(R0), F7
 	WORD $0x6e67e408 // fcmge v8.2d, v0.2d, v7.2d
 	WORD $0x6e67e447 // fcmge v7.2d, v2.2d, v7.2d
 	WORD $0x6ea81c65 // bit v5.16b, v3.16b, v8.16b
 	WORD $0x6ea71c86 // bit v6.16b, v4.16b, v7.16b
-	FMOVQ 1520(R0), F3
+	FMOVQ 1312(R0), F3
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6ea01c25 // bit v5.16b, v1.16b, v0.16b
@@ -25646,13 +25204,13 @@ many:
 	WORD $0x6e6bfcc6 // fdiv v6.2d, v6.2d, v11.2d
 	WORD $0x6e67dceb // fmul v11.2d, v7.2d, v7.2d
 	WORD $0x6e66dccc // fmul v12.2d, v6.2d, v6.2d
-	FMOVQ 1536(R0), F13
-	FMOVQ 1536(R0), F14
+	FMOVQ 1328(R0), F13
+	FMOVQ 1328(R0), F14
 	WORD $0x6e68ddaf // fmul v15.2d, v13.2d, v8.2d
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bddd0 // fmul v16.2d, v14.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1552(R0), F17
+	FMOVQ 1344(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25661,7 +25219,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1568(R0), F17
+	FMOVQ 1360(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25670,7 +25228,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1584(R0), F17
+	FMOVQ 1376(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25679,7 +25237,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 864(R0), F17
+	FMOVQ 1392(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25688,7 +25246,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 880(R0), F17
+	FMOVQ 1408(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25697,7 +25255,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 896(R0), F17
+	FMOVQ 1424(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25706,7 +25264,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 912(R0), F17
+	FMOVQ 1440(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25715,7 +25273,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 928(R0), F17
+	FMOVQ 1456(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25724,7 +25282,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 944(R0), F17
+	FMOVQ 1472(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25733,7 +25291,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 960(R0), F17
+	FMOVQ 1488(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25884,55 +25442,55 @@ one:
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1536(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1568(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1584(R0), F9
+	FMOVQ 1376(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 880(R0), F9
+	FMOVQ 1408(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 896(R0), F9
+	FMOVQ 1424(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 912(R0), F9
+	FMOVQ 1440(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 928(R0), F9
+	FMOVQ 1456(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 944(R0), F9
+	FMOVQ 1472(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 960(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
@@ -26067,55 +25625,55 @@ underone:
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1536(R0), F7
+	FMOVQ 1328(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1552(R0), F9
+	FMOVQ 1344(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1568(R0), F9
+	FMOVQ 1360(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1584(R0), F9
+	FMOVQ 1376(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1392(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 880(R0), F9
+	FMOVQ 1408(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 896(R0), F9
+	FMOVQ 1424(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 912(R0), F9
+	FMOVQ 1440(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 928(R0), F9
+	FMOVQ 1456(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 944(R0), F9
+	FMOVQ 1472(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 960(R0), F9
+	FMOVQ 1488(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
@@ -27149,9 +26707,9 @@ TEXT ·maxKeyVec256(SB), $0-28
 	MOVD x_len+8(FP), R2
 	FMOVQ 64(R0), F0
 	FMOVQ 400(R0), F1
-	FMOVQ 1600(R0), F2
+	FMOVQ 1504(R0), F2
 	VMOV V2.B16, V3.B16
-	FMOVQ 1600(R0), F4
+	FMOVQ 1504(R0), F4
 	VMOV V4.B16, V5.B16
 
 loop:
@@ -27213,7 +26771,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 1616(R0), F0
+	FMOVQ 1520(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -27268,21 +26826,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1632(R0), F7
+	FMOVQ 1536(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1648(R0), F2
+	FMOVQ 1552(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1664(R0), F2
+	FMOVQ 1568(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -27298,11 +26856,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 1616(R0), F1
-	FMOVQ 1632(R0), F2
-	FMOVQ 1648(R0), F3
-	FMOVQ 1616(R0), F4
-	FMOVQ 1648(R0), F5
+	FMOVQ 1520(R0), F1
+	FMOVQ 1536(R0), F2
+	FMOVQ 1552(R0), F3
+	FMOVQ 1520(R0), F4
+	FMOVQ 1552(R0), F5
 
 vector:
 	CMP $8, R5
@@ -28315,32 +27873,32 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 1680(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1696(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x4e611c47 // bic v7.16b, v2.16b, v1.16b
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 1712(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 1728(R0), F8
-	FMOVQ 1728(R0), F9
-	FMOVQ 1744(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28348,16 +27906,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1760(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1776(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1792(R0), F8
-	FMOVQ 1728(R0), F10
-	FMOVQ 1728(R0), F12
-	FMOVQ 1744(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -28365,14 +27923,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1760(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1776(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1792(R0), F10
-	FMOVQ 1808(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -28380,7 +27938,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -28388,7 +27946,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -28396,7 +27954,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1856(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -28412,7 +27970,7 @@ loop:
 	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
 	WORD $0x4e23cd03 // fmla v3.4s, v8.4s, v3.4s
 	WORD $0x4e27cd47 // fmla v7.4s, v10.4s, v7.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1248(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V8.B16, V6.B16
@@ -28428,17 +27986,17 @@ loop:
 	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca0 // bif v0.16b, v5.16b, v6.16b
 	WORD $0x6ee81ca4 // bif v4.16b, v5.16b, v8.16b
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea5d5c6 // fsub v6.4s, v14.4s, v5.4s
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 1872(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 1856(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -28460,31 +28018,31 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 1680(R0), F6
+	FMOVQ 1584(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 1696(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1600(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1680(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1696(R0), F10
+	FMOVQ 1600(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
 	WORD $0x6e651d44 // bsl v4.16b, v10.16b, v5.16b
-	FMOVQ 1600(R0), F5
+	FMOVQ 1504(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1728(R0), F5
-	FMOVQ 1728(R0), F11
-	FMOVQ 1744(R0), F12
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F11
+	FMOVQ 1648(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -28492,16 +28050,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1760(R0), F14
+	FMOVQ 1664(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1776(R0), F14
+	FMOVQ 1680(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1792(R0), F5
-	FMOVQ 1728(R0), F12
-	FMOVQ 1728(R0), F14
-	FMOVQ 1744(R0), F15
+	FMOVQ 1696(R0), F5
+	FMOVQ 1632(R0), F12
+	FMOVQ 1632(R0), F14
+	FMOVQ 1648(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -28509,14 +28067,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1760(R0), F17
+	FMOVQ 1664(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1776(R0), F17
+	FMOVQ 1680(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1792(R0), F12
-	FMOVQ 1808(R0), F15
+	FMOVQ 1696(R0), F12
+	FMOVQ 1712(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -28524,7 +28082,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 1824(R0), F12
+	FMOVQ 1728(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -28532,7 +28090,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 1840(R0), F5
+	FMOVQ 1744(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -28540,7 +28098,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 1856(R0), F12
+	FMOVQ 1760(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -28556,7 +28114,7 @@ loop:
 	WORD $0x6e24dd8c // fmul v12.4s, v12.4s, v4.4s
 	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
 	WORD $0x4e24cd84 // fmla v4.4s, v12.4s, v4.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	VMOV V5.B16, V12.B16
 	WORD $0x4e2dcd0c // fmla v12.4s, v8.4s, v13.4s
 	VMOV V5.B16, V8.B16
@@ -28572,7 +28130,7 @@ loop:
 	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
 	WORD $0x6ee71cc2 // bif v2.16b, v6.16b, v7.16b
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e30cd47 // fmla v7.4s, v10.4s, v16.4s
 	VMOV V6.B16, V8.B16
@@ -28601,21 +28159,21 @@ loop:
 	WORD $0x6ee51c40 // bif v0.16b, v2.16b, v5.16b
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 0(R6)
-	FMOVQ 1600(R0), F2
+	FMOVQ 1504(R0), F2
 	WORD $0x4e621c05 // bic v5.16b, v0.16b, v2.16b
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 1712(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1728(R0), F6
-	FMOVQ 1728(R0), F7
-	FMOVQ 1744(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -28623,26 +28181,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1760(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1776(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1792(R0), F6
-	FMOVQ 1808(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1824(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1856(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -28650,17 +28208,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1872(R0), F2
+	FMOVQ 1776(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -28711,32 +28269,32 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1680(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1696(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x4e611fc5 // bic v5.16b, v30.16b, v1.16b
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 1712(R0), F8
+	FMOVQ 1616(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1728(R0), F8
-	FMOVQ 1728(R0), F9
-	FMOVQ 1744(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28744,16 +28302,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1760(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1776(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1792(R0), F8
-	FMOVQ 1728(R0), F10
-	FMOVQ 1728(R0), F12
-	FMOVQ 1744(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -28761,14 +28319,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1760(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1776(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1792(R0), F10
-	FMOVQ 1808(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -28776,7 +28334,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -28784,7 +28342,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -28792,7 +28350,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 1856(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -28808,7 +28366,7 @@ underloop:
 	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
 	WORD $0x4e26cd06 // fmla v6.4s, v8.4s, v6.4s
 	WORD $0x4e25cd45 // fmla v5.4s, v10.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1248(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -28824,17 +28382,17 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1456(R0), F3
+	FMOVQ 1248(R0), F3
 	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 1872(R0), F5
+	FMOVQ 1776(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 1856(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -28866,31 +28424,31 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1680(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 1696(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
 	WORD $0x6e631cc2 // bsl v2.16b, v6.16b, v3.16b
-	FMOVQ 1600(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1680(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 1696(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
 	WORD $0x6e7f1d0a // bsl v10.16b, v8.16b, v31.16b
-	FMOVQ 1600(R0), F8
+	FMOVQ 1504(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 1728(R0), F10
-	FMOVQ 1728(R0), F11
-	FMOVQ 1744(R0), F12
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F11
+	FMOVQ 1648(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -28898,16 +28456,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1760(R0), F14
+	FMOVQ 1664(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1776(R0), F14
+	FMOVQ 1680(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1792(R0), F10
-	FMOVQ 1728(R0), F12
-	FMOVQ 1728(R0), F14
-	FMOVQ 1744(R0), F15
+	FMOVQ 1696(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1632(R0), F14
+	FMOVQ 1648(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -28915,14 +28473,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1760(R0), F17
+	FMOVQ 1664(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1776(R0), F17
+	FMOVQ 1680(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1792(R0), F12
-	FMOVQ 1808(R0), F15
+	FMOVQ 1696(R0), F12
+	FMOVQ 1712(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -28930,7 +28488,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 1824(R0), F12
+	FMOVQ 1728(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -28938,7 +28496,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 1840(R0), F10
+	FMOVQ 1744(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -28946,7 +28504,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 1856(R0), F12
+	FMOVQ 1760(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -28962,7 +28520,7 @@ underloop:
 	WORD $0x6e28dd8c // fmul v12.4s, v12.4s, v8.4s
 	WORD $0x4e29cd49 // fmla v9.4s, v10.4s, v9.4s
 	WORD $0x4e28cd88 // fmla v8.4s, v12.4s, v8.4s
-	FMOVQ 1456(R0), F10
+	FMOVQ 1248(R0), F10
 	VMOV V10.B16, V12.B16
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
 	VMOV V10.B16, V6.B16
@@ -28978,7 +28536,7 @@ underloop:
 	WORD $0x4e24e48a // fcmeq v10.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca2 // bif v2.16b, v5.16b, v6.16b
 	WORD $0x6eea1ca4 // bif v4.16b, v5.16b, v10.16b
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	VMOV V5.B16, V6.B16
 	WORD $0x4e30cd26 // fmla v6.4s, v9.4s, v16.4s
 	VMOV V5.B16, V9.B16
@@ -29015,21 +28573,21 @@ underloop:
 	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
 	MOVD R6, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1600(R0), F0
+	FMOVQ 1504(R0), F0
 	WORD $0x4e601fc1 // bic v1.16b, v30.16b, v0.16b
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 1712(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 1728(R0), F5
-	FMOVQ 1728(R0), F7
-	FMOVQ 1744(R0), F8
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -29037,26 +28595,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1760(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1776(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1792(R0), F5
-	FMOVQ 1808(R0), F8
+	FMOVQ 1696(R0), F5
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1824(R0), F5
+	FMOVQ 1728(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1856(R0), F5
+	FMOVQ 1760(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -29064,17 +28622,17 @@ underloop:
 	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e21cca1 // fmla v1.4s, v5.4s, v1.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x4ea5d528 // fsub v8.4s, v9.4s, v5.4s
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 1872(R0), F1
+	FMOVQ 1776(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -29115,8 +28673,8 @@ TEXT ·lstmBackwardVec256(SB), $0-192
 	MOVD squashed_base+120(FP), R6
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
-	FMOVQ 1456(R0), F0
-	FMOVQ 1888(R0), F1
+	FMOVQ 1248(R0), F0
+	FMOVQ 1792(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -29408,31 +28966,31 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 1680(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1696(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1680(R0), F1
+	FMOVQ 1584(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1696(R0), F8
+	FMOVQ 1600(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1600(R0), F3
+	FMOVQ 1504(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1728(R0), F3
-	FMOVQ 1728(R0), F9
-	FMOVQ 1744(R0), F10
+	FMOVQ 1632(R0), F3
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -29440,16 +28998,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1760(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1776(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1792(R0), F3
-	FMOVQ 1728(R0), F10
-	FMOVQ 1728(R0), F12
-	FMOVQ 1744(R0), F13
+	FMOVQ 1696(R0), F3
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -29457,14 +29015,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1760(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1776(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1792(R0), F10
-	FMOVQ 1808(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -29472,7 +29030,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -29480,7 +29038,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 1840(R0), F3
+	FMOVQ 1744(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -29488,7 +29046,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 1856(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -29504,7 +29062,7 @@ loop:
 	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
 	WORD $0x4e28cc68 // fmla v8.4s, v3.4s, v8.4s
 	WORD $0x4e22cd42 // fmla v2.4s, v10.4s, v2.4s
-	FMOVQ 1456(R0), F3
+	FMOVQ 1248(R0), F3
 	VMOV V3.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V3.B16, V6.B16
@@ -29520,7 +29078,7 @@ loop:
 	WORD $0x4e23e466 // fcmeq v6.4s, v3.4s, v3.4s
 	WORD $0x6ee51c80 // bif v0.16b, v4.16b, v5.16b
 	WORD $0x6ee61c83 // bif v3.16b, v4.16b, v6.16b
-	FMOVQ 1456(R0), F4
+	FMOVQ 1248(R0), F4
 	VMOV V4.B16, V5.B16
 	WORD $0x4e2ecd05 // fmla v5.4s, v8.4s, v14.4s
 	VMOV V4.B16, V6.B16
@@ -29544,21 +29102,21 @@ loop:
 	FLDPQ 0(R3), (F4, F5)
 	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x4e641c45 // bic v5.16b, v2.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1712(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1728(R0), F6
-	FMOVQ 1728(R0), F7
-	FMOVQ 1744(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -29566,26 +29124,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1760(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1776(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1792(R0), F6
-	FMOVQ 1808(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1824(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1856(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -29593,17 +29151,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1872(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -29620,7 +29178,7 @@ loop:
 	WORD $0x6ee51c82 // bif v2.16b, v4.16b, v5.16b
 	WORD $0x6ee61c81 // bif v1.16b, v4.16b, v6.16b
 	FSTPQ (F2, F1), 0(R3)
-	FMOVQ 1456(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4ea0d485 // fsub v5.4s, v4.4s, v0.4s
 	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
 	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
@@ -29660,31 +29218,31 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1680(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1696(R0), F4
+	FMOVQ 1600(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1600(R0), F1
+	FMOVQ 1504(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1680(R0), F1
+	FMOVQ 1584(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 1696(R0), F6
+	FMOVQ 1600(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
 	WORD $0x6e7f1cc8 // bsl v8.16b, v6.16b, v31.16b
-	FMOVQ 1600(R0), F6
+	FMOVQ 1504(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 1728(R0), F8
-	FMOVQ 1728(R0), F9
-	FMOVQ 1744(R0), F10
+	FMOVQ 1632(R0), F8
+	FMOVQ 1632(R0), F9
+	FMOVQ 1648(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -29692,16 +29250,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1760(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1776(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1792(R0), F8
-	FMOVQ 1728(R0), F10
-	FMOVQ 1728(R0), F12
-	FMOVQ 1744(R0), F13
+	FMOVQ 1696(R0), F8
+	FMOVQ 1632(R0), F10
+	FMOVQ 1632(R0), F12
+	FMOVQ 1648(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -29709,14 +29267,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1760(R0), F15
+	FMOVQ 1664(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1776(R0), F15
+	FMOVQ 1680(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1792(R0), F10
-	FMOVQ 1808(R0), F13
+	FMOVQ 1696(R0), F10
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -29724,7 +29282,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 1824(R0), F10
+	FMOVQ 1728(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -29732,7 +29290,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -29740,7 +29298,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 1856(R0), F10
+	FMOVQ 1760(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -29756,7 +29314,7 @@ underloop:
 	WORD $0x6e26dd4a // fmul v10.4s, v10.4s, v6.4s
 	WORD $0x4e27cd07 // fmla v7.4s, v8.4s, v7.4s
 	WORD $0x4e26cd46 // fmla v6.4s, v10.4s, v6.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1248(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -29772,7 +29330,7 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1456(R0), F3
+	FMOVQ 1248(R0), F3
 	VMOV V3.B16, V4.B16
 	WORD $0x4e2ecce4 // fmla v4.4s, v7.4s, v14.4s
 	VMOV V3.B16, V7.B16
@@ -29804,21 +29362,21 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed463 // fadd v3.4s, v3.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 1504(R0), F4
 	WORD $0x4e641c65 // bic v5.16b, v3.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1712(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1728(R0), F6
-	FMOVQ 1728(R0), F7
-	FMOVQ 1744(R0), F8
+	FMOVQ 1632(R0), F6
+	FMOVQ 1632(R0), F7
+	FMOVQ 1648(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -29826,26 +29384,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1760(R0), F10
+	FMOVQ 1664(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1776(R0), F10
+	FMOVQ 1680(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1792(R0), F6
-	FMOVQ 1808(R0), F8
+	FMOVQ 1696(R0), F6
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1824(R0), F6
+	FMOVQ 1728(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1840(R0), F8
+	FMOVQ 1744(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1856(R0), F6
+	FMOVQ 1760(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -29853,17 +29411,17 @@ underloop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1872(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -29881,7 +29439,7 @@ underloop:
 	WORD $0x6ee41c3f // bif v31.16b, v1.16b, v4.16b
 	MOVD R3, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1456(R0), F1
+	FMOVQ 1248(R0), F1
 	WORD $0x4ea0d423 // fsub v3.4s, v1.4s, v0.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	WORD $0x6e3edc63 // fmul v3.4s, v3.4s, v30.4s
@@ -29911,8 +29469,8 @@ TEXT ·gruBackwardVec256(SB), $0-144
 	MOVD b_base+72(FP), R4
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
-	FMOVQ 1456(R0), F0
-	FMOVQ 1888(R0), F1
+	FMOVQ 1248(R0), F0
+	FMOVQ 1792(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -30188,7 +29746,7 @@ begin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD R7, R11
@@ -30266,7 +29824,7 @@ tailbegin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD w_kh+80(FP), R10
@@ -30347,7 +29905,7 @@ loop:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -30414,7 +29972,7 @@ tail:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1456(R0), F6
+	FMOVQ 1248(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -38306,53 +37864,53 @@ loop:
 	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1904(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1920(R0), F2
+	FMOVQ 1824(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1456(R0), F7
+	FMOVQ 1248(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1936(R0), F7
-	FMOVQ 1952(R0), F8
+	FMOVQ 1840(R0), F7
+	FMOVQ 1856(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1968(R0), F8
-	FMOVQ 1984(R0), F10
+	FMOVQ 1872(R0), F8
+	FMOVQ 1888(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1904(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1920(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1936(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1952(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1968(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1984(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2000(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2016(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2032(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2048(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2064(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2080(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2096(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -38360,12 +37918,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2112(R0), F9
+	FMOVQ 2016(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2128(R0), F9
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F11
+	FMOVQ 2032(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2064(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -38376,27 +37934,27 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2080(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2192(R0), F11
+	FMOVQ 2096(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2112(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2224(R0), F11
+	FMOVQ 2128(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1456(R0), F10
+	FMOVQ 1248(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2144(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -38435,53 +37993,53 @@ underloop:
 	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1904(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1920(R0), F0
+	FMOVQ 1824(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1936(R0), F5
-	FMOVQ 1952(R0), F6
+	FMOVQ 1840(R0), F5
+	FMOVQ 1856(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1968(R0), F6
-	FMOVQ 1984(R0), F8
+	FMOVQ 1872(R0), F6
+	FMOVQ 1888(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1904(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1920(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1936(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1952(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1968(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1984(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2000(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2016(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2032(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2048(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2064(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2080(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -38489,12 +38047,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2112(R0), F7
+	FMOVQ 2016(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2128(R0), F7
-	FMOVQ 2144(R0), F8
-	FMOVQ 2160(R0), F9
+	FMOVQ 2032(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2064(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -38505,27 +38063,27 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2176(R0), F8
+	FMOVQ 2080(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2192(R0), F9
+	FMOVQ 2096(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2208(R0), F8
+	FMOVQ 2112(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2224(R0), F9
+	FMOVQ 2128(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1248(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2240(R0), F5
+	FMOVQ 2144(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -38565,53 +38123,53 @@ loop:
 	FMOVQ 400(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1904(R0), F4
+	FMOVQ 1808(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1920(R0), F2
+	FMOVQ 1824(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1456(R0), F7
+	FMOVQ 1248(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1936(R0), F7
-	FMOVQ 1952(R0), F8
+	FMOVQ 1840(R0), F7
+	FMOVQ 1856(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1968(R0), F8
-	FMOVQ 1984(R0), F10
+	FMOVQ 1872(R0), F8
+	FMOVQ 1888(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1904(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1920(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1936(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1952(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
+	FMOVQ 1968(R0), F8
+	VMOV V8.B16, V12.B16
+	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
+	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
+	FMOVQ 1984(R0), F10
+	VMOV V10.B16, V11.B16
+	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
+	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
 	FMOVQ 2000(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2016(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2032(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2048(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2064(R0), F8
-	VMOV V8.B16, V12.B16
-	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
-	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 2080(R0), F10
-	VMOV V10.B16, V11.B16
-	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
-	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2096(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -38619,12 +38177,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2112(R0), F9
+	FMOVQ 2016(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2128(R0), F9
-	FMOVQ 2144(R0), F10
-	FMOVQ 2160(R0), F11
+	FMOVQ 2032(R0), F9
+	FMOVQ 2048(R0), F10
+	FMOVQ 2064(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -38635,39 +38193,39 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2176(R0), F10
+	FMOVQ 2080(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2192(R0), F11
+	FMOVQ 2096(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2208(R0), F10
+	FMOVQ 2112(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2224(R0), F11
+	FMOVQ 2128(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1456(R0), F10
+	FMOVQ 1248(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2240(R0), F7
+	FMOVQ 2144(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 2256(R0), F9
+	FMOVQ 2160(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
 	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
-	FMOVQ 1456(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4ea3d485 // fsub v5.4s, v4.4s, v3.4s
 	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
 	WORD $0x6ea6e400 // fcmgt v0.4s, v0.4s, v6.4s
@@ -38702,53 +38260,53 @@ underloop:
 	FMOVQ 400(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1904(R0), F2
+	FMOVQ 1808(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1920(R0), F0
+	FMOVQ 1824(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1456(R0), F5
+	FMOVQ 1248(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1936(R0), F5
-	FMOVQ 1952(R0), F6
+	FMOVQ 1840(R0), F5
+	FMOVQ 1856(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1968(R0), F6
-	FMOVQ 1984(R0), F8
+	FMOVQ 1872(R0), F6
+	FMOVQ 1888(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1904(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1920(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1936(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1952(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
+	FMOVQ 1968(R0), F6
+	VMOV V6.B16, V10.B16
+	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
+	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
+	FMOVQ 1984(R0), F8
+	VMOV V8.B16, V9.B16
+	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
+	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
 	FMOVQ 2000(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2016(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2032(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2048(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2064(R0), F6
-	VMOV V6.B16, V10.B16
-	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
-	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 2080(R0), F8
-	VMOV V8.B16, V9.B16
-	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
-	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2096(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -38756,12 +38314,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2112(R0), F7
+	FMOVQ 2016(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2128(R0), F7
-	FMOVQ 2144(R0), F8
-	FMOVQ 2160(R0), F9
+	FMOVQ 2032(R0), F7
+	FMOVQ 2048(R0), F8
+	FMOVQ 2064(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -38772,39 +38330,39 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2176(R0), F8
+	FMOVQ 2080(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2192(R0), F9
+	FMOVQ 2096(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2208(R0), F8
+	FMOVQ 2112(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2224(R0), F9
+	FMOVQ 2128(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1456(R0), F8
+	FMOVQ 1248(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2240(R0), F5
+	FMOVQ 2144(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 2256(R0), F7
+	FMOVQ 2160(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
 	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
-	FMOVQ 1456(R0), F2
+	FMOVQ 1248(R0), F2
 	WORD $0x4ea1d443 // fsub v3.4s, v2.4s, v1.4s
 	WORD $0x4ea0d442 // fsub v2.4s, v2.4s, v0.4s
 	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
@@ -38834,10 +38392,10 @@ TEXT ·softmaxRowsVec256(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2128(R0), F1
-	FMOVQ 2144(R0), F2
+	FMOVQ 2032(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 2272(R0), F3
+	FMOVQ 2176(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -38945,14 +38503,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2160(R0), F13
+	FMOVQ 2064(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -38967,7 +38525,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2176(R0), F19
+	FMOVQ 2080(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -38975,7 +38533,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2192(R0), F16
+	FMOVQ 2096(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -38983,7 +38541,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2208(R0), F13
+	FMOVQ 2112(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -38991,7 +38549,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2224(R0), F16
+	FMOVQ 2128(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -38999,7 +38557,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1456(R0), F13
+	FMOVQ 1248(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -39007,14 +38565,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2240(R0), F11
+	FMOVQ 2144(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2144(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -39054,14 +38612,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2160(R0), F19
+	FMOVQ 2064(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -39076,7 +38634,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2176(R0), F22
+	FMOVQ 2080(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -39084,7 +38642,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2192(R0), F19
+	FMOVQ 2096(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -39092,7 +38650,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2208(R0), F16
+	FMOVQ 2112(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -39100,7 +38658,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2224(R0), F19
+	FMOVQ 2128(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -39108,7 +38666,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1456(R0), F16
+	FMOVQ 1248(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -39116,14 +38674,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2240(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2240(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -39165,7 +38723,7 @@ clearend:
 	FMOVQ 448(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 2288(R0), F5
+	FMOVQ 2192(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -39194,8 +38752,8 @@ TEXT ·softmaxRowsGradVec256(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2128(R0), F1
-	FMOVQ 2144(R0), F2
+	FMOVQ 2032(R0), F1
+	FMOVQ 2048(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -39224,14 +38782,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2160(R0), F13
+	FMOVQ 2064(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -39246,7 +38804,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2176(R0), F19
+	FMOVQ 2080(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -39254,7 +38812,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2192(R0), F16
+	FMOVQ 2096(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -39262,7 +38820,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2208(R0), F13
+	FMOVQ 2112(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -39270,7 +38828,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2224(R0), F16
+	FMOVQ 2128(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -39278,7 +38836,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1456(R0), F13
+	FMOVQ 1248(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -39286,14 +38844,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2240(R0), F11
+	FMOVQ 2144(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2144(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -39348,14 +38906,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 2160(R0), F16
+	FMOVQ 2064(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2160(R0), F19
+	FMOVQ 2064(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -39370,7 +38928,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2176(R0), F22
+	FMOVQ 2080(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -39378,7 +38936,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2192(R0), F19
+	FMOVQ 2096(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -39386,7 +38944,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2208(R0), F16
+	FMOVQ 2112(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -39394,7 +38952,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2224(R0), F19
+	FMOVQ 2128(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -39402,7 +38960,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1456(R0), F16
+	FMOVQ 1248(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -39410,14 +38968,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2240(R0), F15
+	FMOVQ 2144(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2240(R0), F17
+	FMOVQ 2144(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -39576,8 +39134,8 @@ TEXT ·dropVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 2304(R0), F0
-	FMOVQ 2320(R0), F1
+	FMOVQ 2208(R0), F0
+	FMOVQ 2224(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -39594,12 +39152,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 2336(R0), F7
+	FMOVQ 2240(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -39616,16 +39174,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -39642,16 +39200,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 2352(R0), F9
+	FMOVQ 2256(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -39668,16 +39226,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 2352(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -39694,16 +39252,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -39720,16 +39278,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -39746,16 +39304,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -39772,16 +39330,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -39798,16 +39356,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -39824,16 +39382,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -39852,15 +39410,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2400(R0), F9
+	FMOVQ 2304(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2400(R0), F5
+	FMOVQ 2304(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2400(R0), F7
+	FMOVQ 2304(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2400(R0), F2
+	FMOVQ 2304(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -39904,7 +39462,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2416(R0), F2
+	FMOVQ 2320(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -39939,12 +39497,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 2336(R0), F5
+	FMOVQ 2240(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 2352(R0), F1
+	FMOVQ 2256(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -39961,16 +39519,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2352(R0), F8
+	FMOVQ 2256(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -39987,16 +39545,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2368(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2336(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 2352(R0), F7
+	FMOVQ 2256(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -40013,16 +39571,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 2352(R0), F5
+	FMOVQ 2256(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -40039,16 +39597,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2368(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2336(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -40065,16 +39623,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -40091,16 +39649,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2368(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2336(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -40117,16 +39675,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -40143,16 +39701,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2368(R0), F8
+	FMOVQ 2272(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2384(R0), F8
+	FMOVQ 2288(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2336(R0), F8
+	FMOVQ 2240(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -40169,16 +39727,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2368(R0), F10
+	FMOVQ 2272(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2384(R0), F10
+	FMOVQ 2288(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2336(R0), F10
+	FMOVQ 2240(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -40197,15 +39755,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2400(R0), F7
+	FMOVQ 2304(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2400(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2400(R0), F5
+	FMOVQ 2304(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2400(R0), F1
+	FMOVQ 2304(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -41031,7 +40589,7 @@ TEXT ·pack64Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2432(R0), F0
+	FMOVQ 2336(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -41265,7 +40823,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2432(R0), F5
+	FMOVQ 2336(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -41648,41 +41206,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2448(R0), F2
-	FMOVQ 2448(R0), F3
+	FMOVQ 2352(R0), F2
+	FMOVQ 2352(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2464(R0), F4
-	FMOVQ 2480(R0), F5
-	FMOVQ 2496(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2528(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2544(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2496(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2512(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2528(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2544(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2560(R0), F3
-	FMOVQ 2560(R0), F4
+	FMOVQ 2464(R0), F3
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2576(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -41695,7 +41253,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2592(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -41708,7 +41266,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2608(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -41717,41 +41275,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2448(R0), F4
-	FMOVQ 2448(R0), F5
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2464(R0), F4
-	FMOVQ 2480(R0), F5
-	FMOVQ 2496(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2528(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2544(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2496(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2512(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2528(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2544(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2560(R0), F0
-	FMOVQ 2560(R0), F4
+	FMOVQ 2464(R0), F0
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2576(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -41764,7 +41322,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2592(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -41777,7 +41335,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2608(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -41787,7 +41345,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2624, R0, R8
+	ADD $2528, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -42020,7 +41578,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2576(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -42033,7 +41591,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2592(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -42046,7 +41604,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2608(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -42062,7 +41620,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2576(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -42075,7 +41633,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2592(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -42088,7 +41646,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2608(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -42099,7 +41657,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2768, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -42746,7 +42304,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2576(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -42759,7 +42317,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2592(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -42772,7 +42330,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2608(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -42788,7 +42346,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2576(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -42801,7 +42359,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2592(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -42814,7 +42372,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2608(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -42825,7 +42383,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2768, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -43490,7 +43048,7 @@ TEXT ·pack32Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2432(R0), F0
+	FMOVQ 2336(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -43788,7 +43346,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2432(R0), F5
+	FMOVQ 2336(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -44235,41 +43793,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2448(R0), F2
-	FMOVQ 2448(R0), F3
+	FMOVQ 2352(R0), F2
+	FMOVQ 2352(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2464(R0), F4
-	FMOVQ 2480(R0), F5
-	FMOVQ 2496(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2528(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2544(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2496(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2512(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2528(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2544(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2560(R0), F3
-	FMOVQ 2560(R0), F4
+	FMOVQ 2464(R0), F3
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2576(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -44282,7 +43840,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2592(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -44295,7 +43853,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2608(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -44304,41 +43862,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2448(R0), F4
-	FMOVQ 2448(R0), F5
+	FMOVQ 2352(R0), F4
+	FMOVQ 2352(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2464(R0), F4
-	FMOVQ 2480(R0), F5
-	FMOVQ 2496(R0), F6
+	FMOVQ 2368(R0), F4
+	FMOVQ 2384(R0), F5
+	FMOVQ 2400(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2416(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2528(R0), F6
+	FMOVQ 2432(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2544(R0), F7
+	FMOVQ 2448(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2496(R0), F4
+	FMOVQ 2400(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2512(R0), F5
+	FMOVQ 2416(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2528(R0), F5
+	FMOVQ 2432(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2544(R0), F5
+	FMOVQ 2448(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2560(R0), F0
-	FMOVQ 2560(R0), F4
+	FMOVQ 2464(R0), F0
+	FMOVQ 2464(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2576(R0), F6
+	FMOVQ 2480(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -44351,7 +43909,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2592(R0), F6
+	FMOVQ 2496(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -44364,7 +43922,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2608(R0), F6
+	FMOVQ 2512(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -44374,7 +43932,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2624, R0, R8
+	ADD $2528, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -44611,7 +44169,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2576(R0), F13
+	FMOVQ 2480(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -44624,7 +44182,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2592(R0), F13
+	FMOVQ 2496(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -44637,7 +44195,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2608(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -44653,7 +44211,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2576(R0), F10
+	FMOVQ 2480(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -44666,7 +44224,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2592(R0), F10
+	FMOVQ 2496(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -44679,7 +44237,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2608(R0), F10
+	FMOVQ 2512(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -44690,7 +44248,7 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2768, R0, R8
+	ADD $2672, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
@@ -44728,9 +44286,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 0(R1)
@@ -44765,9 +44323,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 16(R1)
@@ -44802,9 +44360,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 32(R1)
@@ -44839,9 +44397,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 48(R1)
@@ -44876,9 +44434,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 64(R1)
@@ -44913,9 +44471,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 80(R1)
@@ -44950,9 +44508,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 96(R1)
@@ -44987,9 +44545,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 112(R1)
@@ -45024,9 +44582,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 128(R1)
@@ -45061,9 +44619,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 144(R1)
@@ -45098,9 +44656,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 160(R1)
@@ -45135,9 +44693,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 176(R1)
@@ -45172,9 +44730,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 192(R1)
@@ -45209,9 +44767,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 208(R1)
@@ -45246,9 +44804,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2912(R0), F10
+	FMOVQ 2816(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2544(R0), F11
+	FMOVQ 2448(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 224(R1)
@@ -45283,9 +44841,9 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 2912(R0), F2
+	FMOVQ 2816(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2544(R0), F3
+	FMOVQ 2448(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x4e021001 // tbx v1.16b, {v0.16b}, v2.16b
 	FMOVQ F1, 240(R1)
@@ -45413,8 +44971,8 @@ loop:
 TEXT ·quantizeVec256(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 2304(R0), F0
-	FMOVQ 2320(R0), F1
+	FMOVQ 2208(R0), F0
+	FMOVQ 2224(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -45425,7 +44983,7 @@ loop:
 	CMP $64, R2
 	BLT underloop
 	FMOVQ 400(R0), F2
-	FMOVQ 1888(R0), F3
+	FMOVQ 1792(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -45496,12 +45054,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2336(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -45518,16 +45076,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 2368(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2384(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2336(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 2352(R0), F13
+	FMOVQ 2256(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -45544,16 +45102,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2352(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -45570,16 +45128,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 2368(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2384(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2336(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 2352(R0), F13
+	FMOVQ 2256(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -45596,16 +45154,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 2352(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -45622,16 +45180,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2368(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2384(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2336(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -45648,16 +45206,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -45674,16 +45232,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 2368(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2384(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2336(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -45700,16 +45258,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -45726,16 +45284,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2368(R0), F16
+	FMOVQ 2272(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2384(R0), F16
+	FMOVQ 2288(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2336(R0), F16
+	FMOVQ 2240(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -45754,31 +45312,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2400(R0), F13
+	FMOVQ 2304(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2400(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2400(R0), F11
+	FMOVQ 2304(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2400(R0), F6
+	FMOVQ 2304(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 2928(R0), F8
+	FMOVQ 2832(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1856(R0), F12
+	FMOVQ 1760(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 2944(R0), F12
+	FMOVQ 2848(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -45793,10 +45351,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 1856(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 2944(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -45809,17 +45367,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 2928(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1856(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 2944(R0), F9
+	FMOVQ 2848(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -45834,10 +45392,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1856(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 2944(R0), F7
+	FMOVQ 2848(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -45850,7 +45408,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2416(R0), F5
+	FMOVQ 2320(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -45859,12 +45417,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2336(R0), F9
+	FMOVQ 2240(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2352(R0), F6
+	FMOVQ 2256(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -45880,16 +45438,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 2352(R0), F12
+	FMOVQ 2256(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -45906,16 +45464,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2352(R0), F11
+	FMOVQ 2256(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -45932,16 +45490,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 2352(R0), F9
+	FMOVQ 2256(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -45958,16 +45516,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -45984,16 +45542,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -46010,16 +45568,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -46036,16 +45594,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -46062,16 +45620,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2368(R0), F12
+	FMOVQ 2272(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2384(R0), F12
+	FMOVQ 2288(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2336(R0), F12
+	FMOVQ 2240(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -46088,16 +45646,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2368(R0), F14
+	FMOVQ 2272(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2384(R0), F14
+	FMOVQ 2288(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2336(R0), F14
+	FMOVQ 2240(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2352(R0), F10
+	FMOVQ 2256(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -46116,31 +45674,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2400(R0), F11
+	FMOVQ 2304(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2400(R0), F8
+	FMOVQ 2304(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2400(R0), F9
+	FMOVQ 2304(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2400(R0), F3
+	FMOVQ 2304(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 2928(R0), F8
+	FMOVQ 2832(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1856(R0), F10
+	FMOVQ 1760(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 2944(R0), F10
+	FMOVQ 2848(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -46155,10 +45713,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1856(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 2944(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -46171,17 +45729,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 2928(R0), F5
+	FMOVQ 2832(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1856(R0), F8
+	FMOVQ 1760(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 2944(R0), F8
+	FMOVQ 2848(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -46196,10 +45754,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 1856(R0), F6
+	FMOVQ 1760(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 2944(R0), F6
+	FMOVQ 2848(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -46214,7 +45772,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 2960(R0), F2
+	FMOVQ 2864(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -46230,7 +45788,7 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	MOVD x_base+24(FP), R2
 	MOVD width+48(FP), R3
 	LSL $2, R3, R3
-	FMOVQ 1456(R0), F0
+	FMOVQ 1248(R0), F0
 	FLDPQ 0(R2), (F1, F2)
 	FLDPQ 288(R2), (F3, F4)
 	FLDPQ 576(R2), (F5, F6)
@@ -47512,10 +47070,10 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
 	WORD $0x6ea66400 // umax v0.4s, v0.4s, v6.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
-	FMOVQ 1888(R0), F6
-	FMOVQ 2976(R0), F7
-	FMOVQ 2992(R0), F8
-	FMOVQ 3008(R0), F9
+	FMOVQ 1792(R0), F6
+	FMOVQ 2880(R0), F7
+	FMOVQ 2896(R0), F8
+	FMOVQ 2912(R0), F9
 	WORD $0x6e29dc00 // fmul v0.4s, v0.4s, v9.4s
 	WORD $0x6e29dc63 // fmul v3.4s, v3.4s, v9.4s
 	WORD $0x6ea464c4 // umax v4.4s, v6.4s, v4.4s
@@ -47534,11 +47092,11 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4ea1d421 // fsub v1.4s, v1.4s, v1.4s
 	WORD $0x4e20d480 // fadd v0.4s, v4.4s, v0.4s
 	WORD $0x4e21d4a1 // fadd v1.4s, v5.4s, v1.4s
-	FMOVQ 2144(R0), F4
-	FMOVQ 3024(R0), F5
+	FMOVQ 2048(R0), F4
+	FMOVQ 2928(R0), F5
 	FMOVS flip+56(FP), F6
 	WORD $0x4e0404c6 // dup v6.4s, v6.s[0]
-	FMOVQ 3040(R0), F7
+	FMOVQ 2944(R0), F7
 	FLDPQ 0(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
@@ -48611,286 +48169,274 @@ DATA constants<>+768(SB)/8, $0x4030000000000000
 DATA constants<>+776(SB)/8, $0x4030000000000000
 DATA constants<>+784(SB)/8, $0x4000000000000000
 DATA constants<>+792(SB)/8, $0x4000000000000000
-DATA constants<>+800(SB)/8, $0x3fe6a09e667f3bcd
-DATA constants<>+808(SB)/8, $0x3fe6a09e667f3bcd
-DATA constants<>+816(SB)/8, $0x4330000000000000
-DATA constants<>+824(SB)/8, $0x4330000000000000
-DATA constants<>+832(SB)/8, $0x4330000000000400
-DATA constants<>+840(SB)/8, $0x4330000000000400
-DATA constants<>+848(SB)/8, $0x000fffffffffffff
-DATA constants<>+856(SB)/8, $0x000fffffffffffff
-DATA constants<>+864(SB)/8, $0x3fc1111111111111
-DATA constants<>+872(SB)/8, $0x3fc1111111111111
-DATA constants<>+880(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+888(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+896(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+904(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+912(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+920(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+928(SB)/8, $0x3fd2492492492492
-DATA constants<>+936(SB)/8, $0x3fd2492492492492
-DATA constants<>+944(SB)/8, $0x3fd999999999999a
-DATA constants<>+952(SB)/8, $0x3fd999999999999a
-DATA constants<>+960(SB)/8, $0x3fe5555555555555
-DATA constants<>+968(SB)/8, $0x3fe5555555555555
-DATA constants<>+976(SB)/8, $0xfff0000000000000
-DATA constants<>+984(SB)/8, $0xfff0000000000000
-DATA constants<>+992(SB)/8, $0x7ff0000000000000
-DATA constants<>+1000(SB)/8, $0x7ff0000000000000
-DATA constants<>+1008(SB)/8, $0x402d000000000000
-DATA constants<>+1016(SB)/8, $0x402d000000000000
-DATA constants<>+1024(SB)/8, $0x4014000000000000
-DATA constants<>+1032(SB)/8, $0x4014000000000000
-DATA constants<>+1040(SB)/8, $0x402ae58469ee5847
-DATA constants<>+1048(SB)/8, $0x402ae58469ee5847
-DATA constants<>+1056(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+1064(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+1072(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+1080(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+1088(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+1096(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+1104(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+1112(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+1120(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+1128(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+1136(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+1144(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+1152(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+1160(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+1168(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+1176(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+1184(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+1192(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+1200(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1208(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1216(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1224(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1232(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1240(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1248(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1256(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1264(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1272(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1280(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1288(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1296(SB)/8, $0xbfe0000000000000
-DATA constants<>+1304(SB)/8, $0xbfe0000000000000
-DATA constants<>+1312(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1320(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1328(SB)/8, $0x405c000000000000
-DATA constants<>+1336(SB)/8, $0x405c000000000000
-DATA constants<>+1344(SB)/8, $0xc05c000000000000
-DATA constants<>+1352(SB)/8, $0xc05c000000000000
-DATA constants<>+1360(SB)/8, $0x4026000000000000
-DATA constants<>+1368(SB)/8, $0x4026000000000000
-DATA constants<>+1376(SB)/8, $0xc026000000000000
-DATA constants<>+1384(SB)/8, $0xc026000000000000
-DATA constants<>+1392(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1400(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1408(SB)/8, $0xbff9884533d43651
-DATA constants<>+1416(SB)/8, $0xbff9884533d43651
-DATA constants<>+1424(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1432(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1440(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1448(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1456(SB)/8, $0x3f8000003f800000
-DATA constants<>+1464(SB)/8, $0x3f8000003f800000
-DATA constants<>+1472(SB)/8, $0x40c0000040c00000
-DATA constants<>+1480(SB)/8, $0x40c0000040c00000
-DATA constants<>+1488(SB)/8, $0x4008000000000000
-DATA constants<>+1496(SB)/8, $0x4008000000000000
-DATA constants<>+1504(SB)/8, $0x4018000000000000
-DATA constants<>+1512(SB)/8, $0x4018000000000000
-DATA constants<>+1520(SB)/8, $0xc008000000000000
-DATA constants<>+1528(SB)/8, $0xc008000000000000
-DATA constants<>+1536(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1544(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1552(SB)/8, $0x3fb8618618618618
-DATA constants<>+1560(SB)/8, $0x3fb8618618618618
-DATA constants<>+1568(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1576(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1584(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1592(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1600(SB)/8, $0x8000000080000000
-DATA constants<>+1608(SB)/8, $0x8000000080000000
-DATA constants<>+1616(SB)/8, $0x0000000100000001
-DATA constants<>+1624(SB)/8, $0x0000000100000001
-DATA constants<>+1632(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1640(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1648(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1656(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1664(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1672(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1680(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1688(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1696(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1704(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1712(SB)/8, $0x4120000041200000
-DATA constants<>+1720(SB)/8, $0x4120000041200000
-DATA constants<>+1728(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1736(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1744(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1752(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1760(SB)/8, $0x3f3172183f317218
-DATA constants<>+1768(SB)/8, $0x3f3172183f317218
-DATA constants<>+1776(SB)/8, $0xb102e308b102e308
-DATA constants<>+1784(SB)/8, $0xb102e308b102e308
-DATA constants<>+1792(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1800(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1808(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1816(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1824(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1832(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1840(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1848(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1856(SB)/8, $0x3f0000003f000000
-DATA constants<>+1864(SB)/8, $0x3f0000003f000000
-DATA constants<>+1872(SB)/8, $0x4000000040000000
-DATA constants<>+1880(SB)/8, $0x4000000040000000
-DATA constants<>+1888(SB)/8, $0x0d8000000d800000
-DATA constants<>+1896(SB)/8, $0x0d8000000d800000
-DATA constants<>+1904(SB)/8, $0x4168000041680000
-DATA constants<>+1912(SB)/8, $0x4168000041680000
-DATA constants<>+1920(SB)/8, $0x40a0000040a00000
-DATA constants<>+1928(SB)/8, $0x40a0000040a00000
-DATA constants<>+1936(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1944(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1952(SB)/8, $0x41572c2341572c23
-DATA constants<>+1960(SB)/8, $0x41572c2341572c23
-DATA constants<>+1968(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1976(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1984(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1992(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+2000(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2008(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+2016(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2024(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+2032(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2040(SB)/8, $0x3dac97513dac9751
-DATA constants<>+2048(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2056(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+2064(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2072(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+2080(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2088(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2096(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2104(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2112(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2120(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2128(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2136(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2144(SB)/8, $0x4b4000004b400000
-DATA constants<>+2152(SB)/8, $0x4b4000004b400000
-DATA constants<>+2160(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2168(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2176(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2184(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2192(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2200(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2208(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2216(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2224(SB)/8, $0x3f3172153f317215
-DATA constants<>+2232(SB)/8, $0x3f3172153f317215
-DATA constants<>+2240(SB)/8, $0x0000007f0000007f
-DATA constants<>+2248(SB)/8, $0x0000007f0000007f
-DATA constants<>+2256(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2264(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2272(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2280(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2288(SB)/8, $0x000000003f800000
-DATA constants<>+2296(SB)/8, $0x0000000000000000
-DATA constants<>+2304(SB)/8, $0x0000000000000000
-DATA constants<>+2312(SB)/8, $0x0000000000000002
-DATA constants<>+2320(SB)/8, $0x0000000000000001
-DATA constants<>+2328(SB)/8, $0x0000000000000003
-DATA constants<>+2336(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2344(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2352(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2360(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2368(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2376(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2384(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2392(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2400(SB)/8, $0x00000000ffffffff
-DATA constants<>+2408(SB)/8, $0x00000000ffffffff
-DATA constants<>+2416(SB)/8, $0x0000000000000004
-DATA constants<>+2424(SB)/8, $0x0000000000000004
-DATA constants<>+2432(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2440(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2448(SB)/8, $0x0d0509010c040800
-DATA constants<>+2456(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2464(SB)/8, $0x0000000400000000
-DATA constants<>+2472(SB)/8, $0x0000000500000001
-DATA constants<>+2480(SB)/8, $0x0000000600000002
-DATA constants<>+2488(SB)/8, $0x0000000700000003
-DATA constants<>+2496(SB)/8, $0x0000000700000007
-DATA constants<>+2504(SB)/8, $0x0000000700000007
-DATA constants<>+2512(SB)/8, $0x0404040404040404
-DATA constants<>+2520(SB)/8, $0x0404040404040404
-DATA constants<>+2528(SB)/8, $0x0302010003020100
-DATA constants<>+2536(SB)/8, $0x0302010003020100
-DATA constants<>+2544(SB)/8, $0x1010101010101010
-DATA constants<>+2552(SB)/8, $0x1010101010101010
-DATA constants<>+2560(SB)/8, $0x0706030205040100
-DATA constants<>+2568(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2576(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2584(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2592(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2600(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2608(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2616(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2624(SB)/8, $0x8080808080808080
-DATA constants<>+2632(SB)/8, $0x8080808080808080
-DATA constants<>+2640(SB)/8, $0x8080808080800800
-DATA constants<>+2648(SB)/8, $0x8080808080808080
-DATA constants<>+2656(SB)/8, $0x8080808009080100
-DATA constants<>+2664(SB)/8, $0x8080808080808080
-DATA constants<>+2672(SB)/8, $0x80800a0908020100
+DATA constants<>+800(SB)/8, $0x402d000000000000
+DATA constants<>+808(SB)/8, $0x402d000000000000
+DATA constants<>+816(SB)/8, $0x4014000000000000
+DATA constants<>+824(SB)/8, $0x4014000000000000
+DATA constants<>+832(SB)/8, $0x402ae58469ee5847
+DATA constants<>+840(SB)/8, $0x402ae58469ee5847
+DATA constants<>+848(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+856(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+864(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+872(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+880(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+888(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+896(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+904(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+912(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+920(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+928(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+936(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+944(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+952(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+960(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+968(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+976(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+984(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+992(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1000(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1008(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1016(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1024(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1032(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1040(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1048(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1056(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1064(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1072(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1080(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1088(SB)/8, $0xbfe0000000000000
+DATA constants<>+1096(SB)/8, $0xbfe0000000000000
+DATA constants<>+1104(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1112(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1120(SB)/8, $0x405c000000000000
+DATA constants<>+1128(SB)/8, $0x405c000000000000
+DATA constants<>+1136(SB)/8, $0xc05c000000000000
+DATA constants<>+1144(SB)/8, $0xc05c000000000000
+DATA constants<>+1152(SB)/8, $0x4026000000000000
+DATA constants<>+1160(SB)/8, $0x4026000000000000
+DATA constants<>+1168(SB)/8, $0xc026000000000000
+DATA constants<>+1176(SB)/8, $0xc026000000000000
+DATA constants<>+1184(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1192(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1200(SB)/8, $0xbff9884533d43651
+DATA constants<>+1208(SB)/8, $0xbff9884533d43651
+DATA constants<>+1216(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1224(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1232(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1240(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1248(SB)/8, $0x3f8000003f800000
+DATA constants<>+1256(SB)/8, $0x3f8000003f800000
+DATA constants<>+1264(SB)/8, $0x40c0000040c00000
+DATA constants<>+1272(SB)/8, $0x40c0000040c00000
+DATA constants<>+1280(SB)/8, $0x4008000000000000
+DATA constants<>+1288(SB)/8, $0x4008000000000000
+DATA constants<>+1296(SB)/8, $0x4018000000000000
+DATA constants<>+1304(SB)/8, $0x4018000000000000
+DATA constants<>+1312(SB)/8, $0xc008000000000000
+DATA constants<>+1320(SB)/8, $0xc008000000000000
+DATA constants<>+1328(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1336(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1344(SB)/8, $0x3fb8618618618618
+DATA constants<>+1352(SB)/8, $0x3fb8618618618618
+DATA constants<>+1360(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1368(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1376(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1384(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1392(SB)/8, $0x3fc1111111111111
+DATA constants<>+1400(SB)/8, $0x3fc1111111111111
+DATA constants<>+1408(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1416(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1424(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1432(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1440(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1448(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1456(SB)/8, $0x3fd2492492492492
+DATA constants<>+1464(SB)/8, $0x3fd2492492492492
+DATA constants<>+1472(SB)/8, $0x3fd999999999999a
+DATA constants<>+1480(SB)/8, $0x3fd999999999999a
+DATA constants<>+1488(SB)/8, $0x3fe5555555555555
+DATA constants<>+1496(SB)/8, $0x3fe5555555555555
+DATA constants<>+1504(SB)/8, $0x8000000080000000
+DATA constants<>+1512(SB)/8, $0x8000000080000000
+DATA constants<>+1520(SB)/8, $0x0000000100000001
+DATA constants<>+1528(SB)/8, $0x0000000100000001
+DATA constants<>+1536(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1544(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1552(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1560(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+1568(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1576(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+1584(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1592(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+1600(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1608(SB)/8, $0x42ae000042ae0000
+DATA constants<>+1616(SB)/8, $0x4120000041200000
+DATA constants<>+1624(SB)/8, $0x4120000041200000
+DATA constants<>+1632(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1640(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+1648(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1656(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+1664(SB)/8, $0x3f3172183f317218
+DATA constants<>+1672(SB)/8, $0x3f3172183f317218
+DATA constants<>+1680(SB)/8, $0xb102e308b102e308
+DATA constants<>+1688(SB)/8, $0xb102e308b102e308
+DATA constants<>+1696(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1704(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+1712(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1720(SB)/8, $0x3c091a383c091a38
+DATA constants<>+1728(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1736(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+1744(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1752(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+1760(SB)/8, $0x3f0000003f000000
+DATA constants<>+1768(SB)/8, $0x3f0000003f000000
+DATA constants<>+1776(SB)/8, $0x4000000040000000
+DATA constants<>+1784(SB)/8, $0x4000000040000000
+DATA constants<>+1792(SB)/8, $0x0d8000000d800000
+DATA constants<>+1800(SB)/8, $0x0d8000000d800000
+DATA constants<>+1808(SB)/8, $0x4168000041680000
+DATA constants<>+1816(SB)/8, $0x4168000041680000
+DATA constants<>+1824(SB)/8, $0x40a0000040a00000
+DATA constants<>+1832(SB)/8, $0x40a0000040a00000
+DATA constants<>+1840(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1848(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+1856(SB)/8, $0x41572c2341572c23
+DATA constants<>+1864(SB)/8, $0x41572c2341572c23
+DATA constants<>+1872(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1880(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+1888(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+1896(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+1904(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+1912(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+1920(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+1928(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+1936(SB)/8, $0x3dac97513dac9751
+DATA constants<>+1944(SB)/8, $0x3dac97513dac9751
+DATA constants<>+1952(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+1960(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+1968(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+1976(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+1984(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+1992(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2000(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2008(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2016(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2024(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2032(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2040(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2048(SB)/8, $0x4b4000004b400000
+DATA constants<>+2056(SB)/8, $0x4b4000004b400000
+DATA constants<>+2064(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2072(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2080(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2088(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2096(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2104(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2112(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2120(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2128(SB)/8, $0x3f3172153f317215
+DATA constants<>+2136(SB)/8, $0x3f3172153f317215
+DATA constants<>+2144(SB)/8, $0x0000007f0000007f
+DATA constants<>+2152(SB)/8, $0x0000007f0000007f
+DATA constants<>+2160(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2168(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2176(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2184(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2192(SB)/8, $0x000000003f800000
+DATA constants<>+2200(SB)/8, $0x0000000000000000
+DATA constants<>+2208(SB)/8, $0x0000000000000000
+DATA constants<>+2216(SB)/8, $0x0000000000000002
+DATA constants<>+2224(SB)/8, $0x0000000000000001
+DATA constants<>+2232(SB)/8, $0x0000000000000003
+DATA constants<>+2240(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2248(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2256(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2264(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2272(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2280(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2288(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2296(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2304(SB)/8, $0x00000000ffffffff
+DATA constants<>+2312(SB)/8, $0x00000000ffffffff
+DATA constants<>+2320(SB)/8, $0x0000000000000004
+DATA constants<>+2328(SB)/8, $0x0000000000000004
+DATA constants<>+2336(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2344(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2352(SB)/8, $0x0d0509010c040800
+DATA constants<>+2360(SB)/8, $0x0f070b030e060a02
+DATA constants<>+2368(SB)/8, $0x0000000400000000
+DATA constants<>+2376(SB)/8, $0x0000000500000001
+DATA constants<>+2384(SB)/8, $0x0000000600000002
+DATA constants<>+2392(SB)/8, $0x0000000700000003
+DATA constants<>+2400(SB)/8, $0x0000000700000007
+DATA constants<>+2408(SB)/8, $0x0000000700000007
+DATA constants<>+2416(SB)/8, $0x0404040404040404
+DATA constants<>+2424(SB)/8, $0x0404040404040404
+DATA constants<>+2432(SB)/8, $0x0302010003020100
+DATA constants<>+2440(SB)/8, $0x0302010003020100
+DATA constants<>+2448(SB)/8, $0x1010101010101010
+DATA constants<>+2456(SB)/8, $0x1010101010101010
+DATA constants<>+2464(SB)/8, $0x0706030205040100
+DATA constants<>+2472(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+2480(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2488(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2496(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2504(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2512(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2520(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2528(SB)/8, $0x8080808080808080
+DATA constants<>+2536(SB)/8, $0x8080808080808080
+DATA constants<>+2544(SB)/8, $0x8080808080800800
+DATA constants<>+2552(SB)/8, $0x8080808080808080
+DATA constants<>+2560(SB)/8, $0x8080808009080100
+DATA constants<>+2568(SB)/8, $0x8080808080808080
+DATA constants<>+2576(SB)/8, $0x80800a0908020100
+DATA constants<>+2584(SB)/8, $0x8080808080808080
+DATA constants<>+2592(SB)/8, $0x0b0a090803020100
+DATA constants<>+2600(SB)/8, $0x8080808080808080
+DATA constants<>+2608(SB)/8, $0x0a09080403020100
+DATA constants<>+2616(SB)/8, $0x8080808080800c0b
+DATA constants<>+2624(SB)/8, $0x0908050403020100
+DATA constants<>+2632(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+2640(SB)/8, $0x0806050403020100
+DATA constants<>+2648(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+2656(SB)/8, $0x0706050403020100
+DATA constants<>+2664(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2672(SB)/8, $0x8080808080808080
 DATA constants<>+2680(SB)/8, $0x8080808080808080
-DATA constants<>+2688(SB)/8, $0x0b0a090803020100
-DATA constants<>+2696(SB)/8, $0x8080808080808080
-DATA constants<>+2704(SB)/8, $0x0a09080403020100
-DATA constants<>+2712(SB)/8, $0x8080808080800c0b
-DATA constants<>+2720(SB)/8, $0x0908050403020100
-DATA constants<>+2728(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+2736(SB)/8, $0x0806050403020100
-DATA constants<>+2744(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+2752(SB)/8, $0x0706050403020100
-DATA constants<>+2760(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2768(SB)/8, $0x8080808080808080
-DATA constants<>+2776(SB)/8, $0x8080808080808080
-DATA constants<>+2784(SB)/8, $0x8080808080808000
-DATA constants<>+2792(SB)/8, $0x8080808080808001
-DATA constants<>+2800(SB)/8, $0x8080808080800100
-DATA constants<>+2808(SB)/8, $0x8080808080800302
-DATA constants<>+2816(SB)/8, $0x8080808080020100
-DATA constants<>+2824(SB)/8, $0x8080808080050403
-DATA constants<>+2832(SB)/8, $0x8080808003020100
-DATA constants<>+2840(SB)/8, $0x8080808007060504
-DATA constants<>+2848(SB)/8, $0x8080800403020100
-DATA constants<>+2856(SB)/8, $0x8080800908070605
-DATA constants<>+2864(SB)/8, $0x8080050403020100
-DATA constants<>+2872(SB)/8, $0x80800b0a09080706
-DATA constants<>+2880(SB)/8, $0x8006050403020100
-DATA constants<>+2888(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+2896(SB)/8, $0x0706050403020100
-DATA constants<>+2904(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2912(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+2920(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+2928(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2936(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2944(SB)/8, $0x3780000037800000
-DATA constants<>+2952(SB)/8, $0x3780000037800000
-DATA constants<>+2960(SB)/8, $0x0000000000000008
-DATA constants<>+2968(SB)/8, $0x0000000000000008
-DATA constants<>+2976(SB)/8, $0x4332000043320000
-DATA constants<>+2984(SB)/8, $0x4332000043320000
-DATA constants<>+2992(SB)/8, $0x3a3817033a381703
-DATA constants<>+3000(SB)/8, $0x3a3817033a381703
-DATA constants<>+3008(SB)/8, $0x4050000040500000
-DATA constants<>+3016(SB)/8, $0x4050000040500000
-DATA constants<>+3024(SB)/8, $0xf5408080f5408080
-DATA constants<>+3032(SB)/8, $0xf5408080f5408080
-DATA constants<>+3040(SB)/8, $0x7800100078001000
-DATA constants<>+3048(SB)/8, $0x7800100078001000
-GLOBL constants<>(SB), RODATA|NOPTR, $3056
+DATA constants<>+2688(SB)/8, $0x8080808080808000
+DATA constants<>+2696(SB)/8, $0x8080808080808001
+DATA constants<>+2704(SB)/8, $0x8080808080800100
+DATA constants<>+2712(SB)/8, $0x8080808080800302
+DATA constants<>+2720(SB)/8, $0x8080808080020100
+DATA constants<>+2728(SB)/8, $0x8080808080050403
+DATA constants<>+2736(SB)/8, $0x8080808003020100
+DATA constants<>+2744(SB)/8, $0x8080808007060504
+DATA constants<>+2752(SB)/8, $0x8080800403020100
+DATA constants<>+2760(SB)/8, $0x8080800908070605
+DATA constants<>+2768(SB)/8, $0x8080050403020100
+DATA constants<>+2776(SB)/8, $0x80800b0a09080706
+DATA constants<>+2784(SB)/8, $0x8006050403020100
+DATA constants<>+2792(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+2800(SB)/8, $0x0706050403020100
+DATA constants<>+2808(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+2816(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+2824(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+2832(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2840(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+2848(SB)/8, $0x3780000037800000
+DATA constants<>+2856(SB)/8, $0x3780000037800000
+DATA constants<>+2864(SB)/8, $0x0000000000000008
+DATA constants<>+2872(SB)/8, $0x0000000000000008
+DATA constants<>+2880(SB)/8, $0x4332000043320000
+DATA constants<>+2888(SB)/8, $0x4332000043320000
+DATA constants<>+2896(SB)/8, $0x3a3817033a381703
+DATA constants<>+2904(SB)/8, $0x3a3817033a381703
+DATA constants<>+2912(SB)/8, $0x4050000040500000
+DATA constants<>+2920(SB)/8, $0x4050000040500000
+DATA constants<>+2928(SB)/8, $0xf5408080f5408080
+DATA constants<>+2936(SB)/8, $0xf5408080f5408080
+DATA constants<>+2944(SB)/8, $0x7800100078001000
+DATA constants<>+2952(SB)/8, $0x7800100078001000
+GLOBL constants<>(SB), RODATA|NOPTR, $2960

@@ -19,7 +19,7 @@ func TestResultsAreTheRecordedOnes(t *testing.T) {
 			seed   source
 			want   string
 		}{
-			{"products and vectors", digestProducts, 2026, "22c4bef4553c42c0903e450625f235dd4800237f1f1cd523d99799eba5289a80"},
+			{"products and vectors", digestProducts, 2026, "27845e28e0e38b48aceeb95d2a3972fbec0679a7b7a2216c26bf49cd7845927b"},
 			{"steps of layers", digestSteps, 2027, "0136e19c4797401188ef917f1b7e9fef5b39593b2bc82ed4017b080f8b1d9357"},
 			{"depthwise, dilated and grouped convolutions", digestWindows, 2028, "6dce6a200c06919aa3bc7b4541727e75310f51863566aa94c84292ff96ee5cbe"},
 			{"dropout", digestDropout, 2029, "d8099adaf125df176a6f5e2b9734baa09ac27e03636a3009af61e2ecefc8b119"},
@@ -130,7 +130,7 @@ func (s *source) harsh(n int) []float32 { return s.nasty(n, true) }
 func vectors(h hash.Hash, src *source, n int) {
 	x, y, m, v := src.harsh(n), src.normal(n), src.normal(n), src.normal(n)
 	acc := make([]float64, n)
-	for _, f := range []func(dst, x []float32){Exp, Log, Tanh, Sigmoid, ReLU, AddBias} {
+	for _, f := range []func(dst, x []float32){Exp, Tanh, Sigmoid, ReLU, AddBias} {
 		for _, in := range [][]float32{x, y} {
 			dst := make([]float32, n)
 			f(dst, in)
@@ -210,7 +210,6 @@ func TestNothingIsAllocated(t *testing.T) {
 			Transpose(p[:len(a)], a, k)
 			GELUGrad(c, c, c)
 			Exp(c, c)
-			Log(c, c)
 			Tanh(c, c)
 			Sigmoid(c, c)
 			RoundAdd(acc, c, 1)

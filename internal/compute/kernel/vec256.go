@@ -35,7 +35,6 @@ var vec256Functions = map[string]any{
 	"exp":                expVec256,
 	"tanh":               tanhVec256,
 	"sigmoid":            sigmoidVec256,
-	"log":                logVec256,
 	"elu":                eluVec256,
 	"gelu":               geluVec256,
 	"geluGrad":           geluGradVec256,
@@ -143,7 +142,6 @@ func reluGradVec256(dx, dy, y []float32)
 func expVec256(dst, x []float32)
 func tanhVec256(dst, x []float32)
 func sigmoidVec256(dst, x []float32)
-func logVec256(dst, x []float32)
 func eluVec256(dst, x []float32)
 func geluVec256(dst, x []float32)
 func geluGradVec256(dx, dy, x []float32)

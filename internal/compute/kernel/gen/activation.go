@@ -2,7 +2,6 @@ package main
 
 import (
 	. "github.com/mmcloughlin/avo/build"
-	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
 )
 
@@ -172,46 +171,6 @@ func swishGrad64(s isa, x []VecVirtual) {
 		VMULPD(q[i], v, v)
 	}
 }
-
-// log64 splits each x into mantissa and exponent like kernel/explog.go. The exponent plus 1024 is
-// positive, and becomes a float64 by adding and subtracting 2^52.
-func log64(s isa, x []VecVirtual) {
-	const sqrtHalf = 0x3fe6a09e667f3bcd
-	var exponent, third []VecVirtual
-	arg := s.copies(x)
-	for _, v := range x {
-		k := s.vec()
-		VPSUBQ(all64bits(s.vec(), sqrtHalf), v, v)
-		VPADDQ(all64bits(s.vec(), 1024<<52), v, k)
-		VPSRLQ(U8(52), k, k)
-		VPADDQ(all64bits(s.vec(), 0x4330000000000000), k, k)
-		VSUBPD(all64(s.vec(), 0x1p52+1024), k, k)
-		VANDPD(all64bits(s.vec(), 1<<52-1), v, v)
-		VPADDQ(all64bits(s.vec(), sqrtHalf), v, v)
-		VSUBPD(all64(s.vec(), 1), v, v)
-		t := s.vec()
-		VADDPD(all64(s.vec(), 2), v, t)
-		VDIVPD(t, v, v)
-		square := s.vec()
-		VMULPD(v, v, square)
-		exponent, third = append(exponent, k), append(third, square)
-	}
-	p := s.poly(third, logCoeff)
-	for i, v := range x {
-		k, t := exponent[i], third[i]
-		VMULPD(p[i], v, v)
-		VMULPD(all64(s.vec(), ln2Lo), k, t)
-		VADDPD(t, v, v)
-		VMULPD(all64(s.vec(), ln2Hi), k, k)
-		VADDPD(k, v, v)
-		s.where64(equal, arg[i], s.zero(), all64bits(s.vec(), 0xfff0000000000000), v)
-		s.where64(notGE, arg[i], s.zero(), all64bits(s.vec(), nan64), v)
-		s.where64(equal, arg[i], all64bits(s.vec(), 0x7ff0000000000000), arg[i], v)
-	}
-}
-
-// logCoeff are 2/15 down to 2/1.
-var logCoeff = []float64{2.0 / 15, 2.0 / 13, 2.0 / 11, 2.0 / 9, 2.0 / 7, 2.0 / 5, 2.0 / 3, 2}
 
 func sigmoidGrad(s isa) {
 	s.binary("sigmoidGrad", func(d, v VecVirtual) VecVirtual {

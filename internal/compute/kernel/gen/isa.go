@@ -68,7 +68,6 @@ const (
 	notLess   = U8(5)
 	notLE     = U8(6)
 	ordered   = U8(7)
-	notGE     = U8(9)
 	less      = U8(0x11)
 	atMost    = U8(0x12)
 	atLeast   = U8(0x1d)

@@ -77,7 +77,6 @@ func functions(s isa) {
 	through(s, "exp", exp64)
 	through(s, "tanh", tanh64)
 	through(s, "sigmoid", sigmoid64)
-	through(s, "log", log64)
 	through(s, "elu", elu64)
 	through(s, "gelu", gelu64)
 	slopes(s, "geluGrad", "x", geluGrad64)
