@@ -11,8 +11,8 @@ import (
 // A round lasts as long as its virtual worker with the most tokens. So if a model skips padding, the shares of each step are dealt to the
 // virtual workers such that all get about the same number of tokens in the round. The first step is not dealt, so spot checks need no deal.
 //
-// The deal is a function of the job and the data, and is part of the numerics. Every node counts the tokens of the whole round itself,
-// which costs far less than training on its own share.
+// The deal is a function of the job and the data, and is part of the numerics. Every worker counts the tokens of the whole round itself,
+// which costs far less than training a transformer on its own share.
 
 // dealsShares reports whether the shares of a round are dealt.
 func (t *Task) dealsShares() bool {

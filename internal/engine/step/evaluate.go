@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -18,21 +19,34 @@ import (
 )
 
 // Evaluate returns the loss and the metrics of the weights params (see LoadModel) on a dataset: Test, Validation, Train or any other with
-// samples of the same shape. It uses all cores, and the result doesn't depend on their number. It reads the dataset twice, first to find
-// the exponents of the fixed-point sums.
+// samples of the same shape. It uses all cores, and the result doesn't depend on their number.
+//
+// The first samples predict the exponents of the fixed-point sums. Without them, or if others don't fit, the dataset is read twice.
 func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Dataset) (*Evaluation, error) {
 	if err := t.checkShapes(data); err != nil {
 		return nil, err
 	}
+	exps := t.startExponents(Evaluate)
+	if n := data.Len() / 32; n > 0 && numerics.Of(t.Job.Numerics) > numerics.V4 {
+		if _, err := t.evaluateFirst(ctx, params, data, n, exps); err != nil {
+			return nil, err
+		}
+		exact.Commit(exps, exps) // adds headroom
+	}
+	return t.evaluateFirst(ctx, params, data, data.Len(), exps)
+}
+
+// evaluateFirst evaluates the first n samples. It raises exps until they fit.
+func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset.Dataset, n int, exps []int16) (*Evaluation, error) {
 	e := t.withoutBackbone()
-	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: data.Len(), Micro: t.Plan.Micro}
+	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: n, Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
 	workers := min(threads, e.EvalPlan.Microbatches())
 	memory := e.allot(workers, 1, memlimit.Spare)
 	memory.quantized = 0 // only training reads them
 	p := newPool(newEngine(e, workers, memory), team.Config{Threads: threads})
 	defer p.Close()
-	a := &Attempt{Kind: Evaluate, ScalarExps: t.startExponents(Evaluate)}
+	a := &Attempt{Kind: Evaluate, ScalarExps: exps}
 	for {
 		c, err := p.computeAndWait(ctx, a, shard.Range{Hi: e.EvalPlan.Microbatches()}, params)
 		if err != nil {

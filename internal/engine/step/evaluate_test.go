@@ -79,6 +79,23 @@ func TestEvaluationReturnsTheMeansOfTheSamples(t *testing.T) {
 	}
 }
 
+func TestEvaluationReadsMostSamplesOnce(t *testing.T) {
+	task := must(simTask(t).WithNumerics(Numerics))(t)
+	data, _, err := (&dataset.Synthetic{Samples: 320, TestSamples: 1, Features: 6, Classes: 3, Seed: 5}).Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	once, twice := &watched{Dataset: data}, &watched{Dataset: data}
+	got := must(task.Evaluate(t.Context(), task.Start().params, once))(t).Scalars
+	want := must(must(task.WithNumerics(4))(t).Evaluate(t.Context(), task.Start().params, twice))(t).Scalars
+	if a, b := once.reads.Load(), twice.reads.Load(); a != 340 || b != 640 {
+		t.Errorf("read %d samples, and %d with numerics version 4; want 340 and 640", a, b)
+	}
+	if math.Abs(got[0]-want[0]) > 1e-10 || got[1] != want[1] {
+		t.Errorf("loss and accuracy are %v, want %v", got, want)
+	}
+}
+
 func TestEvaluationOfNonFiniteLosses(t *testing.T) {
 	task := simTask(t)
 	params := task.Start().params
