@@ -152,7 +152,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 	}
 	switch newRand(seed, 0x1e4d).IntN(10) {
 	case 0, 1, 2:
-		f.Donors.EntryBytes = 6500 // two or three log entries: some are dropped before every learner has them
+		f.Donors.EntryBytes = max(6500, 10*step.SumLen(o.Workload.Task)) // two or three log entries: some are dropped before every learner has them
 	case 3:
 		f.CopyInView = true
 	}
