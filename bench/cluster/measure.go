@@ -23,7 +23,7 @@ type bench struct {
 
 	updates  int           // a window has at least so many updates of full length,
 	duration time.Duration // and they last so long on this computer
-	brief    bool          // one update of warm-up, and no short rounds
+	brief    bool          // a short warm-up, and no short rounds
 	settle   int           // number of updates of full length before the window
 	patience time.Duration // of the nodes' clock, until it counts as decided that no node goes on standby
 }
@@ -31,7 +31,7 @@ type bench struct {
 func (b *bench) flags(flags *flag.FlagSet) {
 	harness.Count(flags, &b.updates, "updates", 3, "minimum `number` of steps, or of rounds of full length, in a window")
 	flags.DurationVar(&b.duration, "duration", 3*time.Second, "minimum duration of a window on this computer")
-	flags.BoolVar(&b.brief, "brief", false, "for expensive steps: warm up only until a step or round is not repeated, and measure no short rounds")
+	flags.BoolVar(&b.brief, "brief", false, "for expensive steps: warm up only for two steps or rounds and any repeated ones after them, and measure no short rounds")
 	flags.IntVar(&b.settle, "settle", 0, "number of steps, or of rounds of full length, that the cluster takes before its window")
 	flags.DurationVar(&b.patience, "patience", 15*time.Second, "how long the machines may take to put a node on standby")
 }
@@ -92,7 +92,7 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 		return p, err
 	}
 	if b.brief {
-		warmUp, short = 1, 0
+		warmUp, short = warmUpAlone, 0 // the second update of LoRA is repeated too
 	}
 	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil, brief: b.brief}
 	length := localSteps(j)

@@ -39,7 +39,6 @@ var Command = harness.Command[Result]{
 		flags.IntVar(&t.microbatch, "microbatch", 2, "dlnode's microbatch size")
 		flags.BoolVar(&t.recompute, "gradient-checkpointing", false, "recompute activations in both programs")
 		harness.BFloat16Flag(flags, &t.bfloat16)
-		flags.BoolVar(&t.onlyJob, "job-only", false, "only write job.yaml and its chats into the directory of -keep, for the command cluster")
 		return t.compare
 	},
 }
@@ -85,12 +84,11 @@ func (r Result) Tables() []*table.Table {
 // trainer holds the flags of Command.
 type trainer struct {
 	*harness.Env
-	dlnode             harness.Program
-	python, model      string
-	rounds, threads    int
-	steps, microbatch  int
-	recompute, onlyJob bool
-	bfloat16           bool
+	dlnode              harness.Program
+	python, model       string
+	rounds, threads     int
+	steps, microbatch   int
+	recompute, bfloat16 bool
 }
 
 // turn is what one program did in one round.
@@ -104,7 +102,7 @@ func (t *trainer) compare(ctx context.Context, env *harness.Env) (r Result, err 
 	if t.Env = env; t.steps <= warmup {
 		return r, errors.New("-steps must be at least 3")
 	}
-	if err := t.writeJobs(); err != nil || t.onlyJob {
+	if err := t.writeJobs(); err != nil {
 		return r, err
 	}
 	tokens, err := t.writeStart(ctx)

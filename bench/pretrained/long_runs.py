@@ -11,8 +11,9 @@ on data without repetitions. The time of a run is the sum of:
     start        decoding the data, loading the model and copying both; on machines of one core, since this is partly serial
     training     extrapolated from a warm-up and a full round or step; one machine stops at the loss of eight. The slower
                  link adds to each round what it adds to a round on tiny samples
-    validation   the time per sample in a window, times the samples
-    checkpoints  one for each 100 steps, each as a pause as long as a real write; a cluster also spends one step on the audit
+    validation   the time per sample in a window, times the samples; the first pass is computed twice
+    checkpoints  one for the samples of 100 steps of the cluster, each as a pause as long as a real write; a cluster also spends one step
+                 on the audit
 
 two-nodes checks the method: two real nodes train the LoRA job of machines.py, first for a window and then to its end.
 """
@@ -34,6 +35,7 @@ from huggingface_hub import snapshot_download
 
 FAST, SLOW = "1gbit", "100mbit"
 CHECKPOINT_STEPS = 100
+CONSTANT_RATE = "optimizer: {adamw: 0.00005}"  # the warm-up of an endless job would change no weights at first, and then overflow
 EXTRA_ROUNDS = 20  # because the first rounds of a run are short or repeated
 
 
@@ -96,7 +98,7 @@ def round_seconds(bench: pathlib.Path, file: pathlib.Path, job: Job, link: str) 
     fields = "batch: {global: 8, microbatch: 1}, sync: {virtual_workers: 8, local_steps: 2}, validation: null, early_stopping: null"
     tiny = file.with_name("tiny.yaml")
     tiny.write_text(re.sub(r"(?m)^(    path:).*", rf"\1 {data}", file.read_text()))
-    flags = "-link", link, "-mode", "together", "-cores", "2", "-brief", "-updates", "2", "-set", f"{{{fields}, optimizer: {{adamw: 0.00005}}}}"
+    flags = "-link", link, "-mode", "together", "-cores", "2", "-brief", "-updates", "2", "-set", f"{{{fields}, {CONSTANT_RATE}}}"
     return 2 * float(compare(bench, tiny, f"round-{link}", *flags)["Step"]["Cluster"]) / 1e9
 
 
@@ -124,21 +126,23 @@ def rows_of(name: str, args: argparse.Namespace) -> list[str]:
     fields = "batch: {global:", "epochs:", "validation: {split:", "  local_steps:"
     batch, epochs, split, local_steps = (float(re.findall(rf"(?m)^{field} ([0-9.]+)", file.read_text())[0]) for field in fields)
     checkpoint = checkpoint_seconds(args.dlnode, file)
-    few = f"validation: {{split: {(job.validation - 0.5) / samples}}}"  # a split is rounded up
+    few = f"{{validation: {{split: {(job.validation - 0.5) / samples}}}, {CONSTANT_RATE}}}"  # a split is rounded up
     alone = f"batch: {{global: {job.batch}, microbatch: {job.batch}}}"
     window = compare(args.bench, file, f"window-{FAST}", "-link", FAST, "-brief", "-updates", "1", "-set", few, "-set-alone", alone)
     run, rows, totals = window["Runs"][0], [], []
-    excess = max(0, window["Step"]["One"] - 8 * window["Step"]["Cluster"])  # noise: one machine could compute the microbatches of eight
+    slower = round_seconds(args.bench, file, job, SLOW) - round_seconds(args.bench, file, job, FAST)
+    computing = window["Step"]["Cluster"] - 1e9 * slower / 9 / local_steps  # the fast link needs a tenth of the slow one's time
+    excess = max(0, window["Step"]["One"] - 8 * computing)  # noise: one machine could compute the microbatches of eight
     run["Training"]["One"] -= excess * run["Steps"]
     for label, side, link in ("one", "One", FAST), (f"eight, {FAST}", "Cluster", FAST), (f"eight, {SLOW}", "Cluster", SLOW):
-        share, size, audit = (job.share, job.batch, 0) if side == "One" else (1, batch, window["Step"][side] / 1e9)
+        share, audit = (job.share, 0) if side == "One" else (1, window["Step"][side] / 1e9)
         trained = samples * (1 - split) * epochs * share
-        delay = round_seconds(args.bench, file, job, SLOW) - round_seconds(args.bench, file, job, FAST) if link == SLOW else 0
+        delay = slower if link == SLOW else 0
         parts = [
             compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"][side] / 1e9,
             trained / batch * (run["Training"][side] / 1e9 / run["Steps"] + delay / local_steps) + EXTRA_ROUNDS * delay,
-            math.ceil(epochs * share) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
-            math.ceil(trained / size / CHECKPOINT_STEPS) * (checkpoint + audit),
+            (math.ceil(epochs * share) + 1) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
+            math.ceil(trained / batch / CHECKPOINT_STEPS) * (checkpoint + audit),
         ]
         totals.append(sum(parts))
         cells = [name, label, *(f"{seconds:.0f} s" for seconds in parts), f"{totals[-1] / 60:.1f} min", f"{totals[0] / totals[-1]:.1f}"]
