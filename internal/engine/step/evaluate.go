@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -28,10 +29,12 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 	}
 	exps := t.startExponents(Evaluate)
 	if n := data.Len() / 32; n > 0 && numerics.Of(t.Job.Numerics) > numerics.V4 {
-		if _, err := t.evaluateFirst(ctx, params, data, n, exps); err != nil {
+		seen := exact.StartExponents(len(exps))
+		if _, err := t.evaluateFirst(ctx, params, data, n, seen); err != nil {
 			return nil, err
 		}
-		exact.Commit(exps, exps) // adds headroom
+		exact.Commit(exps, seen)
+		debug.FreeOSMemory() // the next workers are allotted what is free
 	}
 	return t.evaluateFirst(ctx, params, data, data.Len(), exps)
 }
