@@ -285,7 +285,7 @@ func TestRotaryEmbeddingsTurnAndTurnBack(t *testing.T) {
 	src := source(33)
 	x := src.normal(steps * heads * dim)
 	turns := make([]float32, steps*dim)
-	RotaryTable(turns, dim, 100)
+	RotaryScaling{}.Table(turns, dim, 100)
 	y := slices.Clone(x)
 	Rotate(Steps{y, heads * dim}, turns, steps, heads, dim, false)
 	for i, v := range y {

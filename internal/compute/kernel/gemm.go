@@ -113,13 +113,6 @@ func GemmNN(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool) {
 	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, n, 1}, c, n, accumulate, epilogue{})
 }
 
-// GemmNT computes c[m,n] = a[m,k]·b[n,k]ᵀ, or adds to c if accumulate: the loop
-// of GemmNN with b[j,p] for b[p,j].
-func GemmNT(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool) {
-	checkGemm(m, n, k, a, b, c)
-	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, 1, k}, c, n, accumulate, epilogue{})
-}
-
 // GemmTN computes c[m,n] = a[k,m]ᵀ·b[k,n], or adds to c if accumulate: the loop
 // of GemmNN with a[p,i] for a[i,p].
 func GemmTN(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool) {

@@ -142,7 +142,13 @@ func transposeOf(x []float32, cols int) []float32 {
 var products = []struct {
 	name string
 	run  func(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool)
-}{{"NN", GemmNN}, {"NT", GemmNT}, {"TN", GemmTN}}
+}{{"NN", GemmNN}, {"NT", gemmNT}, {"TN", GemmTN}}
+
+// gemmNT is GemmNN with b[j,p] for b[p,j].
+func gemmNT(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool) {
+	checkGemm(m, n, k, a, b, c)
+	s.gemm(m, n, k, matrix{a, k, 1}, matrix{b, 1, k}, c, n, accumulate, epilogue{})
+}
 
 // productCheck returns a comparison of all three products with their twin. place returns the memory in which they get a matrix.
 func productCheck(s *Scratch, m, n, k int, a, b, c []float32, accumulate bool, place func(*testing.T, []float32) ([]float32, func())) func(*testing.T) {

@@ -66,7 +66,7 @@ func TestThreadsChangeNoBitOfAProduct(t *testing.T) {
 				c := slices.Clone(old)
 				Affine(s, m, n, k, a, b, bias, c, true)
 				GemmNN(s, m, n, k, a, b, c[m*n:], true)
-				GemmNT(s, m, n, k, a, b, c[2*m*n:], false)
+				gemmNT(s, m, n, k, a, b, c[2*m*n:], false)
 				GemmTN(s, m, n, k, a, b, c[3*m*n:], false)
 				s.SumRows(c[4*m*n:], b, true)
 				return c
@@ -86,7 +86,7 @@ func TestOneRowHasTheBitsOfTwo(t *testing.T) {
 				for _, product := range []func(c []float32){
 					func(c []float32) { Affine(s, m, n, k, a, b, bias, c, true) },
 					func(c []float32) { GemmNN(s, m, n, k, a, b, c, true) },
-					func(c []float32) { GemmNT(s, m, n, k, a, b, c, true) },
+					func(c []float32) { gemmNT(s, m, n, k, a, b, c, true) },
 					func(c []float32) { Gemm(s, true, false, m, n, k, a, 2, b, n, c, n, false) },
 					func(c []float32) { Gemm(s, true, true, m, n, k, a, 2, b, k, c, n, false) },
 				} {

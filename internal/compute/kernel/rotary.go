@@ -25,15 +25,10 @@ func (s RotaryScaling) apply(f float64) float64 {
 	return float64((1-kept)*f)/s.Factor + float64(kept*f)
 }
 
-// RotaryTable sets the angles of rotary position embeddings (Su et al. 2021) for vectors of dim elements, dim even: for position t
+// Table sets the angles of rotary position embeddings (Su et al. 2021) for vectors of dim elements, dim even: for position t
 // and i below dim/2,
 //
-//	turns[t,i], turns[t,dim/2+i] = cos(t*f), sin(t*f)    with f = wavelength^(-2i/dim)
-func RotaryTable(turns []float32, dim int, wavelength float64) {
-	RotaryScaling{}.Table(turns, dim, wavelength)
-}
-
-// Table is [RotaryTable] with scaled frequencies.
+//	turns[t,i], turns[t,dim/2+i] = cos(t*f), sin(t*f)    with f = wavelength^(-2i/dim), scaled by s
 func (s RotaryScaling) Table(turns []float32, dim int, wavelength float64) {
 	half := dim / 2
 	for i := range half {
