@@ -20,10 +20,6 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// decoderVersions maps each numerics version to a version in the cache key. Increase it when a decoder's output changes
-// for the same files.
-var decoderVersions = map[int]int{numerics.V2: 2, numerics.V3: 5, numerics.V4: 6, numerics.Newest: 7}
-
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
 // fields of the spec. On a cache miss, decode writes the dataset.
 func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setWriter) error) (train, test Dataset, err error) {
@@ -31,7 +27,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 	if err != nil {
 		return nil, nil, err
 	}
-	if followsLoss(spec, env.Numerics) && numerics.Of(env.Numerics) != numerics.V2 {
+	if followsLoss(spec, env.Numerics) && !numerics.PlainColumns.In(env.Numerics) {
 		fields = fmt.Append(fields, "\ntarget ", env.Target)
 		if env.Targets != nil {
 			fields = fmt.Append(fields, "\ntargets ", env.Targets)
@@ -45,7 +41,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	dirOf := func(fitted *Preprocessing) string {
-		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s%s\n%x", decoderVersions[numerics.Of(env.Numerics)], spec.Kind(), fields, fitted.Encode(), sources))
+		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s%s\n%x", numerics.Decoder(env.Numerics), spec.Kind(), fields, fitted.Encode(), sources))
 		return filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
 	}
 	dir := dirOf(env.Fitted)
@@ -75,7 +71,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 func followsLoss(spec Spec, version int) bool {
 	_, table := spec.(*CSV)
 	_, texts := spec.(*TextCSV)
-	return table || texts && numerics.Of(version) > numerics.V3
+	return table || texts && !numerics.TextLabelsAreClasses.In(version)
 }
 
 // hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.

@@ -125,9 +125,9 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 	if err != nil {
 		return nil, nil, err
 	}
-	released := numerics.Of(env.Numerics) <= numerics.V4 && c.unset()
+	unchecked := numerics.UncheckedChats.In(env.Numerics) && c.unset()
 	if env.Fitted = nil; encoder.Template != nil {
-		encoder.Template.Released = released
+		encoder.Template.Approximate = numerics.ApproximateTemplates.In(env.Numerics) && c.unset()
 	}
 	key := func(_ *source.Table, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
 	return decodeRecords(ctx, env, spec, key, func(ctx context.Context, w *setWriter, rows *source.Records) error {
@@ -138,10 +138,10 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 				keys = text.ChatKeys.mapping().Within(rows.Header)
 			}
 		}
-		if err := writer.prepare(keys, released); err != nil {
+		if err := writer.prepare(keys, unchecked); err != nil {
 			return rows.Errorf(slices.Min(rows.Train), "%w", err)
 		}
-		if err := writer.writeAll(ctx); err != nil || part != "" || released {
+		if err := writer.writeAll(ctx); err != nil || part != "" || unchecked {
 			return err
 		}
 		if encoder.Template == nil {

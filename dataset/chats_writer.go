@@ -36,10 +36,10 @@ type chatFacts struct {
 	unused  []string
 }
 
-// prepare selects how the records are read. Up to numerics version 4 (released), their keys were fixed and nothing was checked.
-func (c *chatWriter) prepare(keys chat.Keys, released bool) (err error) {
+// prepare selects how the records are read. If unchecked is set, they follow the rule numerics.UncheckedChats.
+func (c *chatWriter) prepare(keys chat.Keys, unchecked bool) (err error) {
 	header := c.rows.Header
-	if released {
+	if unchecked {
 		c.read = func(fields [][]byte) (*chat.Chat, error) {
 			of := func(key string) []byte {
 				if i := slices.Index(header, key); i >= 0 {

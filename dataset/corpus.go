@@ -85,7 +85,7 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 		return nil, nil, err
 	}
 	ended := *c
-	if c.EndToken == "" && model.Model != nil && numerics.Of(env.Numerics) > numerics.V4 {
+	if c.EndToken == "" && model.Model != nil && !numerics.NoDefaultEndToken.In(env.Numerics) {
 		ended.EndToken = model.EndToken
 	}
 	if c.Tokenizer == byCharacter && env.Fitted != nil {
@@ -144,7 +144,7 @@ func (c *Corpus) model(env Env) (*Windows, error) {
 		return &Windows{Tokenizer: tokenizer.Bytes()}, nil
 	}
 	path := env.at(c.Tokenizer)
-	if info, err := os.Stat(path); err == nil && info.IsDir() && numerics.Of(env.Numerics) > numerics.V3 {
+	if info, err := os.Stat(path); err == nil && info.IsDir() && !numerics.BareCorpusTokenizer.In(env.Numerics) {
 		return env.openWindows(c.Tokenizer, c.SequenceLength)
 	}
 	tok, err := tokenizer.Open(path)

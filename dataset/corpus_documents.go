@@ -24,7 +24,7 @@ type documents struct {
 // documents opens the texts and adds their digest to h.
 func (c *Corpus) documents(ctx context.Context, env Env, h hash.Hash) (d *documents, err error) {
 	d = &documents{key: c.Text}
-	if c.Text != "" || source.HasRecords(c.Path) && numerics.Of(env.Numerics) > numerics.V4 {
+	if c.Text != "" || source.HasRecords(c.Path) && !numerics.RecordsAsText.In(env.Numerics) {
 		t := tableDefaults()
 		t.Path, t.Test, t.Encoding, t.OnBroken = c.Path, c.Test, c.Encoding, c.OnBroken
 		if d.table, err = t.records(env); err != nil {

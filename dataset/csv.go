@@ -144,9 +144,9 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
 		return nil, nil, err
 	}
-	if numerics.Of(env.Numerics) == numerics.V2 {
+	if numerics.PlainColumns.In(env.Numerics) {
 		if len(c.Pictures) > 0 {
-			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", numerics.V2)
+			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}

@@ -126,8 +126,8 @@ func newByteImages(info Info, pixels, labels []byte) *byteImages {
 
 // predictBy sets the numerics version by which a model trained on d reads image files at inference time.
 func (d *byteImages) predictBy(version int) {
-	if version = numerics.Reading(version); d.info.Preprocess != nil && version > numerics.V2 {
-		d.info.Preprocess.Image.Numerics = version
+	if d.info.Preprocess != nil && !numerics.PlainImages.In(version) {
+		d.info.Preprocess.Image.Numerics = numerics.Reading(version)
 	}
 }
 

@@ -70,7 +70,7 @@ func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records)
 		return err
 	}
 	s := f.steps()
-	if w.numerics != numerics.V2 {
+	if !numerics.PlainImages.In(w.numerics) {
 		s.Numerics = numerics.Reading(w.numerics)
 		s.Levels, err = w.budget.Levels(ctx, w.Log, len(r.Deep), func(i int) ([]byte, error) {
 			fields, _ := r.Fields(r.Deep[i], nil) // an error recurs when the sample is decoded
@@ -112,7 +112,7 @@ func PictureExtensions() []string { return picture.Extensions() }
 // Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics version
 // 2 skips only hidden files.
 func Ignored(name string, version int) bool {
-	return strings.HasPrefix(name, ".") || numerics.Of(version) > numerics.V2 && archive.LeftBehind(name)
+	return strings.HasPrefix(name, ".") || !numerics.PlainFolders.In(version) && archive.LeftBehind(name)
 }
 
 // WithImageSteps returns a copy of a spec that resizes images as a pretrained model expects. It fails if the spec reads no image files,

@@ -47,7 +47,7 @@ func (z *NPZ) Validate() error {
 }
 
 func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	if env.Target == "number" && numerics.Of(env.Numerics) != numerics.V2 {
+	if env.Target == "number" && !numerics.ArrayClasses.In(env.Numerics) {
 		numbers := *z
 		numbers.Classes = 0
 		z = &numbers
@@ -96,7 +96,7 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 			return err
 		}
 		key := z.orderKey(0)
-		if id > 0 || numerics.Of(env.Numerics) == numerics.V2 {
+		if id > 0 || numerics.FileOrder.In(env.Numerics) {
 			key = 0 // the order of test samples does not matter
 		}
 		info.Target = y.Width()
@@ -119,7 +119,7 @@ func (z *NPZ) labelsSteps(env Env, x, y *arrays.Reader) (bool, error) {
 	if z.Classes == 0 || steps == 1 || len(x.Shape) < 2 || x.Shape[1] != steps {
 		return false, nil
 	}
-	if steps != z.Classes || numerics.Of(env.Numerics) <= numerics.V3 {
+	if steps != z.Classes || numerics.SquareLabelsAreOneHot.In(env.Numerics) {
 		return steps != z.Classes, nil
 	}
 	again, err := arrays.Open(env.at(z.Path), z.Y)

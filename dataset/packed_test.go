@@ -381,8 +381,8 @@ func TestEveryWayOfReadingHasADecoderVersionOfItsOwn(t *testing.T) {
 	t.Parallel()
 	readers := map[int]int{}
 	for version := numerics.V2; version <= numerics.Newest; version++ {
-		decoder, ok := decoderVersions[version]
-		if _, taken := readers[decoder]; !ok || taken {
+		decoder := numerics.Decoder(version)
+		if _, taken := readers[decoder]; decoder == 0 || taken {
 			t.Errorf("numerics version %d has no decoder version of its own", version)
 		}
 		readers[decoder] = version

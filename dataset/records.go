@@ -25,7 +25,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		if roles.SplitByTime != "" || roles.SplitByGroup != "" { // the rows are split after they have been sorted
 			t.TestSplit = 0
 		}
-		if other == nil && numerics.Of(env.Numerics) != numerics.V2 {
+		if other == nil && !numerics.FileOrder.In(env.Numerics) {
 			t.Shuffle = order.orderKey(t.Shuffle)
 		}
 		open := t.source
@@ -70,7 +70,7 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 		return nil, nil, err
 	}
 	return decodeOnce(env, spec, digest, func(w *setWriter) error {
-		if table != nil && w.numerics != numerics.V2 {
+		if table != nil && !numerics.PlainTables.In(w.numerics) {
 			if err := table.CheckMemory(memlimit.Bytes()); err != nil {
 				return err
 			}

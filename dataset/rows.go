@@ -51,13 +51,13 @@ func ReadRows(in io.Reader, tab, named bool) (*Rows, error) {
 	if tab {
 		t.Delimiter = "tab"
 	}
-	return t.Rows(context.Background(), in, numerics.V2)
+	return t.Rows(context.Background(), in, numerics.Oldest)
 }
 
 // DelimiterOfTSV returns the delimiter setting for a .tsv input file under a numerics version. Newer versions detect the
 // delimiter, since not every .tsv file uses tabs.
 func DelimiterOfTSV(version int) string {
-	if numerics.Of(version) == numerics.V2 {
+	if numerics.PlainTables.In(version) {
 		return "tab"
 	}
 	return "auto"
@@ -66,7 +66,7 @@ func DelimiterOfTSV(version int) string {
 // IsIn reports whether a file without a table extension is nevertheless a table with the text column of t. It is always false in
 // numerics version 2, which treats such files as plain text.
 func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
-	if numerics.Of(version) == numerics.V2 {
+	if numerics.PlainTables.In(version) {
 		return false
 	}
 	o := t.options(version)

@@ -52,7 +52,8 @@ func (t *Table) source(env Env) (*source.Table, error) {
 // records is like source, for records whose fields are JSON and may be absent.
 func (t *Table) records(env Env) (*source.Table, error) {
 	src, err := t.source(env)
-	src.Format.JSONFields, src.AnyKeys = true, numerics.Of(env.Numerics) > numerics.V4
+	src.Format.JSONFields = true
+	src.AnyKeys = !numerics.SameRecordKeys.In(env.Numerics)
 	return src, err
 }
 
@@ -60,6 +61,6 @@ func (t *Table) records(env Env) (*source.Table, error) {
 func (t *Table) options(version int) reader.Options {
 	return reader.Options{
 		Delimiter: t.Delimiter, Encoding: t.Encoding, Sheet: t.Sheet, NoHeader: !t.Header,
-		Released: numerics.Of(version) == numerics.V2, Numerics: version,
+		Released: numerics.PlainTables.In(version), Numerics: version,
 	}
 }

@@ -30,8 +30,8 @@ func (r RowRoles) validate(targets []string) error {
 
 // supported returns an error if a role or a text column is used with a numerics version that lacks them.
 func (r RowRoles) supported(env Env, texts bool) error {
-	if version := numerics.Of(env.Numerics); version <= numerics.V3 && (texts || r != RowRoles{}) {
-		return fmt.Errorf("texts, split_by_time, split_by_group, sample_weight and multi_label are not supported by runs with numerics: %d (start a new run)", version)
+	if numerics.NoRowRoles.In(env.Numerics) && (texts || r != RowRoles{}) {
+		return fmt.Errorf("texts, split_by_time, split_by_group, sample_weight and multi_label are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 	}
 	return nil
 }

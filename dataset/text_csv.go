@@ -70,7 +70,7 @@ func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err e
 		if err := cmp.Or(noText, noLabel); err != nil {
 			return err
 		}
-		if numerics.Of(env.Numerics) <= numerics.V3 {
+		if numerics.TextLabelsAreClasses.In(env.Numerics) {
 			return own.fillNumerics3(ctx, w, tb)
 		}
 		return own.fill(ctx, env, w, tb)

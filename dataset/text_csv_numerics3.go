@@ -16,13 +16,14 @@ import (
 // fillNumerics3 writes the texts of a table by the rules of numerics version 3, in which every label is a class. Numerics version 2
 // also compares class names exactly.
 func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Records) (err error) {
-	tb, released := tabular.Table{Records: r}, w.numerics == numerics.V2
+	tb := tabular.Table{Records: r}
+	exact := numerics.PlainColumns.In(w.numerics)
 	textAt, labelAt := match.Column(tb.Header, t.Text), match.Column(tb.Header, t.Label)
 	classes := t.Classes
 	places := match.Index(classes)
 	switch {
 	case classes != nil:
-	case released:
+	case exact:
 		classes, err = tb.ClassesNumerics2(ctx, labelAt)
 		places = match.Index(classes)
 	default:
@@ -34,7 +35,7 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Rec
 	c := &labeledTexts{name: "text_csv", classes: classes, options: t.Options}
 	c.read = func(fields [][]byte) (string, int, error) {
 		label := strings.TrimSpace(string(fields[labelAt]))
-		if !released {
+		if !exact {
 			label = string(column.Trim([]byte(label)))
 		}
 		class, known := places[label]

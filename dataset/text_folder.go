@@ -74,7 +74,7 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, r *source.Records) 
 		return err
 	}
 	decode, usual := text.Clean, ""
-	if w.numerics > numerics.V2 {
+	if !numerics.PlainTexts.In(w.numerics) {
 		if usual, err = f.usualEncoding(ctx, w, r); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ type labeledTexts struct {
 
 // fill builds the vocabulary, then writes the token sequences.
 func (c *labeledTexts) fill(ctx context.Context, w *setWriter, r *source.Records) error {
-	if w.numerics > numerics.V2 {
+	if !numerics.PlainTexts.In(w.numerics) {
 		c.options.Unicode = text.NFC
 	}
 	tok, err := c.count(ctx, w, r)

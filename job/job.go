@@ -94,7 +94,7 @@ func (j *Job) Resume(version int) {
 	}
 	switch {
 	case j.source.octal == nil:
-	case version == numerics.V2:
+	case numerics.OctalNumbers.In(version):
 		j.Maths = *j.source.octal
 	default:
 		j.Maths = *j.source.decimal
@@ -106,7 +106,7 @@ func (j *Job) Resume(version int) {
 func (j *Job) CanResume(version int) bool {
 	as := *j
 	as.Resume(version)
-	return as.Numerics != j.Numerics && version >= numerics.V2 && version <= numerics.Newest
+	return as.Numerics != j.Numerics && version >= numerics.Oldest && version <= numerics.Newest
 }
 
 // line returns the line of a field or of its nearest enclosing field, or 0 if the job was not parsed from a file.

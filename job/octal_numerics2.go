@@ -13,7 +13,7 @@ func (r Registry) withOctal(j *Job, root *yaml.Node, exempt func(field string) b
 	if err != nil {
 		return j // no version 2 run can have started from this file
 	}
-	if numerics.Of(j.Numerics) == numerics.V2 {
+	if numerics.OctalNumbers.In(j.Numerics) {
 		return released
 	}
 	decimal := j.Maths

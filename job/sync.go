@@ -22,7 +22,7 @@ type Sync struct {
 const maxLocalSteps = 1000
 
 // syncSince is the first numerics version with Sync.
-const syncSince = 4
+const syncSince = numerics.V4
 
 func (s *Sync) setDefaults() { s.LocalSteps = 1 }
 
@@ -53,7 +53,7 @@ func (c *checker) sync(j *Job) {
 	if s == nil {
 		return
 	}
-	c.check("", field.Check(numerics.Of(j.Numerics) >= syncSince, "numerics", j.Numerics, "%d or later with sync", syncSince))
+	c.check("", field.Check(!numerics.NoSync.In(j.Numerics), "numerics", j.Numerics, "%d or later with sync", syncSince))
 	c.check("sync", field.Between("local_steps", s.LocalSteps, 1, maxLocalSteps))
 	if o := j.Optimizer; o != nil && s.LocalSteps > 1 {
 		c.check("sync", field.Check(o.Kind() == "adam" || o.Kind() == "adamw", "local_steps", s.LocalSteps,

@@ -89,7 +89,7 @@ func (c *checker) job(j *Job) {
 	c.check("", field.AtLeast("epochs", j.Epochs, 1), field.AtLeast("steps_per_epoch", j.StepsPerEpoch, 0))
 	c.monitors(j)
 	c.check("", field.OneOf("on_nonfinite", j.OnNonfinite, "stop", "skip"))
-	c.check("", field.Between("numerics", numerics.Of(j.Numerics), numerics.V2, numerics.Newest))
+	c.check("", field.Between("numerics", numerics.Of(j.Numerics), numerics.Oldest, numerics.Newest))
 	c.running(&j.Running)
 }
 

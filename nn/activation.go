@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -55,8 +56,8 @@ func byInput(apply func(y, x []float32), gradient func(dx, dy, x []float32)) act
 // activate appends an activation function.
 func (b *builder) activate(function string) error {
 	a := activations[function]
-	if function == "gelu" && b.numerics2() {
-		a = geluNumerics2
+	if function == "gelu" && numerics.Float64GELU.In(b.numerics) {
+		a = byInput(kernel.GELU, kernel.GELUGrad)
 	}
 	if function == "relu" {
 		switch p := b.last().(type) { // these operations can fuse the relu

@@ -3,6 +3,7 @@ package nn
 import (
 	"errors"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -44,7 +45,8 @@ func (d *Bidirectional) Parts() []Part {
 func (d *Bidirectional) add(b *builder) error {
 	name, inner := b.name, b.parts[0][0]
 	var ways []int
-	from, zeroMasked := b.seal(), !b.numerics2()
+	from := b.seal()
+	zeroMasked := !numerics.RepeatAtPadding.In(b.numerics)
 	for i, way := range []string{"forward_", "backward_"} {
 		b.begin(nil, from)
 		b.name, b.frozen = name+"/"+way+inner.name, inner.frozen

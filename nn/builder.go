@@ -167,7 +167,7 @@ func (b *builder) layer(l namedLayer) error {
 		return err
 	}
 	for _, from := range inputs { // up to numerics version 4, a backbone ends before the first masked sequence that is taken by name
-		if i, ok := b.stageOf[from]; ok && b.m.stages[i].mask >= 0 && numerics.Of(b.numerics) > numerics.V4 {
+		if i, ok := b.stageOf[from]; ok && b.m.stages[i].mask >= 0 && !numerics.ShortBackbone.In(b.numerics) {
 			b.padded--
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // adaptsConv reports whether the current layer, an ungrouped convolution, gets a LoRA adapter. Before numerics version 4, a pattern
 // such as * selected no convolution.
 func (b *builder) adaptsConv() bool {
-	if b.lora == nil || numerics.Of(b.numerics) <= numerics.V3 {
+	if b.lora == nil || numerics.NoConvAdapters.In(b.numerics) {
 		return false
 	}
 	b.adaptable = append(b.adaptable, b.name)

@@ -9,7 +9,7 @@ import (
 
 // usesWinograd reports whether a layer of a shape uses Winograd's form.
 func (b *builder) usesWinograd(g kernel.Conv) bool {
-	return numerics.Of(b.numerics) > numerics.V3 && g.SuitsWinograd()
+	return !numerics.DirectConvolution.In(b.numerics) && g.SuitsWinograd()
 }
 
 // together returns how many samples one call of the kernel computes. Small images are batched so that their matrix product is large enough

@@ -46,7 +46,7 @@ const (
 type scoring struct {
 	decision Decision
 	scales   []TargetScale // one per unit, or nil
-	keras    bool          // numerics version 3 or older: 0/0 is 0, and two softmax units have no positive class
+	keras    bool          // numerics.KerasMetrics: 0/0 is 0, and two softmax units have no positive class
 }
 
 // counter is a metric that is not a mean over samples. Output p and label y are those of one sample.
@@ -188,7 +188,8 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 	if o.Scales != nil && len(o.Scales) != h.target.Len {
 		return fmt.Errorf("got %d target scales for labels of length %d", len(o.Scales), h.target.Len)
 	}
-	h.scales, h.keras = slices.Clone(o.Scales), numerics.Of(b.numerics) <= numerics.V3
+	h.scales = slices.Clone(o.Scales)
+	h.keras = numerics.KerasMetrics.In(b.numerics)
 	if h.twoClasses() || h.lossKind.labels == probabilities {
 		h.decision = o.Decision
 	}

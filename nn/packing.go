@@ -38,7 +38,7 @@ type maskPlan struct {
 func (b *builder) newMask(steps int) int {
 	b.m.masks = append(b.m.masks, maskPlan{steps: steps})
 	slot := len(b.m.masks) - 1
-	if numerics.Of(b.numerics) <= numerics.V3 { // whose layers also saw the non-finite values of the padding
+	if numerics.ComputedPadding.In(b.numerics) { // the layers then also see the non-finite values of the padding
 		b.readsAll(slot)
 	}
 	return slot

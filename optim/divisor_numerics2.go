@@ -9,9 +9,9 @@ type divisor struct {
 	under   bool // epsilon is under the square root, as in Keras
 }
 
-// divisorOf returns the divisor of a numerics version.
+// divisorOf returns the divisor of a numerics version, as [OfVersion] takes it.
 func divisorOf(version int, epsilon float64) divisor {
-	return divisor{float32(epsilon), version > numerics.V2}
+	return divisor{float32(epsilon), !numerics.EpsilonAfterRoot.In(max(version, numerics.Oldest))}
 }
 
 func (d divisor) of(square float32) float32 {

@@ -108,7 +108,7 @@ func Over(spec Spec, windows []Window, clipNorm float64) Optimizer {
 	return OfVersion(numerics.Newest, spec, windows, clipNorm)
 }
 
-// OfVersion is like Over for a given numerics version.
+// OfVersion is like Over for a given numerics version. Unlike in a job, 0 means the oldest.
 func OfVersion(version int, spec Spec, windows []Window, clipNorm float64) Optimizer {
 	if err := spec.Validate(); err != nil {
 		panic("optim: " + err.Error())

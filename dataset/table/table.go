@@ -23,7 +23,7 @@ type Options struct {
 	NoHeader  bool   // the first row holds values; the columns are named 1, 2, 3, …
 	Sheet     string // name of the worksheet; "" selects the first
 	Lenient   bool   // Delimiter, Encoding and Sheet come from another file, and apply only where they fit
-	Released  bool   // parse exactly as numerics version 2 did: UTF-8 only, and only malformed rows are skipped
+	Released  bool   // parse by the rule PlainTables of numerics version 2: UTF-8 only, and only malformed rows are skipped
 	Numerics  int    // numerics version whose rules convert the values of workbooks and Parquet files, and find totals; 0 means the newest
 
 	// JSONFields returns each field as JSON text, which preserves types and line breaks. A missing value is an empty field. The other
@@ -34,7 +34,7 @@ type Options struct {
 }
 
 // typed reports whether values are converted according to their declared types, as they are since numerics version 4.
-func (o Options) typed() bool { return numerics.Of(o.Numerics) > numerics.V3 }
+func (o Options) typed() bool { return !numerics.UntypedCells.In(o.Numerics) }
 
 // Note reports how a file was interpreted, for the user to check.
 type Note struct {

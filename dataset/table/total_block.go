@@ -28,7 +28,7 @@ type logarithm func(float64) float64
 
 // logarithmOf returns the logarithm of a numerics version. The last bit of math.Log10 may depend on the processor.
 func logarithmOf(version int) logarithm {
-	if numerics.Of(version) > numerics.V4 {
+	if !numerics.PlatformLogarithm.In(version) {
 		return func(x float64) float64 { return fmath.Log(x) / math.Ln10 }
 	}
 	return math.Log10

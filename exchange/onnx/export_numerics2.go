@@ -7,4 +7,4 @@ import (
 
 // repeatsAtPadding reports whether a model follows numerics version 2, in which a bidirectional layer repeats its previous output at
 // padded steps. Later versions output 0 there.
-func repeatsAtPadding(spec nn.Spec) bool { return numerics.Of(spec.Numerics) <= numerics.V2 }
+func repeatsAtPadding(spec nn.Spec) bool { return numerics.RepeatAtPadding.In(spec.Numerics) }

@@ -1,19 +1,38 @@
 // Package numerics defines the versions of the rules that determine a result, apart from the job and the data: how files are read
 // and how numbers are computed. A run keeps the version that it started with.
+//
+// Other packages do not compare versions. They ask whether a [Rule] applies:
+//
+//	if numerics.DirectConvolution.In(version) {
+//
+// A change that alters the samples or the resulting bits of some job keeps the old behavior as a rule. If the newest version has been
+// released, the change also adds a row to versions.
 package numerics
 
+// versions has a row for each version.
+var versions = [...]struct {
+	decoder int // see Decoder
+}{
+	2: {decoder: 2}, // released as d352bc2
+	3: {decoder: 5}, // released as 0421556
+	4: {decoder: 6}, // released as fb23775
+	5: {decoder: 7}, // released as 79550cb
+}
+
 const (
-	// V2 is the version of the first release, d352bc2.
-	V2 = 2
-	// V3 is the version of the second release, 0421556.
-	V3 = 3
-	// V4 is the version of the third release, fb23775.
-	V4 = 4
-	// Newest is the version of new runs. Increase it with any change that alters the samples or the resulting bits of some job, and
-	// keep the old behavior for older versions.
-	Newest = 5
+	// Oldest is the version of the first release.
+	Oldest = V2
+	// Newest is the version of new runs.
+	Newest = len(versions) - 1
 	// NewestReading is the last version that changed how folders and image files are read.
 	NewestReading = V3
+)
+
+// Names of versions, for package job and for tests.
+const (
+	V2 = 2
+	V3 = 3
+	V4 = 4
 )
 
 // Of resolves a version of 0 to the newest.
@@ -27,3 +46,12 @@ func Of(version int) int {
 // Reading returns the version that introduced a version's rules for reading folders and image files. Packed data and the preprocessing
 // in checkpoints record this one, so all versions with the same rules can share them.
 func Reading(version int) int { return min(Of(version), NewestReading) }
+
+// Decoder returns the number that stands for a version in the cache key of decoded data, or 0 for an unknown version. It must change
+// whenever a decoder's output changes for the same files.
+func Decoder(version int) int {
+	if version < 0 || version > Newest {
+		return 0
+	}
+	return versions[Of(version)].decoder
+}

@@ -165,10 +165,10 @@ func TestTheWhitespaceOfAPromptHasNoLabelsUnlessTheRunIsOlder(t *testing.T) {
 	if e.Tokenizer, err = tokenizer.Open(dir); err != nil {
 		t.Fatal(err)
 	}
-	for released, want := range map[bool]string{false: ":\n\na:\n\n[b]", true: ":\n\na:[\n\nb]"} {
-		e.Template.Released = released
+	for approximate, want := range map[bool]string{false: ":\n\na:\n\n[b]", true: ":\n\na:[\n\nb]"} {
+		e.Template.Approximate = approximate
 		if got := marked(e, `{"prompt": "a", "completion": "b"}`); got != want {
-			t.Errorf("released %v: got %q, want %q", released, got, want)
+			t.Errorf("approximate %v: got %q, want %q", approximate, got, want)
 		}
 	}
 }
@@ -211,14 +211,14 @@ func TestFiltersRecursiveLoopsAndUnpackingWorkWithinTheBudget(t *testing.T) {
 	} {
 		e := encoder(t, c.template)
 		chat, _ := parse(`{"prompt": "a", "completion": "b"}`)
-		for _, released := range []bool{false, true} {
-			e.Template.Released = released
+		for _, approximate := range []bool{false, true} {
+			e.Template.Approximate = approximate
 			got, err := e.Text(chat, false)
 			if err != nil {
 				got = err.Error()
 			}
 			if got != c.want {
-				t.Errorf("%s, released %v: got %.200q, want %q", c.template, released, got, c.want)
+				t.Errorf("%s, approximate %v: got %.200q, want %q", c.template, approximate, got, c.want)
 			}
 		}
 	}

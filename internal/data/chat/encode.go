@@ -107,7 +107,7 @@ func (e Encoder) common(text string, ids []int32) (same int, rest string) {
 	same = commonPrefix(part, ids)
 	rest = e.Tokenizer.Decode(part[same:])
 	// Whitespace at the end of a text may be split in another way once a word follows.
-	for from := same; e.Template != nil && !e.Template.Released && strings.TrimSpace(rest) == "" && same < len(ids); same++ {
+	for from := same; e.Template != nil && !e.Template.Approximate && strings.TrimSpace(rest) == "" && same < len(ids); same++ {
 		if more := e.Tokenizer.DecodeAll(ids[from : same+1]); more == "" || !strings.HasPrefix(rest, more) {
 			break
 		}
@@ -126,7 +126,7 @@ func commonPrefix[T comparable](a, b []T) (n int) {
 // message is added, as that of Qwen3 removes their reasoning. It appends a marker to the last of these messages that the template
 // prints. What follows the marker in both the short and the whole chat is the end of that part.
 func (e Encoder) rewritten(c *Chat, n int, prompt bool, whole string) (string, error) {
-	for i := n - 1; i >= 0 && e.Template != nil && !e.Template.Released; i-- {
+	for i := n - 1; i >= 0 && e.Template != nil && !e.Template.Approximate; i-- {
 		probe := *c
 		probe.messages = slices.Clone(c.messages)
 		probe.messages[i] = c.order.with(c.messages[i], "content", value.FromString(c.content(i)+marker(0)))

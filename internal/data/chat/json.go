@@ -102,8 +102,8 @@ func toJSON(s filters.State, v value.Value, args []value.Value, named keywords) 
 		return v, errors.New("tojson does not support this dictionary, since the order of its keys is lost")
 	}
 	scalar := jsonScalar
-	if r.released {
-		scalar = releasedScalar
+	if r.approximate {
+		scalar = approximateScalar
 	}
 	text := r.order.encode(v, scalar)
 	if n, ok := named["indent"].AsInt(); ok {
@@ -140,11 +140,11 @@ func jsonScalar(v value.Value) string {
 	if v.IsActualFloat() {
 		return pythonScalar(v)
 	}
-	return releasedScalar(v)
+	return approximateScalar(v)
 }
 
-// releasedScalar is jsonScalar up to numerics version 4, which wrote fractions above a million with an exponent.
-func releasedScalar(v value.Value) string {
+// approximateScalar is jsonScalar up to numerics version 4, which wrote fractions above a million with an exponent.
+func approximateScalar(v value.Value) string {
 	switch v.Kind() {
 	case value.KindString:
 		return `"` + escaper.Replace(v.String()) + `"`

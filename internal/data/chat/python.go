@@ -63,13 +63,13 @@ func addPython(env *minijinja.Environment) {
 		renderingOf(s).spend(2 * nodeBytes * len(named))
 		return value.FromObject(&namespace{named}), nil
 	})
-	for name, released := range map[string]func(value.Value) bool{
+	for name, approximate := range map[string]func(value.Value) bool{
 		"iterable": func(v value.Value) bool { return v.Iter() != nil },
 		"sequence": func(v value.Value) bool { return v.Kind() == value.KindSeq },
 	} {
 		env.AddTest(name, func(s filters.State, v value.Value, _ []value.Value) (bool, error) {
-			if renderingOf(s).released {
-				return released(v), nil
+			if renderingOf(s).approximate {
+				return approximate(v), nil
 			}
 			return slices.Contains([]value.ValueKind{value.KindUndefined, value.KindString, value.KindSeq, value.KindMap}, v.Kind()), nil
 		})
@@ -77,7 +77,7 @@ func addPython(env *minijinja.Environment) {
 	env.SetFormatter(func(s *minijinja.State, v value.Value, escape func(string) string) string {
 		r := renderingOf(s)
 		text := r.str(v)
-		if escaped := escape(text); r.released { // only the filter escape changes the text
+		if escaped := escape(text); r.approximate { // only the filter escape changes the text
 			text = escaped
 		} else if escaped != text {
 			text = html.EscapeString(text)
@@ -122,7 +122,7 @@ func (r *rendering) apply(op string, v value.Value, args []value.Value) (result 
 	case op == "each": // a list is not copied, so its items are not charged
 		n, _ := v.Len()
 		r.spend(nodeBytes * n)
-		if isText && text == "" && !r.released {
+		if isText && text == "" && !r.approximate {
 			return value.Undefined(), nil
 		}
 		return r.ordered(v), nil
@@ -133,12 +133,12 @@ func (r *rendering) apply(op string, v value.Value, args []value.Value) (result 
 	case op == "*":
 		result, err = v.Mul(args[0])
 	case op == "%":
-		if result, err = v.Rem(args[0]); err == nil && !r.released && result.IsTrue() && isNegative(result) != isNegative(args[0]) {
+		if result, err = v.Rem(args[0]); err == nil && !r.approximate && result.IsTrue() && isNegative(result) != isNegative(args[0]) {
 			result, err = result.Add(args[0]) // Python's remainder has the sign of the divisor
 		}
 	case op == "~":
 		result = value.FromString(r.str(v) + r.str(args[0]))
-	case op == "dict" && r.released:
+	case op == "dict" && r.approximate:
 		result = keyOrder{}.dict(v.Iter())
 	case op == "dict":
 		result = r.order.dict(v.Iter())
@@ -157,7 +157,7 @@ func isNegative(v value.Value) bool { f, _ := v.AsFloat(); return f < 0 }
 // built charges a new value. It converts an iterator to a list, and a nil list, over which MiniJinja cannot loop, to an empty one.
 func (r *rendering) built(v value.Value) value.Value {
 	r.charge(v)
-	if kind := v.Kind(); !r.released && (kind == value.KindIterable || kind == value.KindSeq && v.Iter() == nil) {
+	if kind := v.Kind(); !r.approximate && (kind == value.KindIterable || kind == value.KindSeq && v.Iter() == nil) {
 		return value.FromSlice(append([]value.Value{}, v.Iter()...))
 	}
 	return v
@@ -165,7 +165,7 @@ func (r *rendering) built(v value.Value) value.Value {
 
 // ordered returns the keys of a dictionary in Python's order, and any other value as it is.
 func (r *rendering) ordered(v value.Value) value.Value {
-	if m, ok := v.AsMap(); ok && !r.released {
+	if m, ok := v.AsMap(); ok && !r.approximate {
 		v, _ = dictMethod(r.order, m, "keys", nil) // the method exists
 	}
 	return v
@@ -173,7 +173,7 @@ func (r *rendering) ordered(v value.Value) value.Value {
 
 // str is Python's str.
 func (r *rendering) str(v value.Value) string {
-	if r.released || v.Kind() == value.KindString || v.IsUndefined() {
+	if r.approximate || v.Kind() == value.KindString || v.IsUndefined() {
 		return v.String()
 	}
 	return r.order.encode(v, pythonScalar)
@@ -181,7 +181,7 @@ func (r *rendering) str(v value.Value) string {
 
 // text is str for a value.
 func (r *rendering) text(v value.Value) value.Value {
-	if r.released || v.Kind() == value.KindString {
+	if r.approximate || v.Kind() == value.KindString {
 		return v
 	}
 	return value.FromString(r.str(v))

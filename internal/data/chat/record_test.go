@@ -120,9 +120,9 @@ func TestRecordsBecomeMessages(t *testing.T) {
 	}
 }
 
-func render(t *testing.T, template string, released bool) (string, error) {
+func render(t *testing.T, template string, approximate bool) (string, error) {
 	e := encoder(t, template)
-	e.Template.Released = released
+	e.Template.Approximate = approximate
 	c, _ := parse(`{"messages": [{"role": "user", "content": "a"}]}`)
 	return e.Text(c, false)
 }
@@ -139,7 +139,7 @@ func TestTemplatesGiveJinjasResultsUnlessTheRunIsOlder(t *testing.T) {
 	} {
 		for i, want := range want {
 			if got, err := render(t, template, i == 1); got != want || (err != nil) != (want == "") {
-				t.Errorf("%s, released %v: got %q, %v, want %q", template, i == 1, got, err, want)
+				t.Errorf("%s, approximate %v: got %q, %v, want %q", template, i == 1, got, err, want)
 			}
 		}
 	}

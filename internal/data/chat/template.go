@@ -33,9 +33,10 @@ var ErrLimit = fmt.Errorf("it exceeds the limits for one chat: %d operations, %v
 
 // Template is a compiled chat template. It is safe for concurrent use.
 type Template struct {
-	// Released keeps the results of numerics version 4 where they differ from Jinja's: in loops over dictionaries and over empty slices,
+	// Approximate keeps MiniJinja's results where they differ from Jinja's: in loops over dictionaries and over empty slices,
 	// in the text of lists and numbers, and in the tests iterable and sequence. strftime_now is undefined.
-	Released bool
+	// See numerics.ApproximateTemplates.
+	Approximate bool
 
 	env      *minijinja.Environment
 	compiled *minijinja.Template
@@ -82,8 +83,8 @@ func WithSystem(source, prompt string) string {
 // rendering is the state of one call of Render.
 type rendering struct {
 	budget
-	order    keyOrder
-	released bool // as in Template
+	order       keyOrder
+	approximate bool // as in Template
 }
 
 // renderingKey is the key of the rendering in the context of a template.
@@ -96,11 +97,11 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 	given := keywords{
 		"messages": value.FromSlice(c.messages[:n:n]), "tools": c.tools, "documents": value.None(), "add_generation_prompt": value.FromBool(prompt),
 	}
-	if !t.Released {
+	if !t.Approximate {
 		given["strftime_now"] = value.FromCallable(fixedClock{})
 	}
 	variables := value.FromMap(given)
-	r := &rendering{newBudget(variables), maps.Clone(c.order), t.Released}
+	r := &rendering{newBudget(variables), maps.Clone(c.order), t.Approximate}
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), renderingKey{}, r), t.timeout)
 	defer cancel()
 	text, err := t.execute(ctx, variables)

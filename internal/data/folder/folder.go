@@ -43,7 +43,7 @@ type Sample struct {
 
 // Scan assigns the files of a kind to splits and classes.
 func Scan(ctx context.Context, files *archive.Files, kind Kind, f Options) (*Tree, error) {
-	if numerics.Of(f.Numerics) == numerics.V2 {
+	if numerics.PlainFolders.In(f.Numerics) {
 		return f.scanNumerics2(files, kind.Extensions2)
 	}
 	samples, deep, others, err := kind.choose(ctx, files)

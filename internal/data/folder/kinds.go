@@ -98,7 +98,7 @@ func (k Kind) choose(ctx context.Context, files *archive.Files) (samples []archi
 
 // Samples returns the files that are samples by the rules of a numerics version.
 func (k Kind) Samples(ctx context.Context, files *archive.Files, version int) ([]archive.Member, error) {
-	if numerics.Of(version) == numerics.V2 {
+	if numerics.PlainFolders.In(version) {
 		return samplesOf(files, k.Extensions2)
 	}
 	all, _, _, err := k.choose(ctx, files)

@@ -27,7 +27,7 @@ func OpenArchive(path, tmp string, version int) (*Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	src.Tidy = numerics.Of(version) > numerics.V2
+	src.Tidy = !numerics.PlainFolders.In(version)
 	if err := src.Check(); err != nil {
 		return nil, errors.Join(err, src.Close())
 	}

@@ -150,7 +150,7 @@ func (r *Fitted) monthFirst(at int, s *column.Survey) (bool, error) {
 func (r *Fitted) dateParts(at int) (plans []featurePlan, err error) {
 	months, err := r.monthFirst(at, &r.surveys[at])
 	day, month, _ := r.surveys[at].Orders()
-	open := r.Numerics > numerics.V3 && r.DateOrder == "auto" && day.N+month.N == 0
+	open := !numerics.AssumedDateOrder.In(r.Numerics) && r.DateOrder == "auto" && day.N+month.N == 0
 	parts := column.Parts[1:]
 	if r.Dates == "days" {
 		parts = column.Parts[:1]
@@ -356,7 +356,7 @@ func (r *Fitted) column(ctx context.Context, p featurePlan, usable []int) (*Colu
 	}
 	col.normalize(r.Normalize, stats)
 	mean, _ := stats.Moments()
-	if r.Numerics > numerics.V3 {
+	if !numerics.NoColumnRanges.In(r.Numerics) {
 		col.Seen = &column.Range{Low: stats.Low, High: stats.High, Median: mean, Missing: r.surveys[p.at].Missing.N > 0} // see estimateMedians
 	}
 	if read.Fill == nil {

@@ -271,7 +271,7 @@ func (r *Fitted) findClasses() (err error) {
 		if l.classes, l.class, err = r.classes(r.log, l.at, l.seen, r.labelRemedy("set missing: drop to skip these rows")); err != nil {
 			return err
 		}
-		if r.Numerics > numerics.V3 {
+		if !numerics.SeenLabelSpellings.In(r.Numerics) {
 			l.given = match.NewClasses(l.classes, 0)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // dealsShares reports whether the shares of a round are dealt.
 func (t *Task) dealsShares() bool {
 	_, inRounds := t.scheme.(*rounds)
-	return inRounds && numerics.Of(t.Job.Numerics) > numerics.V4 && t.Backbone == nil && t.Trained.SkipsPadding()
+	return inRounds && !numerics.UndealtShards.In(t.Job.Numerics) && t.Backbone == nil && t.Trained.SkipsPadding()
 }
 
 // deal says which share of each step of a round each virtual worker computes: shares[i][unit] for step first+i.

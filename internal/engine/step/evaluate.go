@@ -28,7 +28,7 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 		return nil, err
 	}
 	exps := t.startExponents(Evaluate)
-	if n := data.Len() / 32; n > 0 && numerics.Of(t.Job.Numerics) > numerics.V4 {
+	if n := data.Len() / 32; n > 0 && !numerics.DefaultEvalRanges.In(t.Job.Numerics) {
 		seen := exact.StartExponents(len(exps))
 		if _, err := t.evaluateFirst(ctx, params, data, n, seen); err != nil {
 			return nil, err

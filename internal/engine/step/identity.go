@@ -64,7 +64,7 @@ func (t *Task) origin() Origin {
 func (id Identity) MayAdopt(fork Identity) bool {
 	mayMatch := id.Data == fork.Data
 	if id.Meaning != fork.Meaning {
-		mayMatch = id.Numerics > numerics.V3
+		mayMatch = !numerics.RefitPreprocessing.In(id.Numerics)
 	}
 	return fork.Origin == forked && id.Origin == initialized && id.Numerics == fork.Numerics && bytes.Equal(id.Job, fork.Job) && mayMatch
 }

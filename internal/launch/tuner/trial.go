@@ -220,7 +220,7 @@ func (r *trial) epoch(epoch int, values []train.Value) {
 func (r *trial) scored(value float64) float64 {
 	o := r.t.cfg.Search.Objective
 	bounded := o.Maximize && job.Increases(o.Name) && !strings.HasSuffix(o.Name, "r2_score")
-	if math.IsNaN(value) && bounded && numerics.Of(r.job.Numerics) > numerics.V3 {
+	if math.IsNaN(value) && bounded && !numerics.NaNFailsTrial.In(r.job.Numerics) {
 		return 0
 	}
 	return value
@@ -292,7 +292,7 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 		state, model, epochs = tune.Paused, "", r.paused
 	}
 	out := r.t.cfg.Search.Outcome(r.number, r.values, slices.Clone(r.curve[:epochs]), state, model)
-	if saved := o.Result.SavedEpoch; out.State == tune.Finished && saved > 0 && numerics.Of(r.job.Numerics) > numerics.V3 {
+	if saved := o.Result.SavedEpoch; out.State == tune.Finished && saved > 0 && !numerics.TrialScoredByCurve.In(r.job.Numerics) {
 		out.Saved, out.Score = saved, out.Curve[saved-1]
 	}
 	return &out

@@ -84,7 +84,7 @@ func savedEpoch(s *step.State) int {
 
 // checkSkipped returns an error if a finished run has skipped most of its steps. Under older numerics versions, that is only a warning.
 func checkSkipped(t *step.Task, s *step.State) error {
-	if 2*s.Skipped <= s.Step || numerics.Of(t.Job.Numerics) <= numerics.V3 {
+	if 2*s.Skipped <= s.Step || numerics.UncheckedSkips.In(t.Job.Numerics) {
 		return nil
 	}
 	return &step.FatalError{Err: errors.New(skippedText(s))}

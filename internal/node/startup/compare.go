@@ -74,7 +74,7 @@ func (s *source) knowsTargets(own *dataset.Preprocessing, version int) bool {
 		classes := match.NewClasses(known[i].Names, 0)
 		unknown := func(class string) bool {
 			id := classes.Find(class)
-			return id < 0 || classes.Names[id] != class && numerics.Of(version) <= numerics.V4
+			return id < 0 || classes.Names[id] != class && numerics.ExactClassNames.In(version)
 		}
 		if slices.ContainsFunc(t.Names, unknown) {
 			return false

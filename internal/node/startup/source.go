@@ -27,7 +27,7 @@ type source struct {
 func sourceOf(j *job.Job, from *checkpoint.Snapshot) (_ *source, err error) {
 	s, data := &source{name: "the checkpoint"}, []byte(nil)
 	switch {
-	case numerics.Of(j.Numerics) <= numerics.V3: // such runs always fit their own
+	case numerics.RefitPreprocessing.In(j.Numerics):
 	case from != nil:
 		s.job, data = from.Job, from.Data
 	case j.Weights != nil:

@@ -1,0 +1,63 @@
+package numerics
+
+// Rule is a behavior that only older versions have. Its value is the last version that has it.
+type Rule int
+
+// In reports whether the rule applies in a version. 0 means the newest, in which no rule applies.
+func (r Rule) In(version int) bool { return Of(version) <= int(r) }
+
+// The rules. The table in docs/design/numerics.md is generated from these lines, and internal/testutil/arch names a test for each.
+const (
+	PlainTables         Rule = 2 // Tables are UTF-8 with commas or tabs; their format is not detected.
+	PlainColumns        Rule = 2 // Columns hold plain numbers or exactly spelled categories, and targets are not normalized.
+	PlainFolders        Rule = 2 // The samples of a folder are found by their extensions, and only hidden files are skipped.
+	PlainImages         Rule = 2 // Images are JPEG or PNG, without EXIF orientation or a detected bit depth.
+	PlainTexts          Rule = 2 // Texts are UTF-8, without Unicode normalization.
+	FileOrder           Rule = 2 // The samples of tables and arrays are not shuffled by default before they are split.
+	ArrayClasses        Rule = 2 // `npz` keeps its `classes` with a regression loss.
+	OctalNumbers        Rule = 2 // In a job file, 010 is eight.
+	Float64GELU         Rule = 2 // `gelu` is computed in float64 instead of float32.
+	RepeatAtPadding     Rule = 2 // At padded timesteps, `bidirectional` repeats its previous output instead of returning 0.
+	EpsilonAfterRoot    Rule = 2 // RMSprop and Adagrad add `epsilon` to the square root instead of inside it.
+	UnclampedCval       Rule = 2 // `augment.cval` is not clamped to the pixel range.
+	UncheckedVocabulary Rule = 2 // An embedding may be smaller than the vocabulary.
+	BackboneInState     Rule = 2 // The state includes the parameters of a frozen backbone.
+	ForkRestartsSteps   Rule = 2 // A fork restarts the optimizer's step count, and so Adam's bias correction.
+	BestOverwritesLast  Rule = 2 // Restoring the best weights discards those of the last epoch.
+
+	UntypedCells          Rule = 3 // Values in workbooks and Parquet files are not converted by their declared types.
+	TextLabelsAreClasses  Rule = 3 // Every label of `text_csv` is a class, whatever the loss.
+	NoRowRoles            Rule = 3 // Tables have no `texts`, `split_by_time`, `split_by_group`, `sample_weight` or `multi_label`.
+	NoColumnRanges        Rule = 3 // The preprocessing does not record the range and the median of a column.
+	AssumedDateOrder      Rule = 3 // The order of day and month is fixed even if no training row shows it.
+	SeenLabelSpellings    Rule = 3 // A test row must spell its class as some training row does.
+	SquareLabelsAreOneHot Rule = 3 // `npz` labels with as many timesteps as classes are always one-hot or multi-hot.
+	BareCorpusTokenizer   Rule = 3 // A corpus takes only the tokenizer from a model's directory, without its settings.
+	RefitPreprocessing    Rule = 3 // A job fits its own preprocessing instead of inheriting that of its initial weights.
+	UncheckedRegression   Rule = 3 // A regression loss may learn class IDs.
+	DirectConvolution     Rule = 3 // No convolution uses Winograd's algorithm.
+	NoConvAdapters        Rule = 3 // LoRA patterns select no convolution.
+	ComputedPadding       Rule = 3 // Layers compute all masked timesteps.
+	KerasMetrics          Rule = 3 // Metrics follow Keras instead of scikit-learn; for example, 0/0 is 0.
+	NoSync                Rule = 3 // A job has no `sync`.
+	FrozenTensorsInState  Rule = 3 // Without adapters, the state includes the frozen tensors after the backbone.
+	UnsharedCheckpoints   Rule = 3 // Checkpoints share no frozen tensors with the initial state.
+	DenseHeaders          Rule = 3 // The header of a step lists all sums, even if most are zero.
+	MeansCountSkipped     Rule = 3 // The means of an epoch count the samples of skipped steps.
+	UncheckedSkips        Rule = 3 // A run succeeds even if it skipped most of its steps.
+	NaNFailsTrial         Rule = 3 // An undefined metric fails a trial instead of scoring 0.
+	TrialScoredByCurve    Rule = 3 // A trial's score need not be that of its saved model.
+
+	UncheckedChats       Rule = 4 // Chats have fixed keys unless the job names others, and their renderings are not checked.
+	ApproximateTemplates Rule = 4 // The templates of such chats keep MiniJinja's results where they differ from Jinja's.
+	SameRecordKeys       Rule = 4 // All files of chats or documents must have the same keys.
+	RecordsAsText        Rule = 4 // Without `text`, a corpus reads a file of records as plain text.
+	NoDefaultEndToken    Rule = 4 // Documents do not end with the model's end token by default.
+	DistantTestCut       Rule = 4 // The test split of a small corpus may be cut far from the requested position.
+	PlatformLogarithm    Rule = 4 // Totals in tables are detected with `math.Log10`, whose last bit may depend on the processor.
+	ExactClassNames      Rule = 4 // Labels match the classes of a trained head only by their exact names.
+	UnmarkedLocalModels  Rule = 4 // A job does not record that a model named like OWNER/NAME is a local directory.
+	ShortBackbone        Rule = 4 // A frozen backbone ends before the first masked sequence that a layer takes by name.
+	UndealtShards        Rule = 4 // In rounds, shards of texts are not dealt to virtual workers by their tokens.
+	DefaultEvalRanges    Rule = 4 // `eval` does not take the ranges of its sums from the first samples.
+)
