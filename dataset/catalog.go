@@ -211,7 +211,8 @@ func (e Entry) own(cache string) (f File, there bool, err error) {
 	if f, err = jsonfile.Read[File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
 		return File{}, false, nil
 	}
-	if err == nil && (f.Name == "" || filepath.Base(f.Name) != f.Name || len(f.SHA256) != 2*sha256.Size || f.Size < 0) {
+	valid := f.Name != "" && filepath.Base(f.Name) == f.Name && len(f.SHA256) == 2*sha256.Size && f.Size >= 0
+	if err == nil && !valid {
 		err = fmt.Errorf("%s: invalid cache entry %q (%d bytes)", path, f.Name, f.Size)
 	}
 	return f, err == nil, err

@@ -126,7 +126,8 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		return nil, nil, err
 	}
 	unchecked := numerics.UncheckedChats.In(env.Numerics) && c.unset()
-	if env.Fitted = nil; encoder.Template != nil {
+	env.Fitted = nil
+	if encoder.Template != nil {
 		encoder.Template.Approximate = numerics.ApproximateTemplates.In(env.Numerics) && c.unset()
 	}
 	key := func(_ *source.Table, h hash.Hash) error { return json.NewEncoder(h).Encode(text) }
@@ -134,7 +135,8 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		writer := &chatWriter{w: w, rows: rows, text: text, encoder: encoder}
 		keys := c.mapping()
 		if part != "" {
-			if rows.Select(part); c.unset() {
+			rows.Select(part)
+			if c.unset() {
 				keys = text.ChatKeys.mapping().Within(rows.Header)
 			}
 		}
@@ -147,7 +149,8 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		if encoder.Template == nil {
 			w.Warn("the model has no chat template, so each answer follows its prompt without a separator (use an instruction-tuned model, or set tokenizer to the directory of one)")
 		}
-		if text.ChatKeys = chatKeysOf(writer.keys); text.Model != nil { // the packs record text when they are finished
+		text.ChatKeys = chatKeysOf(writer.keys) // the packs record text when they are finished
+		if text.Model != nil {
 			text.Model.System = writer.sharedSystem()
 		}
 		return nil

@@ -119,7 +119,8 @@ func (c *chatWriter) summarize() error {
 		rows := [][]int{c.rows.Train, c.rows.Test}[k]
 		for _, row := range rows {
 			f := c.facts[row]
-			if longest = max(longest, f.tokens); f.labels > 0 {
+			longest = max(longest, f.tokens)
+			if f.labels > 0 {
 				chats, tokens, labels = chats+1, tokens+min(f.end, c.text.Length), labels+f.labels
 				weights = append(weights, float32(f.labels))
 			}
@@ -150,7 +151,8 @@ func (c *chatWriter) remarks(rows []int) (log diag.Log) {
 			}
 		}
 		for i, key := range c.facts[row].unused {
-			if unused[key] = true; i == 0 {
+			unused[key] = true
+			if i == 0 {
 				withUnused = append(withUnused, row)
 			}
 		}

@@ -86,7 +86,8 @@ func (d *documents) With(ctx context.Context, w *setWriter, f *corpus.Encoder, u
 		}
 		f.Add(files, false)
 		w.manifest.Skipped, w.manifest.SkippedCount = r.Failures.Listed(), r.Failures.Count
-		if *w.Log = append(*w.Log, r.Notes...); len(empty) > 0 {
+		*w.Log = append(*w.Log, r.Notes...)
+		if len(empty) > 0 {
 			w.Warn("records without a text: %d, such as %s", len(empty), r.Origin(empty[0]))
 		}
 		if unused := chat.Others(r.Header, r.Header[column]); len(unused) > 0 {

@@ -71,7 +71,8 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Windows != nil:
 		spec := &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
-		if o.Spec = spec; records {
+		o.Spec = spec
+		if records {
 			spec.Text, spec.OnBroken = steps.Windows.TextKey, "skip"
 		}
 	case steps.Image != nil && !table:
@@ -159,7 +160,8 @@ func (w *Windows) evaluated() int {
 // openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
 // text is one shorter window.
 func (o *Other) openCorpus(ctx context.Context, env Env, c Corpus, model *Windows) (train, test Dataset, err error) {
-	if c.SequenceLength = model.evaluated(); model.Model == nil {
+	c.SequenceLength = model.evaluated()
+	if model.Model == nil {
 		c.EndToken = model.EndToken
 	}
 	train, test, err = c.decode(ctx, env, o, model)

@@ -84,7 +84,10 @@ func (s *script) makeFiles(c transcript.Command) {
 		for i, name := range c.Args {
 			if strings.HasSuffix(name, "/") {
 				must(s, os.MkdirAll(s.at(name), 0o755))
-			} else if s.write(name, []byte(name)); strings.EqualFold(filepath.Ext(name), ".png") {
+				continue
+			}
+			s.write(name, []byte(name))
+			if strings.EqualFold(filepath.Ext(name), ".png") {
 				s.write(name, asPNG(s, 1, 1, fmt.Sprintf("%02x", 51*(i%6))))
 			}
 		}

@@ -72,7 +72,9 @@ func (i Info) validateParts() error {
 		inputs += p.Len()
 	}
 	for _, l := range i.Labels {
-		if l.Len < 1 || l.Classes < 0 || l.Classes > 0 && l.Len != 1 && l.Len != l.Classes && !l.Sequence || len(l.ClassNames) != 0 && len(l.ClassNames) != l.Classes {
+		lenFits := l.Classes == 0 || l.Len == 1 || l.Len == l.Classes || l.Sequence
+		namesFit := len(l.ClassNames) == 0 || len(l.ClassNames) == l.Classes
+		if l.Len < 1 || l.Classes < 0 || !lenFits || !namesFit {
 			return fmt.Errorf("label %q is inconsistent: %d values, %d classes and %d class names", l.Name, l.Len, l.Classes, len(l.ClassNames))
 		}
 		labels += l.Len

@@ -83,7 +83,8 @@ func (o Outline) Differences(here, there string, other Outline) (diff []string) 
 // firstDifference returns the record range of the first group that differs, if both datasets are grouped alike.
 func (o Outline) firstDifference(other Outline) (lo, hi int, ok bool) {
 	a, b := o.Marks, other.Marks
-	if a == nil || b == nil || a.Encoding != b.Encoding || a.PerBlock != b.PerBlock || a.Each != b.Each || a.Each < 1 || a.PerBlock < 1 {
+	alike := a != nil && b != nil && a.Encoding == b.Encoding && a.PerBlock == b.PerBlock && a.Each == b.Each
+	if !alike || a.Each < 1 || a.PerBlock < 1 {
 		return 0, 0, false
 	}
 	n := min(len(a.Sums), len(b.Sums))

@@ -92,7 +92,10 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	return writeSet(spec, dir, "packing", env, func(w *setWriter) error {
 		w.manifest.describe(train)
 		all := splits(train, test)
-		metas, records, done, total := make([]packMeta, len(all)), make([]pack.Records, len(all)), 0, 0
+		metas := make([]packMeta, len(all))
+		records := make([]pack.Records, len(all))
+		done := 0
+		total := 0
 		for k, d := range all {
 			metas[k], records[k] = packedForm(d)
 			total += len(records[k].IDs)
@@ -157,7 +160,8 @@ func packedForm(d Dataset) (meta packMeta, r pack.Records) {
 	}
 	w := Weights(d)
 	for i := range n {
-		if r.IDs = append(r.IDs, id(i)); w != nil {
+		r.IDs = append(r.IDs, id(i))
+		if w != nil {
 			r.Weights = append(r.Weights, w.Weight(i))
 		}
 	}

@@ -85,7 +85,10 @@ func checkManifest(text []byte) error {
 // describe copies the notes, skipped files, groups and validation size of a training set into s.
 func (s *manifest) describe(train Dataset) {
 	from := manifestOf(train)
-	s.Skipped, s.Notes, s.Unused, s.Validation = from.Skipped, from.Notes, from.Unused, HeldOut(train)
+	s.Skipped = from.Skipped
+	s.Notes = from.Notes
+	s.Unused = from.Unused
+	s.Validation = HeldOut(train)
 	s.Groups = from.Groups
 }
 

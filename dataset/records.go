@@ -46,7 +46,8 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	case folderSpec:
 		src, err := folderSource(ctx, s, env)
 		if err == nil && other != nil {
-			src.Model, src.Part = match.NewClasses(other.Like.ClassNames, other.Like.Classes), other.Part
+			src.Model = match.NewClasses(other.Like.ClassNames, other.Like.Classes)
+			src.Part = other.Part
 		}
 		return src, err
 	}

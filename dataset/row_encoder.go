@@ -108,9 +108,10 @@ func (m *Preprocessing) Imputing() (*Preprocessing, error) {
 		return nil, errors.New("the model was not trained on a table")
 	}
 	all, steps, table := *m, *m.Preprocess, *m.Preprocess.Table
-	if slices.ContainsFunc(table.Columns, func(c Column) bool {
+	lacksMedian := func(c Column) bool {
 		return c.Read == nil || len(c.Names) == 0 && c.Seen == nil && c.Read.Fill == nil && !c.Read.Absent
-	}) {
+	}
+	if slices.ContainsFunc(table.Columns, lacksMedian) {
 		return nil, errors.New("the model was trained by a version that did not store medians (fill in the missing values, or train it again)")
 	}
 	all.Preprocess, steps.Table, table.Impute = &steps, &table, true

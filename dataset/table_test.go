@@ -108,7 +108,8 @@ func TestSamplesDontDependOnTheMemory(t *testing.T) {
 	var want [2][32]byte
 	for _, together := range []int{0, 100, 2000} {
 		train, test := opened(t, spec, Env{CacheDir: t.TempDir(), Target: "class", bufferBytes: together})
-		if got := [2][32]byte{train.Fingerprint(), test.Fingerprint()}; together == 0 {
+		got := [2][32]byte{train.Fingerprint(), test.Fingerprint()}
+		if together == 0 {
 			want = got
 		} else if got != want {
 			t.Errorf("with %d bytes of samples in memory, the fingerprints are %x, want %x", together, got, want)

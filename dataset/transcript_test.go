@@ -250,7 +250,8 @@ func (s *script) describe(info Info) {
 		x += fmt.Sprint(" of ", info.Inputs)
 	}
 	for _, c := range cmp.Or(p.Table, &Columns{}).Columns {
-		if x += " " + c.Name; c.Names != nil {
+		x += " " + c.Name
+		if c.Names != nil {
 			x += "=" + strings.Join(head(c.Names, 4), "|")
 		} else if c.Center != 0 || c.Scale != 1 {
 			x += fmt.Sprintf("(center %.6g, scale %.6g)", c.Center, c.Scale)
@@ -304,7 +305,8 @@ func (s *script) list(spec Spec, env Env, train, test Dataset) {
 			} else if len(one.X) > 20 {
 				line = fmt.Sprint(one.X[:3], "…")
 			}
-			if line = fmt.Sprint(line, " → ", one.Y); Weights(d) != nil {
+			line = fmt.Sprint(line, " → ", one.Y)
+			if Weights(d) != nil {
 				line += fmt.Sprint(" × ", Weights(d).Weight(i))
 			}
 			s.printf("%s", strings.Join(strings.Fields(fmt.Sprint(one.ID, " ", origins[one.ID])), " ")+" "+line)
@@ -391,7 +393,8 @@ func (s *script) predict(args []string) error {
 			s.Errorf("Rows.Encoder gives %v, %v", again, err)
 		}
 	}
-	if err = s.eachRow(rows, show); len(args) > 2 {
+	err = s.eachRow(rows, show)
+	if len(args) > 2 {
 		show(args[2:])
 	}
 	return err

@@ -93,7 +93,8 @@ func (d *decoder) value(path string, n *yaml.Node, v reflect.Value) {
 		d.namedWeights(path, n, v)
 	case v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Slice:
 		v.Set(reflect.New(v.Type().Elem()))
-		if d.list(path, n, v.Elem()); v.Elem().Len() == 0 {
+		d.list(path, n, v.Elem())
+		if v.Elem().Len() == 0 {
 			v.SetZero()
 		}
 	case v.Kind() == reflect.Pointer:

@@ -83,7 +83,8 @@ func diffMaps(path string, a, b map[string]any) []string {
 	for _, k := range slices.Sorted(maps.Keys(both)) {
 		x, here := a[k]
 		y, there := b[k]
-		switch at := join(path, k); {
+		at := join(path, k)
+		switch {
 		case here && there:
 			out = append(out, diff(at, x, y)...)
 		case here:
@@ -107,7 +108,8 @@ func diffLists(path string, a, b []any) []string {
 	}
 	var out []string
 	for i := lo; i < max(hiA, hiB); i++ {
-		switch at := fmt.Sprintf("%s[%d]", path, i); {
+		at := fmt.Sprintf("%s[%d]", path, i)
+		switch {
 		case i < min(hiA, hiB):
 			out = append(out, diff(at, a[i], b[i])...)
 		case i < hiA:

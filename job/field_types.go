@@ -22,12 +22,14 @@ func (d *decoder) pair(path string, n *yaml.Node, v reflect.Value) {
 
 // maybePair decodes a pair that may be none.
 func (d *decoder) maybePair(path string, n *yaml.Node, v reflect.Value) {
-	if v.SetZero(); n.ShortTag() == "!!null" || strings.EqualFold(n.Value, "none") {
+	v.SetZero()
+	if n.ShortTag() == "!!null" || strings.EqualFold(n.Value, "none") {
 		return
 	}
 	p := reflect.New(pairType)
 	before := len(d.errs)
-	if d.pair(path, n, p.Elem()); len(d.errs) == before {
+	d.pair(path, n, p.Elem())
+	if len(d.errs) == before {
 		v.Set(p)
 	}
 }
@@ -55,7 +57,8 @@ func (d *decoder) bounds(path string, n *yaml.Node, v reflect.Value) {
 	if n.Kind == yaml.ScalarNode {
 		r := reflect.New(v.Type().Elem()).Elem()
 		before := len(d.errs)
-		if d.scalar(path, n, r); len(d.errs) == before {
+		d.scalar(path, n, r)
+		if len(d.errs) == before {
 			v.Set(reflect.ValueOf(augment.Around(r.Float())))
 		}
 		return

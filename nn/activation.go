@@ -109,7 +109,8 @@ func (p pointwise) bind(mem *arena, maxBatch int) op {
 }
 
 func (p *pointwise) forward(w *Workspace, x []float32) []float32 {
-	if p.x, p.y = x, x; !p.inPlace {
+	p.x, p.y = x, x
+	if !p.inPlace {
 		p.y = w.output(len(x))
 	}
 	w.apply(p.apply, p.y, x)

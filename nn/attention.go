@@ -86,7 +86,8 @@ func (a *DotProductAttention) core(b *builder, q, k, v []int, queryMask, keyMask
 	c.Attention = kernel.Attention{Heads: q[1], Groups: k[1], Dim: q[2], ValueDim: v[2], Causal: a.UseCausalMask, Window: a.Window}
 	c.queries, c.keys = timeAxis{queryMask, q[0]}, timeAxis{keyMask, k[0]}
 	c.cache.sequences, c.cache.steps = b.sequences, b.kept
-	if draw := b.draw(); a.Dropout > 0 {
+	draw := b.draw()
+	if a.Dropout > 0 {
 		c.drop = newDropout(a.Dropout, 1, draw)
 		b.deterministic = false
 	}
@@ -177,7 +178,8 @@ func (a *attention) of(p part, i int) (at kernel.Span, stats []float32) {
 
 // rotate applies rotary embeddings, if any, to the queries and keys of a span of sample i.
 func (a *attention) rotate(w *Workspace, i int, at kernel.Span, x qkv, reverse bool) {
-	if heads := a.Heads / a.Groups; a.wavelength > 0 {
+	heads := a.Heads / a.Groups
+	if a.wavelength > 0 {
 		queries, _ := a.queries.stored(w, i)
 		keys, _ := a.keys.stored(w, i)
 		kernel.Rotate(x.q.of(w, i).Right(at.First*heads*a.Dim), a.turns[queries.lo*a.Dim:], at.Queries, at.Groups*heads, a.Dim, reverse)
@@ -302,7 +304,8 @@ func (a *mergedAttentionOp) backward(w *Workspace, dy []float32, sources []*stag
 	var d [4][]float32
 	var adds [4]bool
 	for i, s := range sources {
-		switch n := len(s.y); {
+		n := len(s.y)
+		switch {
 		case !s.learns():
 		case s.given:
 			a.spare[i] = slices.Grow(a.spare[i][:0], n)

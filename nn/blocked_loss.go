@@ -43,7 +43,9 @@ func blockedLossOf(m *Model) *blockedLoss {
 	}
 	h := m.heads[0]
 	plans := m.stages[h.stage].chain.plans
-	if !h.target.Sequence || !h.inLogits || h.stage != len(m.stages)-1 || len(plans) < blockedOps || h.mask < 0 && h.units < manyClasses {
+	endsInLogits := h.inLogits && h.stage == len(m.stages)-1 && len(plans) >= blockedOps
+	worthwhile := h.mask >= 0 || h.units >= manyClasses
+	if !h.target.Sequence || !endsInLogits || !worthwhile {
 		return nil
 	}
 	l := &blockedLoss{head: h, time: timeAxis{h.mask, h.steps}, table: -1}
@@ -70,7 +72,8 @@ func (l *blockedLoss) bind(mem *arena, maxBatch int) {
 // run computes the losses and metrics of the batch from x. If learn is set, it also computes the gradients, and returns that of x unless
 // no operation needs it.
 func (l *blockedLoss) run(w *Workspace, x []float32, learn bool) (dx []float32) {
-	if w.last = 0; learn && l.inner {
+	w.last = 0
+	if learn && l.inner {
 		dx = w.otherGrad(len(x))
 		w.clear(dx)
 	}
@@ -135,7 +138,8 @@ func (l *blockedLoss) score(w *Workspace, sample int) int {
 		}
 		w.losses[sample] += l.loss.ofStep(k, classOf(c.label))
 		for j, t := range w.tallies {
-			if m, p := &w.m.metrics[j], row(l.loss.end.y, k, l.units); t != nil {
+			m, p := &w.m.metrics[j], row(l.loss.end.y, k, l.units)
+			if t != nil {
 				m.counter.count(t, p, c.label)
 			} else if m.number != nil {
 				w.values[j*w.maxBatch+sample] += m.number(p, c.label)
@@ -164,7 +168,8 @@ func (l *blockedLoss) average(w *Workspace) {
 		}
 		w.losses[i] = float64(l.lossWeight * loss)
 		for j := range w.m.metrics {
-			if value := &w.values[j*w.maxBatch+i]; w.m.metrics[j].number == nil {
+			value := &w.values[j*w.maxBatch+i]
+			if w.m.metrics[j].number == nil {
 				*value = loss
 			} else {
 				*value = quotient(*value, steps)

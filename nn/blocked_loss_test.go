@@ -41,7 +41,8 @@ func TestALossWorkspaceChangesNoBit(t *testing.T) {
 			train := i < 2
 			got, want := slices.Repeat([]float32{5}, m.NumParams()), slices.Repeat([]float32{5}, m.NumParams())
 			for w, grads := range map[*Workspace][]float32{blocked: got, whole: want} {
-				if w.Forward(params, b, Key{1, 2}, train); train {
+				w.Forward(params, b, Key{1, 2}, train)
+				if train {
 					w.Backward(params, grads, nil)
 				}
 			}

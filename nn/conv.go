@@ -338,7 +338,8 @@ func (c pooledConv) bind(mem *arena, maxBatch int) op {
 	n := maxBatch * poolOut(c.pool)
 	c.y, c.from = mem.take(n), mem.take(n)
 	c.rows = c.pool.OH
-	if g := c.pool; c.divides() {
+	g := c.pool
+	if c.divides() {
 		c.rows = min(g.OH, max(1, bandFloats/(g.SH*g.W*g.C)))
 	}
 	mem.share(c.buffer() + c.weightsRoom())

@@ -27,7 +27,8 @@ type convInput struct {
 
 // recompute returns the convInput for a chunk x. It is valid until the next call, and complete after fill.
 func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput {
-	switch n := len(x); {
+	n := len(x)
+	switch {
 	case frozen:
 		return convInput{}
 	case b.before == nil:

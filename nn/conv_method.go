@@ -42,7 +42,8 @@ func (c *conv) weightsRoom() int {
 
 // prepareForward sets c.weights for convolve.
 func (c *conv) prepareForward(w *Workspace, room []float32) {
-	if c.weights = c.kernel.of(w.params); c.winograd {
+	c.weights = c.kernel.of(w.params)
+	if c.winograd {
 		g := kernel.Winograd{Conv: c.shape}
 		c.weights = room[:g.FilterLen()]
 		g.Filter(&w.scratch, c.weights, c.kernel.of(w.params))
@@ -50,7 +51,8 @@ func (c *conv) prepareForward(w *Workspace, room []float32) {
 }
 
 func (c *conv) convolve(p part, g kernel.Convs, x, y []float32) {
-	if bias := c.bias.orNil(p.w.params); c.winograd {
+	bias := c.bias.orNil(p.w.params)
+	if c.winograd {
 		kernel.Winograd(g).Forward(p.s, x, c.weights, bias, c.relu, y)
 	} else {
 		g.Forward(p.s, x, c.weights, bias, c.relu, y)

@@ -26,7 +26,8 @@ func TestBandsAreTheGradientOfBackward(t *testing.T) {
 				t.Fatalf("%d units: part [%d, %d) comes when %d is next", units, lo, lo+len(part), next)
 			}
 			if at := lo - kernel.Off; at >= 0 && at < kernel.Len {
-				if bands++; at%BandUnit != 0 {
+				bands++
+				if at%BandUnit != 0 {
 					t.Errorf("%d units: a band begins at element %d", units, at)
 				}
 			}

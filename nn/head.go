@@ -147,7 +147,8 @@ func (s *stage) keepLogits(h *head) {
 		p.inPlace = false
 		*last = p
 		before := len(s.chain.plans) - 2
-		if h.inLogits = p.spare; p.spare && before >= 0 && s.chain.gradients[before] > 0 {
+		h.inLogits = p.spare
+		if p.spare && before >= 0 && s.chain.gradients[before] > 0 {
 			s.chain.gradients[before] -= s.width // which Workspace.grad need not hold
 		}
 	case pointwise:
@@ -280,7 +281,9 @@ func (w *Workspace) lossGradient(h *headOp) []float32 {
 func (h *headOp) gradient(p part) {
 	w := p.w
 	for i := p.lo; i < p.hi; i++ {
-		out, label, d := row(w.out, i, w.m.output), row(w.y, i, w.labels), row(p.dst, i, h.output)
+		out := row(w.out, i, w.m.output)
+		label := row(w.y, i, w.labels)
+		d := row(p.dst, i, h.output)
 		h.of.gradient(i, h.p(out), h.y(label), d)
 		w.weigh(h.head, i, d)
 	}

@@ -56,7 +56,8 @@ func (m *Model) Hold(i int, v HeldValues) {
 	if v.Len() != t.Len {
 		panic("nn: Hold: wrong number of values for " + t.Name)
 	}
-	if t.held.HeldValues = v; !t.held.readsHalf {
+	t.held.HeldValues = v
+	if !t.held.readsHalf {
 		t.held.widen(t.Len)
 	}
 }

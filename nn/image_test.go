@@ -135,7 +135,8 @@ func TestImageNetsGiveTheSameBitsByEveryVariant(t *testing.T) {
 			w, grads := m.NewWorkspace(n), make([]float32, m.NumParams())
 			out := slices.Clone(w.Forward(params, b, Key{5, 6}, true))
 			w.Backward(params, grads, nil)
-			if got := append(out, grads...); want == nil {
+			got := append(out, grads...)
+			if want == nil {
 				want = got
 			} else if !sameBits(got, want) {
 				t.Errorf("%s: %s gives other bits", name, v)

@@ -95,7 +95,8 @@ func BenchmarkDecoder(b *testing.B) {
 	params := smallWeights(pages.Float32s(d.w.m.params))
 	b.SetBytes(4 * int64(len(params)))
 	for b.Loop() {
-		if d.Next(params, []float32{1}); d.Len() == d.Cap() {
+		d.Next(params, []float32{1})
+		if d.Len() == d.Cap() {
 			d.Truncate(0)
 		}
 	}

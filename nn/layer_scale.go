@@ -61,7 +61,8 @@ func (s *layerScale) forward(w *Workspace, x []float32) []float32 {
 }
 
 func (s *layerScale) backward(w *Workspace, dy []float32) []float32 {
-	if d := s.gamma.Len; !s.frozen {
+	d := s.gamma.Len
+	if !s.frozen {
 		clear(s.sums)
 		kernel.NormGradSums(&w.scratch, s.sums[:d], s.sums[d:2*d], dy, s.x, s.sums[2*d:])
 		grads := s.gamma.of(w.grads)

@@ -97,7 +97,11 @@ func (l *linear) weightGradient(w *Workspace, rows int, x, dy []float32, stride 
 		Accumulate: add, Int8: l.int8 && w.train,
 	}
 	if l.transposed {
-		p.M, p.N, p.A, p.B, p.Stride = l.units, l.in, factorOf(dy, stride, true), factorOf(x, l.in, false), l.in
+		p.M = l.units
+		p.N = l.in
+		p.A = factorOf(dy, stride, true)
+		p.B = factorOf(x, l.in, false)
+		p.Stride = l.in
 	}
 	w.scratch.Multiply(&p)
 }

@@ -29,7 +29,8 @@ func languagePassIn(t *testing.T, spec Spec, train bool, hold func([]float32) He
 		copy(x.of(params), shrunk(someFloats(uint64(100+i), x.Len), len(x.Shape)))
 	}
 	w := workspace(m)
-	if w.Forward(params, unevenBatch(vocabulary, steps, 50, 31), Key{}, train); train {
+	w.Forward(params, unevenBatch(vocabulary, steps, 50, 31), Key{}, train)
+	if train {
 		w.Backward(params, grads, nil)
 	}
 	return slices.Clone(w.Losses()), grads

@@ -35,7 +35,8 @@ func (b *builder) adaptTokens(table Tensor, transposed bool) (a tokenAdapter, er
 	}
 	b.frozen = false
 	a.delta, err = b.tensor(loraTokens, "zeros", len(a.ids), d)
-	if b.frozen, a.slot = true, b.m.tableSlot(a.delta); b.reused == nil {
+	b.frozen, a.slot = true, b.m.tableSlot(a.delta)
+	if b.reused == nil {
 		b.m.adapted = append(b.m.adapted, adapted{kernel: table, tokens: a, transposed: transposed})
 	}
 	return a, err

@@ -295,14 +295,16 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	}
 	y := w.output(size)
 	e.y = y
-	if e.borrow(w.work, size); e.gates() {
+	e.borrow(w.work, size)
+	if e.gates() {
 		w.apply2(kernel.MulRows, y, sources[0].y, sources[1].y)
 		e.clearPadding(w, y)
 		return y
 	}
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
 	for i, o := range e.operands[1:] {
-		switch x := e.operand(w, sources, i+1); e.how {
+		x := e.operand(w, sources, i+1)
+		switch e.how {
 		case adding, averaging:
 			o.add(w, y, x)
 		case subtracting:

@@ -29,7 +29,8 @@ func (h *head) positives() labels { return labels{h, h.binary()} }
 // pooled returns a metric that adds all pairs to the same sums.
 func (l labels) pooled(sums int, c counter) Metric {
 	m := counted(sums, c)
-	if m.Averaging = MicroAverage; l.onlyPositive {
+	m.Averaging = MicroAverage
+	if l.onlyPositive {
 		m.Averaging = BinaryAverage
 	}
 	return m

@@ -23,7 +23,8 @@ func (h *head) curve(area func(sums []float64) float64) Metric {
 }
 
 func (h *head) auc() Metric {
-	if l := h.positives(); h.keras {
+	l := h.positives()
+	if h.keras {
 		return l.pooled(2*aucBuckets, kerasROC{l})
 	}
 	return h.curve(rocArea)
@@ -72,7 +73,8 @@ func rocArea(sums []float64) float64 {
 func averagePrecision(sums []float64) float64 {
 	var area, positives, negatives float64
 	for i := len(sums) - 2; i >= 0; i -= 2 {
-		if positives, negatives = positives+sums[i], negatives+sums[i+1]; sums[i] > 0 {
+		positives, negatives = positives+sums[i], negatives+sums[i+1]
+		if sums[i] > 0 {
 			area += float64(sums[i]*positives) / (positives + negatives)
 		}
 	}

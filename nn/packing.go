@@ -98,7 +98,8 @@ func (m *packing) set(ids []float32, padding float32) {
 	for i := range len(ids) / m.steps {
 		sample, mask := row(ids, i, m.steps), m.of(i)
 		for t, id := range sample {
-			if mask[t] = 0; id != padding {
+			mask[t] = 0
+			if id != padding {
 				mask[t] = 1
 			}
 		}

@@ -42,7 +42,9 @@ func (p *Permute) add(b *builder) error {
 	if err := field.Check(len(p.Dims) == len(b.shape), "dims", p.Dims, "a permutation of the %d axes of input shape %s", len(b.shape), shapeString(b.shape)); err != nil {
 		return err
 	}
-	shape, there, back := make([]int, len(p.Dims)), make([]int, len(p.Dims)), make([]int, len(p.Dims))
+	shape := make([]int, len(p.Dims))
+	there := make([]int, len(p.Dims))
+	back := make([]int, len(p.Dims))
 	for i, d := range p.Dims {
 		shape[i], there[i], back[d-1] = b.shape[d-1], d-1, i
 	}

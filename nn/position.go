@@ -180,7 +180,8 @@ func (p *positions) backward(w *Workspace, dy []float32) []float32 {
 	if p.table.Len > 0 && !p.frozen {
 		grads, used := p.table.of(w.grads), p.steps*p.d
 		clear(grads[:p.offset*p.d])
-		if grads = grads[p.offset*p.d:]; len(dy) == w.n*used {
+		grads = grads[p.offset*p.d:]
+		if len(dy) == w.n*used {
 			w.scratch.SumRows(grads[:used], dy, false)
 			clear(grads[used:])
 		} else {

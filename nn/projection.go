@@ -71,7 +71,8 @@ func (b *builder) project(layers ...namedLayer) (rows []Row, err error) {
 		c.at = p.width
 		p.parts, p.width = append(p.parts, c), p.width+c.units
 		own := int64(steps)*int64(2*c.kernel.Len+c.bias.Len) + c.adapter.flops(steps)
-		rows, flops = append(rows, Row{Output: spec.shape(steps), Params: b.m.params - before, FLOPs: own}), flops+own
+		rows = append(rows, Row{Output: spec.shape(steps), Params: b.m.params - before, FLOPs: own})
+		flops = flops + own
 	}
 	return rows, b.push(operation{
 		plan: p, name: "projection", shape: []int{steps, p.width}, reusable: true, ownGradient: true, keepsTime: true, packed: true, flops: flops,

@@ -46,7 +46,8 @@ func (w *Workspace) outputFloats(tokens, n int) (kept, transient int) {
 	kept = ofStages(w.stages)
 	for _, segment := range w.segments[:n] {
 		size, end := ofStages(w.stages[segment.lo:segment.hi]), w.m.stages[segment.hi-1]
-		kept, transient = kept-size+lines(w.fillOf(end, tokens).of(w.maxBatch*end.width)), max(transient, size)
+		kept = kept - size + lines(w.fillOf(end, tokens).of(w.maxBatch*end.width))
+		transient = max(transient, size)
 	}
 	return kept, transient
 }
@@ -78,7 +79,8 @@ func (w *Workspace) divideStore(tokens int) {
 	w.kept, w.transient = w.store[:0:kept], w.store[kept:kept:kept+transient]
 	for k, segment := range w.segments {
 		for _, s := range w.stages[segment.lo:segment.hi] {
-			if s.segment = (interval{}); k < n && !w.predicts {
+			s.segment = (interval{})
+			if k < n && !w.predicts {
 				s.segment = segment
 			}
 		}
@@ -109,7 +111,8 @@ func (w *Workspace) recompute(i int) {
 	w.inSegment = true
 	w.transient.reset()
 	for _, s := range w.stages[end.segment.lo:end.segment.hi] {
-		if s.forward(w); w.aborted {
+		s.forward(w)
+		if w.aborted {
 			return
 		}
 	}

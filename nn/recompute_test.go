@@ -42,7 +42,8 @@ func unevenBatch(vocabulary, steps int, lengths ...int) *Batch {
 	for i, length := range lengths {
 		b.IDs[i] = uint64(i)
 		for t := range length {
-			if b.X[i*steps+t] = float32((i + t*t) % vocabulary); 2*t >= length {
+			b.X[i*steps+t] = float32((i + t*t) % vocabulary)
+			if 2*t >= length {
 				b.Y[i*steps+t] = float32((i + t*t*t) % vocabulary)
 			}
 		}

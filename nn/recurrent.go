@@ -163,7 +163,8 @@ func (r *recurrent) begin(w *Workspace) {
 	if r.slot >= 0 {
 		r.mask = w.masks[r.slot].values
 		for k := range r.t * w.n {
-			if r.before[k+1] = r.before[k]; r.real(k/w.n, k%w.n) {
+			r.before[k+1] = r.before[k]
+			if r.real(k/w.n, k%w.n) {
 				r.before[k+1]++
 			}
 		}
@@ -409,7 +410,8 @@ func (r *recurrent) carryBack(p part, s int, dz []float32, stride, from, cols in
 	}
 	kernel.Gemm(p.s, false, false, n, r.u, cols, dz, stride, r.uT[from*r.u:], r.u, product, r.u, from > 0 || !r.carry.active)
 	for u := (run{}); from+cols == r.gates*r.u && r.next(p, s, &u); {
-		switch dh := u.samples(r.dh, r.u); {
+		dh := u.samples(r.dh, r.u)
+		switch {
 		case !u.real:
 		case r.carry.active:
 			addTo(dh, multiply(u.rows(product, r.u), u.rows(product, r.u), u.samples(r.carry.mask, r.u)))

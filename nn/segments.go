@@ -18,7 +18,8 @@ func (e *segmentEmbedding) add(b *builder) error {
 	b.m.vocabularies[len(b.m.vocabularies)-1].rows *= e.count
 	last := &b.chain.plans[len(b.chain.plans)-1]
 	p := segments{plan: *last, timeAxis: timeAxis{b.mask, b.shape[0]}, size: e.InputDim, d: e.OutputDim, table: table, frozen: b.frozen}
-	if *last = p; b.reused != nil {
+	*last = p
+	if b.reused != nil {
 		*last = b.reused.wrap(p)
 	}
 	return nil

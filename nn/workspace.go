@@ -169,7 +169,8 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 		panic("nn: NewWorkspace: the batch size must be at least 1")
 	}
 	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
-	if w.maxBytes, w.segments = math.MaxInt, m.segments(); predicts {
+	w.maxBytes, w.segments = math.MaxInt, m.segments()
+	if predicts {
 		w.pool.last = m.lastConsumers()
 	}
 	w.values = make([]float64, maxBatch*len(m.metrics))
@@ -194,7 +195,8 @@ func (w *Workspace) bind(mem *arena) {
 	w.stages = make([]*stageOp, len(w.m.stages))
 	for i, s := range w.m.stages {
 		end := len(s.chain.plans)
-		if mem.fill = w.fillOf(s, mem.tokens); w.blocked != nil && i == w.blocked.stage {
+		mem.fill = w.fillOf(s, mem.tokens)
+		if w.blocked != nil && i == w.blocked.stage {
 			end -= blockedOps
 			w.blocked.bind(mem, w.maxBatch)
 			widest = max(widest, mem.fill.of(w.maxBatch*w.blocked.steps*w.blocked.in))
@@ -324,7 +326,8 @@ func (w *Workspace) scoreSample(i int) {
 		if w.weighted(h.head) {
 			loss = float64(w.weight(h.head, i, label) * loss)
 		}
-		if value := float64(h.lossWeight * loss); k == 0 {
+		value := float64(h.lossWeight * loss)
+		if k == 0 {
 			w.losses[i] = value
 		} else {
 			w.losses[i] += value
@@ -455,7 +458,8 @@ func (w *Workspace) backward(params, grads []float32, ready gradSink) {
 // propagate runs backward from the losses to the first trainable op.
 func (w *Workspace) propagate() {
 	for i := len(w.stages) - 1; i >= 0 && !w.aborted; i-- {
-		if w.recompute(i); w.aborted {
+		w.recompute(i)
+		if w.aborted {
 			return
 		}
 		s := w.stages[i]

@@ -76,9 +76,11 @@ func (s Schedule) canFillRun() bool {
 // steps. A warm-up ratio is rounded up, as in Hugging Face's Trainer.
 func (s Schedule) ForRun(steps, stepsPerEpoch uint64) Schedule {
 	if s.WarmupRatio > 0 {
-		s.WarmupSteps, s.WarmupRatio = uint64(math.Ceil(float64(s.WarmupRatio*float64(steps)))), 0
+		s.WarmupSteps = uint64(math.Ceil(float64(s.WarmupRatio * float64(steps))))
+		s.WarmupRatio = 0
 	}
-	if warmup := s.warmup(stepsPerEpoch); s.fillsRun() {
+	warmup := s.warmup(stepsPerEpoch)
+	if s.fillsRun() {
 		s.DecaySteps = max(steps, warmup+1) - warmup
 	}
 	return s

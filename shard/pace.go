@@ -41,7 +41,9 @@ func NewPace(world int) *Pace {
 // Assign distributes the microbatches of a step: see the function [Assign]. The caller must not modify the result.
 func (p *Pace) Assign(microbatches, rotation int) []Range {
 	if p.assigned == nil || p.microbatches != microbatches || p.rotation != rotation {
-		p.assigned, p.microbatches, p.rotation = Assign(microbatches, p.speeds, rotation), microbatches, rotation
+		p.assigned = Assign(microbatches, p.speeds, rotation)
+		p.microbatches = microbatches
+		p.rotation = rotation
 	}
 	return p.assigned
 }

@@ -27,8 +27,10 @@ func (a *Augmenter) affineOf(t Transform) (m affine) {
 	sinS, cosS := fmath.Sin(float64(t.Shear*degree)), fmath.Cos(float64(t.Shear*degree))
 	w1, h1 := int64(a.w-1), int64(a.h-1)
 
-	m.ux, m.uy = fixed(float64(cos*t.Zx)), fixed(float64((float64(-cos*sinS)-float64(sin*cosS))*t.Zy))
-	m.vx, m.vy = fixed(float64(sin*t.Zx)), fixed(float64((float64(cos*cosS)-float64(sin*sinS))*t.Zy))
+	m.ux = fixed(float64(cos * t.Zx))
+	m.uy = fixed(float64((float64(-cos*sinS) - float64(sin*cosS)) * t.Zy))
+	m.vx = fixed(float64(sin * t.Zx))
+	m.vy = fixed(float64((float64(cos*cosS) - float64(sin*sinS)) * t.Zy))
 	m.u0 = fixed(float64(cos*t.Dx)-float64(sin*t.Dy)) + (w1<<point-m.ux*w1-m.uy*h1)>>1
 	m.v0 = fixed(float64(sin*t.Dx)+float64(cos*t.Dy)) + (h1<<point-m.vx*w1-m.vy*h1)>>1
 

@@ -67,7 +67,8 @@ func Lookup(name string) (encoding.Encoding, error) {
 // Decode converts b to UTF-8 without a byte order mark, and returns the name of the encoding used. If name is "", the encoding is
 // detected with [Detect]. The result may share memory with b. Errors locate the first invalid byte.
 func Decode(b []byte, name string) (text []byte, used string, err error) {
-	if used = name; name == "" {
+	used = name
+	if name == "" {
 		if used, err = Detect(b); err != nil {
 			return nil, "", err
 		}

@@ -181,8 +181,13 @@ func (c *candidate) scores(b []byte) (one, all float64) {
 			}
 			continue
 		}
-		if !unicode.IsLetter(r) || unicode.IsUpper(r) && unicode.IsLower(before) || unicode.Is(unicode.Latin, r) != unicode.Is(unicode.Latin, letterOr(r, before, after)) {
-			continue // an upper-case letter inside a word, or mixed scripts
+		if !unicode.IsLetter(r) {
+			continue
+		}
+		upperInWord := unicode.IsUpper(r) && unicode.IsLower(before)
+		mixedScripts := unicode.Is(unicode.Latin, r) != unicode.Is(unicode.Latin, letterOr(r, before, after))
+		if upperInWord || mixedScripts {
+			continue
 		}
 		any := false
 		for k, letters := range c.alphabets {

@@ -109,7 +109,8 @@ func nextPart(s string) (p datePart, rest string, ok bool) {
 			return p, "", false
 		}
 	}
-	if p.digits = i; i == 0 {
+	p.digits = i
+	if i == 0 {
 		for i < len(s) && (s[i]|0x20)-'a' < 26 {
 			i++
 		}

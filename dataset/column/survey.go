@@ -278,7 +278,8 @@ var measures = setOf(`
 	°c °f c f k b kb mb gb tb kmh km/h mph kmpl mpg km/kg cc ccm cm³ m³ € $ £ ¥ ₹ eur usd gbp chf jpy cny inr`)
 
 func (s *Survey) truths() bool {
-	if s.Many || s.plain.N > 0 && (s.plain.Low < 0 || s.plain.High > 1 || s.parts.N > 0) || s.readings[0].N > 0 {
+	nonBinary := s.plain.N > 0 && (s.plain.Low < 0 || s.plain.High > 1 || s.parts.N > 0)
+	if s.Many || nonBinary || s.readings[0].N > 0 {
 		return false
 	}
 	return allBooleans(s.names)

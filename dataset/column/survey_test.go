@@ -26,7 +26,8 @@ func TestAColumnIsWhatMostOfItsFieldsAre(t *testing.T) {
 	}
 	tickets := make([]string, 90)
 	for i := range tickets {
-		if tickets[i] = fmt.Sprint(110152 + 13*i); i%3 == 0 {
+		tickets[i] = fmt.Sprint(110152 + 13*i)
+		if i%3 == 0 {
 			tickets[i] = "PC " + tickets[i]
 		}
 	}
@@ -119,7 +120,8 @@ func TestCategoriesThatDifferByCaseSpacesOrAccentsAreMerged(t *testing.T) {
 		t.Errorf("%q, %q", merged, same)
 	}
 	names := []string{"10", "9", "-1", "0.5"}
-	if Sort(names); !slices.Equal(names, []string{"-1", "0.5", "9", "10"}) {
+	Sort(names)
+	if !slices.Equal(names, []string{"-1", "0.5", "9", "10"}) {
 		t.Errorf("sorted %q", names)
 	}
 }

@@ -71,7 +71,8 @@ func (s *blockCache) restore() error {
 			return err
 		}
 		b := binary.LittleEndian.Uint64(head)
-		if s.owner[place] = vacant; b >= 1 && b <= uint64(len(s.where)) && s.where[b-1].Load() == 0 {
+		s.owner[place] = vacant
+		if b >= 1 && b <= uint64(len(s.where)) && s.where[b-1].Load() == 0 {
 			s.owner[place] = int(b - 1)
 			s.where[b-1].Store(s.entry(place))
 		} else {

@@ -238,7 +238,8 @@ func (r *Reader) Verify(ctx context.Context, progress func(done, total int64)) e
 		if err := r.load(ctx, b, part); err != nil {
 			return err
 		}
-		if done += int64(len(part)); progress != nil {
+		done += int64(len(part))
+		if progress != nil {
 			progress(done, total)
 		}
 	}

@@ -118,7 +118,8 @@ func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 		if err := w.nextShard(); err != nil {
 			return err
 		}
-		w.ids, x.Records = append(w.ids, ids[k*x.PerBlock:][:x.PerBlock]...), x.Records+x.PerBlock
+		w.ids = append(w.ids, ids[k*x.PerBlock:][:x.PerBlock]...)
+		x.Records = x.Records + x.PerBlock
 		return w.writeBlock(*b.records, b.sum)
 	})
 	if err != nil {

@@ -66,7 +66,8 @@ func checkHead(head []byte, o Options) error {
 	}
 	err := checkKind(head)
 	if err == nil && o.Encoding == "" && bytes.IndexByte(head, 0) >= 0 {
-		if _, err = charset.Detect(head); charset.Invalid(head) > len(head)-utf8.UTFMax { // head ends inside a character
+		_, err = charset.Detect(head)
+		if charset.Invalid(head) > len(head)-utf8.UTFMax { // head ends inside a character
 			err = nil
 		}
 	}

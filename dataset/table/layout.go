@@ -156,7 +156,8 @@ func (l *layout) isTitle(i int) bool {
 // namesGroups reports whether a row labels column groups: it has text and gaps, and is followed by a header and then numbers.
 func (l *layout) namesGroups(i int) bool {
 	fields := l.rows[i].fields
-	if len(fields) != l.width || l.width < 3 || i+2 >= len(l.rows) || !slices.ContainsFunc(fields[:filled(fields)], isEmpty) || slices.ContainsFunc(fields, isNumber) {
+	textWithGaps := slices.ContainsFunc(fields[:filled(fields)], isEmpty) && !slices.ContainsFunc(fields, isNumber)
+	if len(fields) != l.width || l.width < 3 || i+2 >= len(l.rows) || !textWithGaps {
 		return false
 	}
 	return l.hasNames(i+1) && slices.ContainsFunc(l.rows[i+2].fields, isNumber)

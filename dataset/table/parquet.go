@@ -126,7 +126,8 @@ func (p *parquetFile) read(ctx context.Context, t *Table, size int) (err error) 
 		}
 	}
 	t.columns, t.format, t.text = p.names, cellFormat, out.text
-	if err = t.findRows(ctx); t.before == 0 {
+	err = t.findRows(ctx)
+	if t.before == 0 {
 		t.warnGarbled()
 	}
 	return err

@@ -42,11 +42,13 @@ func (b flatBuffer) typeOf(i int) (t arrowType, err error) {
 		return t, nil
 	}
 	field := b.follow(fields + 4 + 4*i)
-	switch details := b.follow(b.field(field, fieldType)); b.int(b.field(field, fieldTypeID), 1) {
+	details := b.follow(b.field(field, fieldType))
+	switch b.int(b.field(field, fieldTypeID), 1) {
 	case timestampID:
 		t.zone, err = timeZone(b.string(b.follow(b.field(details, timestampZone))))
 	case durationID:
-		if t.perSecond = 1e3; b.field(details, durationUnit) >= 0 {
+		t.perSecond = 1e3
+		if b.field(details, durationUnit) >= 0 {
 			t.perSecond = math.Pow10(3 * b.int(b.field(details, durationUnit), 2))
 		}
 	}

@@ -205,7 +205,8 @@ func (t *Table) separate(o Options) (*layout, []format, error) {
 
 func (t *Table) separateBy(text []byte, delimiter string, noHeader bool) (l *layout, candidates []format, err error) {
 	at := 0
-	if t.text, candidates = text, []format{cellFormat}; delimiter == Blank {
+	t.text, candidates = text, []format{cellFormat}
+	if delimiter == Blank {
 		t.text = fromWhitespace(text)
 	} else if candidates, at, err = formats(text, delimiter); err != nil {
 		return nil, nil, err
@@ -248,7 +249,9 @@ func formats(text []byte, delimiter string) (candidates []format, at int, err er
 
 // noteHead records how the first rows were interpreted.
 func (t *Table) noteHead(l *layout, o Options) {
-	if (o.Delimiter == "" || o.Delimiter == "auto") && t.width > 1 && l.sep != ',' && l.sep != '\t' && l.sep != cellFormat.sep {
+	detected := o.Delimiter == "" || o.Delimiter == "auto"
+	usual := l.sep == ',' || l.sep == '\t' || l.sep == cellFormat.sep
+	if detected && !usual && t.width > 1 {
 		t.notes.Note("the separator is a %s", separatorName(l.sep))
 	}
 	if l.quote == '\'' {

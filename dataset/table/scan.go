@@ -181,7 +181,8 @@ func (t *Table) scanPart(at, limit int) found {
 // isRule reports whether a line is a horizontal rule such as +----+----+, which database clients and Markdown draw below the
 // header and around the table.
 func isRule(row []byte) bool {
-	if len(row) == 0 || strings.IndexByte("-+|=", row[0]) < 0 && !bytes.HasPrefix(row, []byte(":--")) || !bytes.Contains(row, []byte("---")) && !bytes.Contains(row, []byte("===")) {
+	startsRule := len(row) > 0 && strings.IndexByte("-+|=", row[0]) >= 0 || bytes.HasPrefix(row, []byte(":--"))
+	if !startsRule || !bytes.Contains(row, []byte("---")) && !bytes.Contains(row, []byte("===")) {
 		return false
 	}
 	return len(bytes.Trim(row, "-+|=: \t,;")) == 0

@@ -50,7 +50,8 @@ func EstimateFile(f fs.File) (s Size, err error) {
 	case isJSON(head):
 		head = head[:min(len(head), kindBytes)]
 		if keys := jsonKey.FindAll(head, -1); keys != nil { // only the values are kept, twice while the rows are padded
-			rows, values := bytes.Count(head, bytes.TrimSpace(keys[0])), len(head)-len(bytes.Join(keys, nil))
+			rows := bytes.Count(head, bytes.TrimSpace(keys[0]))
+			values := len(head) - len(bytes.Join(keys, nil))
 			s = Size{Bytes: 2 * whole(values), Rows: whole(rows), Columns: len(keys) / rows, inMemory: true}
 		}
 	case lines > 0:

@@ -129,7 +129,8 @@ func (s *Stream) nextBlock(ctx context.Context) (*Table, error) {
 func (s *Stream) fill() error {
 	b := bytes.NewBuffer(s.rest)
 	_, err := io.CopyN(b, s.in, int64(s.size))
-	if s.rest, s.eof = b.Bytes(), err == io.EOF; s.eof {
+	s.rest, s.eof = b.Bytes(), err == io.EOF
+	if s.eof {
 		return nil
 	}
 	return err
@@ -138,7 +139,8 @@ func (s *Stream) fill() error {
 // cut removes the complete rows from s.rest and returns them. It reads more input until there is at least one.
 func (s *Stream) cut(f format) (block []byte, err error) {
 	for end := 0; err == nil; err = s.fill() {
-		if end = len(s.rest); !s.eof {
+		end = len(s.rest)
+		if !s.eof {
 			end = f.completeRows(s.rest)
 		}
 		if end > 0 || s.eof {
@@ -171,7 +173,8 @@ func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 		if s.spool, err = os.CreateTemp(s.tmp, ".table.*.part"); err != nil {
 			return nil, err
 		}
-		if in, err = s.spool, os.Remove(s.spool.Name()); err == nil {
+		in, err = s.spool, os.Remove(s.spool.Name())
+		if err == nil {
 			size, err = io.Copy(s.spool, io.MultiReader(bytes.NewReader(s.rest), s.in))
 		}
 		if err != nil {

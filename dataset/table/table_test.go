@@ -23,7 +23,8 @@ func TestTranscripts(t *testing.T) {
 		var shown [][]string
 		return func(c transcript.Command) (out string) {
 			var err error
-			switch text := strings.Join(c.Args, "") + c.Input; c.Name {
+			text := strings.Join(c.Args, "") + c.Input
+			switch c.Name {
 			case "delimiter":
 				o.Delimiter = text
 			case "encoding":
@@ -37,7 +38,8 @@ func TestTranscripts(t *testing.T) {
 					return fmt.Sprintln("error:", err)
 				}
 				rows := append([][]string{tb.Columns()}, rowsOf(t, tb)...)
-				if out = fmt.Sprintf("%q\n", rows); cmp.Equal(rows, shown) {
+				out = fmt.Sprintf("%q\n", rows)
+				if cmp.Equal(rows, shown) {
 					out = "the same rows\n"
 				} else if len(rows) > 10 {
 					out = fmt.Sprintln(tb.Len(), "rows")

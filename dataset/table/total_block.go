@@ -81,7 +81,8 @@ func newBlock(width int) *block { return &block{columns: make([]blockColumn, wid
 func (b *block) add(row []cell) {
 	b.rows++
 	for k := range row {
-		switch c := &b.columns[k]; {
+		c := &b.columns[k]
+		switch {
 		case row[k].empty:
 			c.empty++
 		case row[k].number:
@@ -148,7 +149,8 @@ func (b *block) judge(row []cell, name label, log10 logarithm) verdict {
 		m := b.columns[k].match(c, name, log10)
 		switch m.fit {
 		case misfit:
-			if misfits++; name == ordinary {
+			misfits++
+			if name == ordinary {
 				return noTotal
 			}
 		case fitsSum:

@@ -17,7 +17,8 @@ func fromWhitespace(text []byte) []byte {
 	var fields [][]byte
 	for whole := range bytes.Lines(text) {
 		row, _ := line(whole)
-		if fields = fields[:0]; !isRule(row) {
+		fields = fields[:0]
+		if !isRule(row) {
 			fields = splitWhitespace(row, fields)
 		}
 		out.addRow(fields)

@@ -143,7 +143,8 @@ func footnotesAt(text []byte) int {
 	for n := 0; end > 0 && n <= maxFootnotes; {
 		begin := bytes.LastIndexByte(text[:end-1], '\n') + 1
 		if row := text[begin : end-1]; len(row) > 0 {
-			if n++; bytes.IndexByte(row, cellFormat.sep) >= 0 || !bytes.ContainsAny(row, footnoteMarks) {
+			n++
+			if bytes.IndexByte(row, cellFormat.sep) >= 0 || !bytes.ContainsAny(row, footnoteMarks) {
 				return end
 			}
 		}

@@ -100,11 +100,13 @@ func (w *workbook) cellTypes(ctx context.Context, sheet string) (all []typedCell
 		token, err = d.RawToken()
 		switch e, _ := token.(xml.StartElement); e.Name.Local {
 		case "row":
-			if row, column = row+1, 0; attribute(e, "r") != "" {
+			row, column = row+1, 0
+			if attribute(e, "r") != "" {
 				row, err = strconv.Atoi(attribute(e, "r"))
 			}
 		case "c":
-			if column++; attribute(e, "r") != "" {
+			column++
+			if attribute(e, "r") != "" {
 				column, _, err = excelize.CellNameToCoordinates(attribute(e, "r"))
 			}
 			if t, ok := w.typeOfCell(e, styles); ok {
@@ -212,7 +214,8 @@ func (m *mergedCells) fill(row int, cells [][]byte) [][]byte {
 	}
 	for len(m.all) > 0 && m.all[0].first <= row {
 		c := m.all[0]
-		if m.all = m.all[1:]; c.column < len(cells) {
+		m.all = m.all[1:]
+		if c.column < len(cells) {
 			c.value = cells[c.column]
 		}
 		m.open = append(m.open, c)

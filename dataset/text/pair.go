@@ -34,7 +34,8 @@ func (t *Tokenizer) Joins(columns int) bool { return columns == 2 && t.Pair != n
 // longest_first, it removes tokens from the longer text first. It panics unless Pair is set.
 func (t *Tokenizer) EncodePair(first, second string, row []int32) (truncated bool) {
 	p := t.Pair
-	a, b := t.Subwords.Encode(nil, t.Prompt+first, false), t.Subwords.Encode(nil, second, false)
+	a := t.Subwords.Encode(nil, t.Prompt+first, false)
+	b := t.Subwords.Encode(nil, second, false)
 	room := max(0, len(row)-p.special())
 	if truncated = len(a)+len(b) > room; truncated {
 		shorter, longer := &a, &b

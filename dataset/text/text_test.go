@@ -240,7 +240,8 @@ func TestATextIsKnownIfOneOfItsWordsIs(t *testing.T) {
 		o.OOV, o.MaxLen = oov, 3
 		tok, row := fitted(t, o, "one two"), make([]int32, 3)
 		for s, want := range map[string]bool{"one": true, "six two": true, "six ten": false, "": false} {
-			if tok.Encode(s, row); tok.Knows(row) != want {
+			tok.Encode(s, row)
+			if tok.Knows(row) != want {
 				t.Errorf("oov_token %q: Knows(%q) = %v, want %v", oov, s, !want, want)
 			}
 		}

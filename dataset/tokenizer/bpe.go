@@ -69,7 +69,8 @@ func (m *bytePair) check() (err error) {
 		return errors.New("dropout: not supported, since it makes tokenization nondeterministic (set it to null)")
 	}
 	m.Dropout = nil
-	if m.unknown = -1; m.Unknown != nil {
+	m.unknown = -1
+	if m.Unknown != nil {
 		if m.unknown, err = m.Vocab.id("unk_token", *m.Unknown); err != nil {
 			return err
 		}

@@ -59,7 +59,8 @@ func (p pattern) finder() (finder, error) {
 // characters in Go and in Hugging Face, so they are rejected.
 func simple(expression string) (finder, error) {
 	re, err := regexp.Compile(expression)
-	if err != nil || strings.ContainsAny(expression, `\.^$`) || strings.Contains(expression, "(?") || strings.Contains(expression, "[:") || re.Match(nil) {
+	special := strings.ContainsAny(expression, `\.^$`) || strings.Contains(expression, "(?") || strings.Contains(expression, "[:")
+	if err != nil || special || re.Match(nil) {
 		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen 2, or one without character classes and anchors)", expression)
 	}
 	return func(text []byte, from int) (int, int) {

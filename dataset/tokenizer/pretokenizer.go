@@ -92,7 +92,8 @@ func (s *stage) cut(text []byte, first bool, find finder, invert bool, b behavio
 	spans, joined := s.spans, 0
 	for i := 0; i < len(spans); i = joined {
 		joined = i + 1
-		switch here := spans[i]; b {
+		here := spans[i]
+		switch b {
 		case "Removed":
 			if here.match {
 				continue
@@ -244,7 +245,8 @@ func (m *metaspace) check() error {
 func (m *metaspace) split(s *stage, text []byte, first bool) {
 	mark := []byte(m.Replacement)
 	s.buf = s.buf[:0]
-	if (m.Scheme == "always" || m.Scheme == "first" && first) && !bytes.HasPrefix(text, mark) && !bytes.HasPrefix(text, []byte(" ")) {
+	prepends := m.Scheme == "always" || m.Scheme == "first" && first
+	if prepends && !bytes.HasPrefix(text, mark) && !bytes.HasPrefix(text, []byte(" ")) {
 		s.buf = append(s.buf, mark...)
 	}
 	for _, b := range text {

@@ -92,7 +92,8 @@ func TestRowsKeepTheSpecialTokens(t *testing.T) {
 		{left, []int32{2, 6, 7, 3}}, {left, []int32{1, 1, 2, 5, 6, 7, 3}},
 	} {
 		row := make([]int32, len(c.want))
-		if c.tok.Row(row, "a b c"); !slices.Equal(row, c.want) {
+		c.tok.Row(row, "a b c")
+		if !slices.Equal(row, c.want) {
 			t.Errorf("row %v, want %v", row, c.want)
 		}
 		file, err := json.Marshal(c.tok.ForRows(len(row)))
@@ -104,7 +105,8 @@ func TestRowsKeepTheSpecialTokens(t *testing.T) {
 			t.Fatal(err)
 		}
 		clear(row)
-		if sized.Row(row, "a b c"); !slices.Equal(row, c.want) || sized.MaxLength() != len(row) {
+		sized.Row(row, "a b c")
+		if !slices.Equal(row, c.want) || sized.MaxLength() != len(row) {
 			t.Errorf("with its length in the file, row %v of %d, want %v", row, sized.MaxLength(), c.want)
 		}
 		if want := fmt.Sprintf(`"strategy":{"Fixed":%d}`, len(row)); !strings.Contains(string(file), want) {

@@ -53,7 +53,8 @@ func TestFlatIsTheInverseDCTOfOneCoefficient(t *testing.T) {
 	for first := int32(-40000); first < 40000; first += 7 {
 		want, got := make([]byte, 64), make([]byte, 64)
 		inverseDCTGeneric(want, 8, &Block{first})
-		if Flat(got, 8, first); !bytes.Equal(got, want) {
+		Flat(got, 8, first)
+		if !bytes.Equal(got, want) {
 			t.Fatalf("%d: %v, want %v", first, got, want)
 		}
 	}
@@ -110,7 +111,8 @@ func TestResizingIsThePortableOne(t *testing.T) {
 func TestWeightsArePadded(t *testing.T) {
 	w := NewWeights(6, []int{0, 4}, [][]int32{{1 << Precision}, {1 << (Precision - 1), 1 << (Precision - 1)}})
 	got := make([]byte, 2)
-	if w.Gray(got, []byte{10, 20, 30, 40, 50, 60}); got[0] != 10 || got[1] != 55 || w.Each != 4 {
+	w.Gray(got, []byte{10, 20, 30, 40, 50, 60})
+	if got[0] != 10 || got[1] != 55 || w.Each != 4 {
 		t.Errorf("%v with %d weights each, want [10 55] with 4", got, w.Each)
 	}
 }

@@ -82,7 +82,9 @@ func (w *Weights) RGB(dst, src []byte) {
 			r, g, b = r+v*int32(pix[0]), g+v*int32(pix[1]), b+v*int32(pix[2])
 			pix = pix[3:]
 		}
-		dst[3*i], dst[3*i+1], dst[3*i+2] = clip(r>>Precision), clip(g>>Precision), clip(b>>Precision)
+		dst[3*i] = clip(r >> Precision)
+		dst[3*i+1] = clip(g >> Precision)
+		dst[3*i+2] = clip(b >> Precision)
 	}
 }
 

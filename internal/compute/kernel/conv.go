@@ -282,7 +282,8 @@ func (g Conv) groupGrad(s *Scratch, x []float32, width int, dy, dw []float32, at
 				for r := first; r < end; r++ {
 					ky, kx := r*taps/g.KW, r*taps%g.KW
 					lo, hi := max(at.i0-r*window, 0), min(at.i1-r*window, window)
-					if s.height = whole; hi-lo < window {
+					s.height = whole
+					if hi-lo < window {
 						s.height = share(hi-lo, whole.of(0))
 					}
 					s.a = matrix{x[((q*g.SH+ky*g.DH)*width+i*g.SW+kx*g.DW)*c+lo:], 1, g.SW * c}

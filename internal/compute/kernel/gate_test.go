@@ -117,7 +117,8 @@ func TestGateCoefficientsAreTheBest(t *testing.T) {
 		for _, c := range gateCoeff {
 			p = p*r + float64(c)
 		}
-		if truth := math.Expm1(r); r != 0 {
+		truth := math.Expm1(r)
+		if r != 0 {
 			worst = max(worst, math.Abs((p*r*r+r-truth)/truth))
 		}
 	}

@@ -227,7 +227,9 @@ func (s *Scratch) gemmAlone(m, n, k int, a, b matrix, c []float32, ldc int, accu
 		return
 	}
 	v, w := active, &s.panel
-	if v.packs && a.rs == 1 && n <= maxTransposedCols && n > 1 && m >= v.cols && k >= 8 && !accumulate && end.none() && ldc == n {
+	narrow := n > 1 && n <= maxTransposedCols && m >= v.cols && k >= 8
+	plainOutput := !accumulate && end.none() && ldc == n
+	if v.packs && a.rs == 1 && narrow && plainOutput {
 		s.turned(v, m, n, k, a, b, c)
 		return
 	}
@@ -377,7 +379,8 @@ func packTransposed(dst, src []float32, k, cols, stride int) {
 		for p := 0; p < whole; p += 8 * callBlocks {
 			transposeKernel.run(&dst[p*cols+j], &src[j*stride+p], min(callBlocks, (whole-p)/8), cols, stride)
 		}
-		if p := k - 8; whole < k {
+		p := k - 8
+		if whole < k {
 			transposeKernel.run(&dst[p*cols+j], &src[j*stride+p], 1, cols, stride)
 		}
 	}

@@ -93,7 +93,8 @@ func Halve(dst []uint16, x []float32, float16 bool) bool {
 			h = h&0x8000 | uint16(math.Float32bits(v*0x1p-112)>>13)&0x7fff
 			back = fromFloat16(h)
 		}
-		if dst[i] = h; math.Float32bits(back) != bits {
+		dst[i] = h
+		if math.Float32bits(back) != bits {
 			return false
 		}
 	}

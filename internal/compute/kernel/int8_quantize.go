@@ -49,7 +49,8 @@ func (c *int8Code) pack(s *Scratch, dst []uint32, f *Factor, p patch, width int,
 			block, first = i%blocks, i/blocks*group
 		}
 		q, j := p.i0+block*Int8Block, p.j0+first
-		x, lanes := s.stage(f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)}), min(group, p.j1-j)
+		x := s.stage(f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)})
+		lanes := min(group, p.j1-j)
 		for lane := first; lane < first+lanes; lane += 8 {
 			at := (lane/width*blocks+block)*stripWords*width + lane%width
 			quantize(dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
@@ -59,7 +60,10 @@ func (c *int8Code) pack(s *Scratch, dst []uint32, f *Factor, p patch, width int,
 
 // stage returns up to 64 by 64 elements of a factor as float32, with zeros below them and up to the next multiple of eight columns.
 func (s *Scratch) stage(f *Factor, p patch) []float32 {
-	x, k, n, at := grow(&s.int8.staged, Int8Block*stagedStride), p.i1-p.i0, p.j1-p.j0, f.at(p.i0, p.j0)
+	x := grow(&s.int8.staged, Int8Block*stagedStride)
+	k := p.i1 - p.i0
+	n := p.j1 - p.j0
+	at := f.at(p.i0, p.j0)
 	if k < Int8Block || n%8 != 0 {
 		clear(x)
 	}
@@ -104,7 +108,8 @@ func quantizeInt8Generic(dst []uint32, x []float32, width int, flip uint32) {
 			}
 			dst[row*width+lane] = word ^ flip
 		}
-		dst[scaleRow*width+lane], dst[sumRow*width+lane] = math.Float32bits(float32(norm*(1.0/(8*halfNorm)))+(norm-norm)), sums
+		dst[scaleRow*width+lane] = math.Float32bits(float32(norm*(1.0/(8*halfNorm))) + (norm - norm))
+		dst[sumRow*width+lane] = sums
 	}
 }
 

@@ -72,7 +72,10 @@ func checkLSTM(what string, units int, z, c []float32, others ...[]float32) {
 
 func lstmForwardGeneric(i, f, g, o, c, next, squashed, h []float32) {
 	for j, old := range c {
-		in, forget, cand, out := sigmoidGate(i[j]), sigmoidGate(f[j]), tanhGate(g[j]), sigmoidGate(o[j])
+		in := sigmoidGate(i[j])
+		forget := sigmoidGate(f[j])
+		cand := tanhGate(g[j])
+		out := sigmoidGate(o[j])
 		now := quiet32(float32(forget*old) + float32(in*cand))
 		t := tanhGate(now)
 		i[j], f[j], g[j], o[j] = in, forget, cand, out

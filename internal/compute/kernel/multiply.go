@@ -44,7 +44,9 @@ type Product struct {
 // Multiply computes a product. Without Int8, it has the bits of [Gemm] and [Affine] for the float32 values of the factors.
 func (s *Scratch) Multiply(p *Product) {
 	m, n, k := p.M, p.N, p.K
-	if min(m, n, k) < 0 || p.Stride < n || m > 0 && len(p.C) < (m-1)*p.Stride+n || p.Bias != nil && (len(p.Bias) != n || p.Accumulate) {
+	badOutput := p.Stride < n || m > 0 && len(p.C) < (m-1)*p.Stride+n
+	badBias := p.Bias != nil && (len(p.Bias) != n || p.Accumulate)
+	if min(m, n, k) < 0 || badOutput || badBias {
 		panic(fmt.Sprintf("kernel: a product of m=%d n=%d k=%d into %d elements, %d a row, with %d biases", m, n, k, len(p.C), p.Stride, len(p.Bias)))
 	}
 	a, end := view(p.A.Float32, p.A.Stride, m, k, p.A.Transposed), epilogue{p.Bias, p.ReLU}
@@ -107,7 +109,8 @@ func (s *Scratch) halfProduct(p Product) {
 			s.readers = s.height.tiles
 			for q := 0; q < p.K; q += deep {
 				var end epilogue
-				if w.k, w.load = min(deep, p.K-q), min(q, 1); p.Accumulate {
+				w.k, w.load = min(deep, p.K-q), min(q, 1)
+				if p.Accumulate {
 					w.load = 1
 				}
 				if q+w.k == p.K {
@@ -115,7 +118,8 @@ func (s *Scratch) halfProduct(p Product) {
 				}
 				s.chooseA(v, a, i, q, high, at.j1-at.j0)
 				for j, width := at.j0, 0; j < at.j1; j += width {
-					if width = min(2*maxCols, at.j1-j); p.B.Transposed { // otherwise, narrow parts would touch each page too often
+					width = min(2*maxCols, at.j1-j)
+					if p.B.Transposed { // otherwise, narrow parts would touch each page too often
 						width = v.width(s.height, width)
 					}
 					j1 := j + width

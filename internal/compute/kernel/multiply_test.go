@@ -117,7 +117,8 @@ func BenchmarkMultiply(b *testing.B) {
 				layer := 0
 				measure(b, fmt.Sprintf("m=%d/transposed=%v/%s", m, transposed > 0, form), 2*m*n*k, func() {
 					layer = (layer + 1) % layers
-					if p.B.Values = (Values{Float32: wide[layer*len(half.Bits):]}); form != "float32" {
+					p.B.Values = (Values{Float32: wide[layer*len(half.Bits):]})
+					if form != "float32" {
 						p.B.Values = Values{Half: Half{narrow[layer*len(half.Bits):], half.Float16}}
 					}
 					s.Multiply(&p)

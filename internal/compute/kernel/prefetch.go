@@ -24,7 +24,8 @@ const (
 func (s *Scratch) Prefetch(parts [][]byte) {
 	w, width := &s.prefetchLists, uintptr(4*active.cols)
 	list := w.later[:0]
-	if w.next = nil; !active.packs {
+	w.next = nil
+	if !active.packs {
 		return
 	}
 	for _, part := range parts {
@@ -37,7 +38,8 @@ func (s *Scratch) Prefetch(parts [][]byte) {
 			break
 		}
 	}
-	if w.later = list; len(list) > 0 {
+	w.later = list
+	if len(list) > 0 {
 		w.later = append(list, 0)
 		w.next = &w.later[0]
 	}
@@ -121,7 +123,8 @@ type lookahead struct {
 
 func (f *Factor) lookahead(p patch) lookahead {
 	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
-	switch at := f.at(p.i0, p.j0); {
+	at := f.at(p.i0, p.j0)
+	switch {
 	case rows == 0 || cols == 0:
 		return lookahead{}
 	case f.Half.Bits != nil:
@@ -140,7 +143,8 @@ func (l *lookahead) step() {
 	}
 	end := min(l.done+lookaheadBytes, l.length)
 	PrefetchNow(l.bytes[l.done:end])
-	if l.done = end; end == l.length {
+	l.done = end
+	if end == l.length {
 		l.rows, l.done, l.bytes = l.rows-1, 0, l.bytes[min(l.stride, len(l.bytes)):]
 	}
 }

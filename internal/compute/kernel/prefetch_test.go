@@ -29,11 +29,13 @@ func TestPrefetchingChangesNoProduct(t *testing.T) {
 		multiply := productCheck(&s, m, n, k, src.normal(m*k), src.normal(k*n), src.normal(m*n), false, fenced)
 		for *s.prefetchLists.next != 0 {
 			before := s.prefetchLists.next
-			if multiply(t); s.prefetchLists.next == before {
+			multiply(t)
+			if s.prefetchLists.next == before {
 				t.Fatal("the products ask for nothing")
 			}
 		}
-		if multiply(t); s.prefetchLists.next != &s.prefetchLists.later[last] {
+		multiply(t)
+		if s.prefetchLists.next != &s.prefetchLists.later[last] {
 			t.Error("a product goes beyond the end of the list")
 		}
 	})

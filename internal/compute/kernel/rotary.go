@@ -35,7 +35,8 @@ func (s RotaryScaling) Table(turns []float32, dim int, wavelength float64) {
 		f := s.apply(fmath.Pow(wavelength, -float64(2*i)/float64(dim)))
 		for t := 0; t*dim < len(turns); t++ {
 			angle := float64(float64(t) * f)
-			turns[t*dim+i], turns[t*dim+half+i] = float32(fmath.Cos(angle)), float32(fmath.Sin(angle))
+			turns[t*dim+i] = float32(fmath.Cos(angle))
+			turns[t*dim+half+i] = float32(fmath.Sin(angle))
 		}
 	}
 }

@@ -61,8 +61,10 @@ func shortenRejectsEachLoss(t *testing.T) {
 	for _, n := range shortLengths {
 		for _, at := range []int{0, n / 2, n - 1} {
 			for _, lost := range []float64{1<<24 + 1, math.Float64frombits(0x7ff8000000000001), 1 << 128, 0x1p-150, -(1<<53 - 1)} {
-				if x := integers(n); n > 0 {
-					if x[at] = lost; Shorten(make([]float32, n), x) {
+				x := integers(n)
+				if n > 0 {
+					x[at] = lost
+					if Shorten(make([]float32, n), x) {
 						t.Fatalf("%v as element %d of %d is lost", lost, at, n)
 					}
 				}

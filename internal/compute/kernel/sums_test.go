@@ -94,7 +94,8 @@ func TestNarrowIsItsLoop(t *testing.T) {
 			x, want, divided := make([]float64, n), make([]float32, n), make([]float32, n)
 			for i := range x {
 				u := src.next()
-				if x[i] = float64(int64(u) >> 10 >> (u & 63)); i%5 == 3 {
+				x[i] = float64(int64(u) >> 10 >> (u & 63))
+				if i%5 == 3 {
 					x[i] = special[int(u%uint64(len(special)))] * 0x1p9
 				}
 				product := float64((x[i] + 0) * 0x1p-9)

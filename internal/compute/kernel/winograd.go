@@ -24,7 +24,8 @@ const (
 // SuitsWinograd reports whether [Winograd] supports the convolution and is faster. It decides the bits of a model, so it depends on the
 // shape alone, and changes only with the numerics version.
 func (g Conv) SuitsWinograd() bool {
-	if g.KH != 3 || g.KW != 3 || g.SH != 1 || g.SW != 1 || g.DH > 1 || g.DW > 1 || g.Groups > 1 || g.C%16 != 0 || g.F%16 != 0 {
+	plain3x3 := g.KH == 3 && g.KW == 3 && g.SH == 1 && g.SW == 1 && g.DH <= 1 && g.DW <= 1 && g.Groups <= 1
+	if !plain3x3 || g.C%16 != 0 || g.F%16 != 0 {
 		return false
 	}
 	pixels, weights := g.OH*g.OW, g.C*g.F

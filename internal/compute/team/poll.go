@@ -34,7 +34,8 @@ const (
 func (l *spinner) poll(ready func() bool) bool {
 	if l.started.IsZero() {
 		now := time.Now()
-		if l.earn(now); l.credit < shortSearch {
+		l.earn(now)
+		if l.credit < shortSearch {
 			return false
 		}
 		l.started, l.limit = now, max(shortSearch, l.credit-reserve)

@@ -27,7 +27,8 @@ func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
 func TestOnlyShortSearchesAreFree(t *testing.T) {
 	for spent, price := range map[time.Duration]time.Duration{shortSearch: 0, shortSearch + time.Millisecond: time.Millisecond} {
 		l := spinner{credit: maxCredit, started: time.Now(), spent: spent}
-		if l.found(); l.credit != maxCredit-price {
+		l.found()
+		if l.credit != maxCredit-price {
 			t.Errorf("a success after %v has cost %v, want %v", spent, maxCredit-l.credit, price)
 		}
 	}

@@ -80,7 +80,8 @@ func TestThreadsWhoseTasksHaveEndedHelp(t *testing.T) {
 			if got := submitter.Threads(large); got != 1 {
 				t.Errorf("%d threads for a loop while all have tasks", got)
 			}
-			if asked(); i != last {
+			asked()
+			if i != last {
 				return
 			}
 			for submitter.Threads(large) < threads {

@@ -49,7 +49,11 @@ func (a *Reader) Close() error {
 // header reads the header and checks that the array can be read sample by sample.
 func (a *Reader) header() error {
 	h, err := npy.ReadHeader(a.in)
-	a.Type, a.element, a.bigEndian, a.Shape, a.offset = h.Type, h.Element(), h.BigEndian, h.Shape, h.Size
+	a.Type = h.Type
+	a.element = h.Element()
+	a.bigEndian = h.BigEndian
+	a.Shape = h.Shape
+	a.offset = h.Size
 	switch {
 	case err != nil:
 		return truncated(err)
@@ -81,7 +85,8 @@ func (a *Reader) loadFortran(sampleBytes int) (err error) {
 		return fmt.Errorf("shape %v exceeds the address space", a.Shape)
 	}
 	a.fortran, err = readExactly(a.in, int64(a.Shape[0]*sampleBytes))
-	if a.offset += int64(len(a.fortran)); err != nil {
+	a.offset += int64(len(a.fortran))
+	if err != nil {
 		return err
 	}
 	a.places = []int{0}
@@ -116,7 +121,8 @@ func (a *Reader) Next() (err error) {
 		a.Sample, err = readExactly(a.in, int64(want))
 		n = len(a.Sample)
 	}
-	if a.offset += int64(n); err != nil {
+	a.offset += int64(n)
+	if err != nil {
 		return fmt.Errorf("%s: offset %d: %w", a.Name, a.offset, truncated(err))
 	}
 	return nil

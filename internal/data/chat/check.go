@@ -79,7 +79,8 @@ func (c *Chat) marked() (probe *Chat, pieces []piece) {
 			answer = i
 		}
 		if calls := m.GetAttr("tool_calls"); calls.IsTrue() {
-			m, answer = c.order.with(m, "tool_calls", markFunctions(calls, "tool calls", answer)), -1
+			m = c.order.with(m, "tool_calls", markFunctions(calls, "tool calls", answer))
+			answer = -1
 		}
 		for _, key := range Others(objectOf(m).keys(), "role", "tool_calls") {
 			switch text := m.GetAttr(key).String(); {

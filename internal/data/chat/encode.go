@@ -66,7 +66,8 @@ func (e Encoder) Encode(c *Chat, limit int) (ids []int32, answers []Span, err er
 		if err != nil {
 			return nil, nil, fmt.Errorf("message %d: %w", i+1, err)
 		}
-		if answers = append(answers, a); a.Hi > limit {
+		answers = append(answers, a)
+		if a.Hi > limit {
 			break
 		}
 	}

@@ -36,7 +36,8 @@ func (b *budget) spend(bytes int) {
 // charge accounts for a value that was built.
 func (b *budget) charge(v value.Value) {
 	n := size(v, b.largest)
-	if b.spend(n); n > b.largest {
+	b.spend(n)
+	if n > b.largest {
 		panic(ErrLimit)
 	}
 }

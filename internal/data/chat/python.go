@@ -77,7 +77,8 @@ func addPython(env *minijinja.Environment) {
 	env.SetFormatter(func(s *minijinja.State, v value.Value, escape func(string) string) string {
 		r := renderingOf(s)
 		text := r.str(v)
-		if escaped := escape(text); r.approximate { // only the filter escape changes the text
+		escaped := escape(text)
+		if r.approximate { // only the filter escape changes the text
 			text = escaped
 		} else if escaped != text {
 			text = html.EscapeString(text)
@@ -98,7 +99,8 @@ func items(s filters.State, v value.Value, _ []value.Value, _ keywords) (value.V
 
 func join(s filters.State, v value.Value, args []value.Value, named keywords) (value.Value, error) {
 	list, ok := v.AsSlice()
-	if list = slices.Clone(list); ok && len(named) == 0 {
+	list = slices.Clone(list)
+	if ok && len(named) == 0 {
 		for i, item := range list {
 			list[i] = renderingOf(s).text(item)
 		}

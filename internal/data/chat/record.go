@@ -230,7 +230,8 @@ func (r reader) readMessage(v value.Value) (err error) {
 	if role == "" {
 		return fmt.Errorf(": %s has no known role such as user or assistant (name its key with role, and its values with user_roles and assistant_roles)", r.order.short(v))
 	}
-	content, calls := o.take(r.keys.Content, "content", "value", "text"), listOf(r.nested(o.take("tool_calls", functionCall)))
+	content := o.take(r.keys.Content, "content", "value", "text")
+	calls := listOf(r.nested(o.take("tool_calls", functionCall)))
 	if role == functionCall {
 		role, content, calls = assistant, value.Undefined(), listOf(r.nested(content))
 	}
@@ -238,7 +239,8 @@ func (r reader) readMessage(v value.Value) (err error) {
 		return fmt.Errorf(": %s has no content (name its key with content)", r.order.short(v))
 	}
 	text, more, err := r.readParts(role, content, o)
-	if calls = slices.Concat(calls, more); err != nil {
+	calls = slices.Concat(calls, more)
+	if err != nil {
 		return fmt.Errorf(".content: %w", err)
 	}
 	if o.unlearned(r.keys.Ignore) && role == assistant {
@@ -307,7 +309,8 @@ func (r reader) call(v value.Value) (value.Value, error) {
 	if inner := function.take("function"); !inner.IsUndefined() {
 		function = objectOf(inner)
 	}
-	name, arguments := function.take("name"), r.nested(function.take("arguments", "parameters"))
+	name := function.take("name")
+	arguments := r.nested(function.take("arguments", "parameters"))
 	if !arguments.IsTrue() {
 		arguments = r.dict()
 	}
@@ -323,7 +326,8 @@ func (r reader) call(v value.Value) (value.Value, error) {
 
 // readTools reads the definitions of tools, and wraps those that are bare functions.
 func (r reader) readTools(v value.Value) error {
-	if v, r.tools = r.nested(v), value.None(); !v.IsTrue() {
+	v, r.tools = r.nested(v), value.None()
+	if !v.IsTrue() {
 		return nil
 	}
 	tools := listOf(v)

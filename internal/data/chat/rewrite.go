@@ -47,7 +47,8 @@ func rewrite(source string) (string, error) {
 		}
 		out.WriteString(r.rest[:at[1]])
 		text := r.rest[:at[1]]
-		if r.rest, literal = r.rest[at[1]:], literal+at[1]; at[2] < 0 { // a comment or a raw block
+		r.rest, literal = r.rest[at[1]:], literal+at[1]
+		if at[2] < 0 { // a comment or a raw block
 			continue
 		}
 		r.breaks = 0
@@ -66,7 +67,8 @@ func rewrite(source string) (string, error) {
 
 // next consumes a token and returns it.
 func (r *rewriter) next() (token string) {
-	if token, r.token = r.token, ""; r.err == nil {
+	token, r.token = r.token, ""
+	if r.err == nil {
 		m := lexeme.FindStringSubmatch(r.rest)
 		r.rest, r.token, r.breaks = r.rest[len(m[0]):], m[1], r.breaks+strings.Count(m[0], "\n")-strings.Count(m[1], "\n")
 	}
@@ -110,7 +112,8 @@ func (r *rewriter) statement() string {
 	case "filter": // MiniJinja would apply only the last of several filters to a block
 		return "filter " + r.named()
 	case "set":
-		if kind += " " + names("=", "|"); r.token == "|" {
+		kind += " " + names("=", "|")
+		if r.token == "|" {
 			return kind + r.next() + r.named()
 		} else if r.token != "=" {
 			return kind
@@ -194,20 +197,23 @@ func (r *rewriter) suffixes(out string) string {
 			out = checked(out + r.arguments())
 		case r.token == "[":
 			parts := r.enclosed("]")
-			if out += "[" + strings.Join(parts, " ") + "]"; slices.Contains(parts, ":") {
+			out += "[" + strings.Join(parts, " ") + "]"
+			if slices.Contains(parts, ":") {
 				out = checked(out)
 			}
 		case r.token == "|":
 			out += r.next() + r.named() + `|py("check")`
 		case r.token == "is":
-			if out += " " + r.next() + " "; r.token == "not" {
+			out += " " + r.next() + " "
+			if r.token == "not" {
 				out += r.next() + " "
 			}
 			out += r.named()
 		case !strings.HasPrefix(r.token, "."):
 			return out
 		default:
-			if name := r.next(); r.token != "(" || out == "loop" { // which has its own methods
+			name := r.next()
+			if r.token != "(" || out == "loop" { // which has its own methods
 				out += name
 			} else {
 				out = fmt.Sprintf("(%s|py(%q, %s)", out, name, r.arguments()[1:])

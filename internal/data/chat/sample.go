@@ -33,10 +33,12 @@ type Turn struct{ Prompt, Answer []int32 }
 func Turns(x, y []float32) (turns []Turn) {
 	var prompt, answer []int32
 	for t := 0; t < len(x) && x[t] != padding; t++ {
-		if prompt = append(prompt, int32(x[t])); y[t] == padding {
+		prompt = append(prompt, int32(x[t]))
+		if y[t] == padding {
 			continue
 		}
-		if answer = append(answer, int32(y[t])); t+1 == len(y) || y[t+1] == padding {
+		answer = append(answer, int32(y[t]))
+		if t+1 == len(y) || y[t+1] == padding {
 			n := len(prompt) + 1 - len(answer)
 			turns, answer = append(turns, Turn{prompt[:n:n], answer}), nil
 		}

@@ -60,7 +60,8 @@ func (c *Encoder) Prepare(ctx context.Context) error {
 func (c *Encoder) survey(ctx context.Context) error {
 	found, size, err := source.ExamineTexts(ctx, slices.Concat(c.Train, c.Validation, c.Test), len(c.Train))
 	c.TrainBytes = size - int(float64(float64(size)*c.TestSplit))
-	if c.nearby = source.Nearby; !numerics.DistantTestCut.In(c.Numerics) {
+	c.nearby = source.Nearby
+	if !numerics.DistantTestCut.In(c.Numerics) {
 		c.nearby = min(c.nearby, max(longWord, (size-c.TrainBytes)/10))
 	}
 	if c.Encoding == "" && err == nil {

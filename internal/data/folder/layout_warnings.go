@@ -75,7 +75,8 @@ func (l *layout) warnAboutInnerClasses(train *dir) {
 			common = append(common, name)
 		}
 	}
-	if slices.Sort(common); len(common) >= 2 && 2*len(common) >= len(in) {
+	slices.Sort(common)
+	if len(common) >= 2 && 2*len(common) >= len(in) {
 		l.notes.Warn("the class folders %s all contain the subfolders %s: if those are the classes, name the outer folders train, validation or test",
 			diag.List(l.classes), diag.List(common))
 	}

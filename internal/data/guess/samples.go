@@ -46,7 +46,8 @@ func Images(n int, read func(i int) ([]byte, error)) ImageSize {
 		}
 	}
 	g := ImageSize{photoSize, "rgb", n}
-	if slices.Sort(sides); len(sides) > 0 && sides[len(sides)/2] <= smallImage {
+	slices.Sort(sides)
+	if len(sides) > 0 && sides[len(sides)/2] <= smallImage {
 		g.Side, g.Downscaled = max(sides[len(sides)/2], 8), 0
 	}
 	if len(sides) > 0 && grays == len(sides) {
@@ -82,6 +83,7 @@ func Texts(n int, read func(i int) string) text.Options {
 		panic("guess: " + err.Error()) // only an oov_token or a tokenizer file can fail
 	}
 	s := c.Stats()
-	o.NumWords, o.MaxLen = min(max(len(tokens.Words)-s.Once+1, 2), maxVocabulary), min(tokens.MaxLen, maxLength)
+	o.NumWords = min(max(len(tokens.Words)-s.Once+1, 2), maxVocabulary)
+	o.MaxLen = min(tokens.MaxLen, maxLength)
 	return o
 }

@@ -71,14 +71,16 @@ func (l *evidence) look(ctx context.Context) (err error) {
 	err = l.Each(ctx, some, func(row int, fields [][]byte) error {
 		for i := range l.words {
 			l.words[i] += float64(countWords(fields[i]))
-			if paths[i].Exact = true; l.surveys[i].Kind() == column.Number && imagefile.IsPath(string(column.Trim(fields[i]))) {
+			paths[i].Exact = true
+			if l.surveys[i].Kind() == column.Number && imagefile.IsPath(string(column.Trim(fields[i]))) {
 				paths[i].Add(row, fields[i])
 			}
 		}
 		return nil
 	})
 	for i, s := range paths {
-		if l.words[i] /= float64(max(1, len(some))); s.Rows > 0 { // 0001.png is not a number with a unit
+		l.words[i] /= float64(max(1, len(some)))
+		if s.Rows > 0 { // 0001.png is not a number with a unit
 			l.surveys[i], l.surveys[i].Many = s, true
 		}
 	}
@@ -169,7 +171,8 @@ func (l *evidence) guessLosses(targets []int) {
 		stats := s.Stats(false)
 		switch sep := labelSeparator(s); {
 		case sep != "" && len(targets) == 1:
-			if l.MultiLabel = sep; sep == tabular.MultiHot {
+			l.MultiLabel = sep
+			if sep == tabular.MultiHot {
 				l.note("Column %s holds multi-hot vectors, so the labels are named by their positions: 0, 1 and so on", name)
 			}
 		case sep != "":
@@ -268,7 +271,8 @@ func (l *evidence) selectInput(texts, others []int) {
 	case len(l.Targets) == 1 && (alone || l.takesTexts() && len(texts) > 0):
 		longest := slices.MaxFunc(texts, shorter)
 		unused = slices.DeleteFunc(unused, func(i int) bool { return i == longest })
-		if l.OnlyText, l.Texts, why = true, []string{l.Header[longest]}, "the model takes only one text"; alone {
+		l.OnlyText, l.Texts, why = true, []string{l.Header[longest]}, "the model takes only one text"
+		if alone {
 			why = "it holds IDs, dates or a constant"
 		}
 	default:
@@ -312,7 +316,8 @@ func (l *evidence) clues(targets []int) *clues {
 			continue
 		}
 		c.series = c.series && (s.Kind() == column.Date || timeColumn.MatchString(plainName(name)) || tabular.IsID(name) && s.Kind() == column.Number)
-		if features = features || !l.used[i] && l.isFeature(i); s.Kind() == column.Text && !tabular.IsID(name) {
+		features = features || !l.used[i] && l.isFeature(i)
+		if s.Kind() == column.Text && !tabular.IsID(name) {
 			c.names = append(c.names, s.Others.Field)
 		}
 	}
@@ -350,7 +355,8 @@ func (l *evidence) guessImages() {
 			continue
 		}
 		l.Images, l.Size, l.Columns[i] = []string{name}, Images(len(l.Train), read), tabular.ShownName(name)+": image paths"
-		if l.used[i] = true; slices.Contains(bare, i) {
+		l.used[i] = true
+		if slices.Contains(bare, i) {
 			l.note("Column %s is assumed to name the image files", name)
 		}
 		return

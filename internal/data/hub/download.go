@@ -52,9 +52,11 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 		broken, ok := errors.AsType[download.InterruptedError](err)
 		if ok && broken.Done <= reached {
 			return TransientError{error: fmt.Errorf("interrupted %w; the same command resumes the download", err)}
-		} else if reached = broken.Done; !ok && err != nil {
+		}
+		if !ok && err != nil {
 			return err
 		}
+		reached = broken.Done
 	}
 	return linkTo(blob, link)
 }

@@ -207,7 +207,8 @@ func TestOnlyTheNeededFilesGoIntoPythonsLayout(t *testing.T) {
 		t.Errorf("refs/main is %q", ref)
 	}
 	m.take("")
-	if mustLoad(t, model.Name); len(m.take("")) > 0 {
+	mustLoad(t, model.Name)
+	if len(m.take("")) > 0 {
 		t.Error("a pinned model in the cache caused requests")
 	}
 }

@@ -89,7 +89,8 @@ func (r *repository) lists(name string) bool {
 
 // resolve sets the commit. If the Hub is unreachable or refuses, a branch keeps the commit that is recorded in the cache.
 func (r *repository) resolve(ctx context.Context, revision string) error {
-	if r.commit = revision; commitPattern.MatchString(revision) {
+	r.commit = revision
+	if commitPattern.MatchString(revision) {
 		return nil
 	}
 	revision = cmp.Or(revision, "main")

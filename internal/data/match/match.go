@@ -127,7 +127,8 @@ func (c *Classes) Report(log *diag.Log) error {
 		}
 	}
 	if n := c.Unknown[""]; n > 0 { // files that are in no folder
-		if delete(c.Unknown, ""); len(present)+len(c.Unknown) == 0 {
+		delete(c.Unknown, "")
+		if len(present)+len(c.Unknown) == 0 {
 			return fmt.Errorf("no class folders found: put the files of each class into a folder with its name (%s), or use dlnode predict for unlabeled files", diag.List(c.Names))
 		}
 		log.Warn("skipped files that are in no class folder: %d", n)

@@ -112,7 +112,8 @@ func (f *Folder) records(t *folder.Tree) *Records {
 	rowsOf := func(samples []folder.Sample) (rows []int) {
 		for _, s := range samples {
 			row, _ := slices.BinarySearchFunc(all, s, byID)
-			if rows = append(rows, row); s.Deep {
+			rows = append(rows, row)
+			if s.Deep {
 				r.Deep = append(r.Deep, row)
 			}
 		}

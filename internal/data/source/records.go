@@ -111,7 +111,8 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 	if p.order != nil && err == nil {
 		n := len(all)
 		for _, i := range p.order {
-			if all = append(all, nil); i >= 0 {
+			all = append(all, nil)
+			if i >= 0 {
 				all[len(all)-1] = all[i]
 			}
 		}
@@ -227,7 +228,8 @@ func (r *Records) InFirstFile(row int) bool { return len(r.parts) == 1 || row < 
 // Where returns the line of a table's row for a message, and its file if the path of the table matched several.
 func (r *Records) Where(row int) string {
 	p, at := r.locate(row)
-	if _, name := p.file(at); r.several {
+	_, name := p.file(at)
+	if r.several {
 		return fmt.Sprintf("line %d of %s", p.Line(at), name)
 	}
 	return fmt.Sprintf("line %d", p.Line(at))

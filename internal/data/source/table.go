@@ -228,7 +228,8 @@ var errOtherColumns = errors.New("all files of a table must have the same column
 // add appends a file, which must have the columns of the first file in any order, unless any keys are allowed.
 func (g *openTable) add(f *tableFile) error {
 	p := part{rowReader: f, firstID: uint64(g.Failures.Total), firstRow: g.Failures.Total - g.Failures.Count}
-	if header := f.Columns(); g.Header == nil {
+	header := f.Columns()
+	if g.Header == nil {
 		g.Header, g.Commas = header, f.Separator() == ','
 	} else if f.Len() > 0 && !slices.Equal(header, g.Header) {
 		added := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return slices.Contains(g.Header, name) })

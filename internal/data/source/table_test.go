@@ -97,7 +97,8 @@ func TestATableMayConsistOfSeveralFiles(t *testing.T) {
 	} {
 		for _, root := range []string{"", "all.zip"} {
 			s := c.Table
-			if s.Path = filepath.Join(root, s.Path); s.Test != "" {
+			s.Path = filepath.Join(root, s.Path)
+			if s.Test != "" {
 				s.Test = filepath.Join(root, s.Test)
 			}
 			if got := describe(t, s); !strings.Contains(got, c.want) {

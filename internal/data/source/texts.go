@@ -181,7 +181,8 @@ func EachLine(ctx context.Context, paths []string, encoding, tmp string, use fun
 func ExamineTexts(ctx context.Context, files []TextFile, n int) (found *Detector, size int, err error) {
 	found = &Detector{}
 	err = EachChunk(ctx, files, func(p Chunk) (Evidence, error) { return Examine(p.Text), nil }, func(p Chunk, s Evidence) error {
-		if found.Add(files[p.File].Name, s); p.File < n {
+		found.Add(files[p.File].Name, s)
+		if p.File < n {
 			size = p.at + len(p.Text)
 		}
 		return nil

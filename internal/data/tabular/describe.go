@@ -101,7 +101,8 @@ type Cell struct {
 func (t *Transform) Cells(x []float32) (all []Cell) {
 	x = x[ImagesLen(t.Pictures):]
 	for _, name := range Sequences(t) {
-		if ids := TokenIDs(x[:t.Tokenizer.MaxLen]); t.Tokenizer.Joins(len(t.Texts)) {
+		ids := TokenIDs(x[:t.Tokenizer.MaxLen])
+		if t.Tokenizer.Joins(len(t.Texts)) {
 			first, second := t.Tokenizer.DecodePair(ids)
 			all = append(all, Cell{name, first}, Cell{t.Texts[1], second})
 		} else {

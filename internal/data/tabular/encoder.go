@@ -90,7 +90,8 @@ func (c *Encoder) feature(k int, field []byte, x []float32) (doubt *column.Warni
 	case err == nil:
 		doubt = col.check(v, field)
 	case c.Impute && col.Seen != nil && errors.Is(err, column.ErrMissing):
-		v, doubt = col.Seen.Median, warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
+		v = col.Seen.Median
+		doubt = warning(column.MissingValue, "the value is missing and is replaced by the median of the training rows")
 	default:
 		return nil, err
 	}

@@ -227,7 +227,8 @@ func (r *Fitted) columnUses() ([]use, error) {
 	set := func(field string, names []string, u use) (err error) {
 		for _, name := range names {
 			i, e := r.Column(field, name)
-			if err = errors.Join(err, e); e == nil {
+			err = errors.Join(err, e)
+			if e == nil {
 				uses[i] = u
 			}
 		}
@@ -364,7 +365,8 @@ func (r *Fitted) Skipped(least int) (skipped []string, n int, err error) {
 		all  *diag.Failures
 	}{{r.broken, r.Failures}, {r.dropped, &r.drops}} {
 		for _, b := range firstRows(part.rows) {
-			if errors.Is(b.err, column.ErrMissing) && !errors.Is(b.err, errNoTarget) && !errors.Is(b.err, imagefile.ErrMissing) && r.Missing == "error" {
+			fillable := errors.Is(b.err, column.ErrMissing) && !errors.Is(b.err, errNoTarget) && !errors.Is(b.err, imagefile.ErrMissing)
+			if fillable && r.Missing == "error" {
 				part.all.Hint = "; to handle missing values, set missing: mean, median or drop"
 			}
 			if errors.As(b.err, new(*unknownClass)) && r.Given.Features != nil && r.Given.Targets != nil && !r.Given.Evaluation {

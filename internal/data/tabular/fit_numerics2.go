@@ -121,7 +121,9 @@ func (f *FittedNumerics2) Encode(fields [][]byte, x []float32) (y float32, err e
 
 // measureNumerics2 computes the preprocessing of the feature columns from the valid training rows.
 func (g Table) measureNumerics2(ctx context.Context, at []int, categorical map[int]bool, normalize string) (*Transform, error) {
-	stats, values, categories := make([]column.Stats, len(at)), make([]float64, len(at)), make([]map[string]bool, len(at))
+	stats := make([]column.Stats, len(at))
+	values := make([]float64, len(at))
+	categories := make([]map[string]bool, len(at))
 	for k := range categories {
 		categories[k] = map[string]bool{}
 	}
@@ -140,7 +142,10 @@ func (g Table) measureNumerics2(ctx context.Context, at []int, categorical map[i
 		for k, i := range at {
 			if !categorical[i] {
 				stats[k].Add(values[k])
-			} else if categories[k][trimmed(fields[i])] = true; len(categories[k]) > maxCategories {
+				continue
+			}
+			categories[k][trimmed(fields[i])] = true
+			if len(categories[k]) > maxCategories {
 				return fmt.Errorf("column %s: more than %d categories (reduce their number, or add the column to ignore)", g.Header[i], maxCategories)
 			}
 		}

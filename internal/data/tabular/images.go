@@ -101,7 +101,8 @@ func (r *Fitted) findImages(ctx context.Context) error {
 		if seen[input] {
 			errs = append(errs, fmt.Errorf("pictures: column %s would duplicate the input name %s (rename the column)", name, input))
 		}
-		seen[input], r.images.columns = true, append(r.images.columns, PictureColumn{name, r.ImageSteps})
+		seen[input] = true
+		r.images.columns = append(r.images.columns, PictureColumn{name, r.ImageSteps})
 	}
 	r.images.places = r.places(r.Pictures) // columnUses has checked that they exist
 	if err := errors.Join(errs...); err != nil || len(r.Pictures) == 0 {
@@ -135,7 +136,8 @@ func (r *Fitted) findLevels(ctx context.Context) error {
 // affect the statistics of other columns.
 func (r *Fitted) withImages(ctx context.Context, rows []int, plans []featurePlan) ([]int, error) {
 	statistics := len(plans) > 0 || slices.ContainsFunc(r.target.columns, func(l labelColumn) bool { return l.number != nil })
-	if len(r.Pictures) == 0 || len(rows) == 0 || !statistics || !r.Failures.Skip && r.Missing != "drop" {
+	dropsRows := r.Failures.Skip || r.Missing == "drop"
+	if len(r.Pictures) == 0 || len(rows) == 0 || !statistics || !dropsRows {
 		return rows, nil
 	}
 	return r.Filter(ctx, rows, imageRowsPerTask, func() func(int, [][]byte) bool {

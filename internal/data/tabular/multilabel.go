@@ -86,7 +86,8 @@ func (r *Fitted) surveyLabels(ctx context.Context, at int) (*column.Survey, erro
 func (l *labelColumn) encodeLabels(field []byte, y []float32) error {
 	if l.separator == MultiHot {
 		vector, err := ParseMultiHot(field)
-		if copy(y, vector); err == nil && l.classes != nil && len(vector) != len(l.classes) {
+		copy(y, vector)
+		if err == nil && l.classes != nil && len(vector) != len(l.classes) {
 			return fmt.Errorf("the multi-hot vector has %d elements, but there are %d labels", len(vector), len(l.classes))
 		}
 		return err

@@ -106,7 +106,8 @@ func (g Table) warnAboutSingletons(log *diag.Log, name string, seen map[string]*
 	all := 0
 	var singles []string
 	for _, class := range classes {
-		if all += seen[class].N; seen[class].N == 1 {
+		all += seen[class].N
+		if seen[class].N == 1 {
 			singles = append(singles, g.example(*seen[class]))
 		}
 	}

@@ -119,7 +119,9 @@ func Validate(t *Transform) error {
 func ValidateColumns(all []Column) error {
 	for _, col := range all {
 		finite := math.Abs(col.Center) <= math.MaxFloat64 && math.Abs(col.Scale) <= math.MaxFloat64
-		if len(col.Names) == 0 && !(finite && col.Scale != 0) || !slices.IsSorted(col.Names) && !MultiLabel(&col) {
+		badScale := len(col.Names) == 0 && (!finite || col.Scale == 0)
+		badOrder := !slices.IsSorted(col.Names) && !MultiLabel(&col)
+		if badScale || badOrder {
 			return fmt.Errorf("column %s: invalid preprocessing (center %v, scale %v, %d categories)", diag.Short(col.Name), col.Center, col.Scale, len(col.Names))
 		}
 		if col.Read != nil {

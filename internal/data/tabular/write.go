@@ -197,7 +197,8 @@ func (all *warnings) add(w rowWarning) {
 		return
 	}
 	first := &(*all)[i]
-	if first.n += w.n; w.row < first.row {
+	first.n += w.n
+	if w.row < first.row {
 		first.Warning, first.row = w.Warning, w.row
 	}
 }

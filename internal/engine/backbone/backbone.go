@@ -174,7 +174,8 @@ func (r *Reader) Flush(ctx context.Context) error {
 	start := r.Now()
 	defer func() { r.Took += r.Now().Sub(start) }()
 	r.w.Cancelled = func() bool { return ctx.Err() != nil }
-	out, width := r.w.Forward(r.Params, &nn.Batch{N: n, X: r.raw[:n*r.Model.InputLen()]}, nn.Key{}, false), r.Model.OutputLen()
+	out := r.w.Forward(r.Params, &nn.Batch{N: n, X: r.raw[:n*r.Model.InputLen()]}, nn.Key{}, false)
+	width := r.Model.OutputLen()
 	all := r.pending
 	r.pending = r.pending[:0]
 	if r.w.Aborted() {

@@ -30,7 +30,8 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	a := allotment{workers: int(workers), workspace: int(min(room/workers-(m.Worker-workspace), math.MaxInt))}
 	a.quantized = int(max(0, room-workers*m.Worker) / 2)
 	const short = "%.2f GB of memory are left for microbatches, and the longest needs %.2f GB: "
-	switch left, each := float64(room)/1e9, float64(m.Worker)/1e9; {
+	left, each := float64(room)/1e9, float64(m.Worker)/1e9
+	switch {
 	case room < m.Worker && t.leastWorker() < m.Worker:
 		a.note = fmt.Sprintf(short+"computing one at a time, and recomputing the activations that don't fit", left, each)
 	case a.workers < useful:

@@ -157,7 +157,8 @@ func (w variant) rank(ctx context.Context, task *Task, v *view.View, server *rpc
 	cfg.Down = func(n allreduce.ClosingNote) { down <- n }
 	g := rpc.StartGroup(server, cfg)
 	defer func() {
-		if all.Done(); err == nil {
+		all.Done()
+		if err == nil {
 			all.Wait()
 		}
 		g.Close(allreduce.Orderly, "", "the end")
@@ -195,7 +196,8 @@ func (w variant) rank(ctx context.Context, task *Task, v *view.View, server *rpc
 		if w.open {
 			g.Head(head)
 		} else {
-			if op.Header = head; a.Kind == Update {
+			op.Header = head
+			if a.Kind == Update {
 				op.Vec = c.Grad.Acc()
 			}
 			g.Start(op)

@@ -164,7 +164,8 @@ func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 	for rank := range hs {
 		c, reported := hs[rank].overflowClaim(rank)
 		excess := a.excess(&hs[rank])
-		if reported && len(hs) > 1 && (worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch) {
+		worse := worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch
+		if reported && len(hs) > 1 && worse {
 			worst, most = &Dispute{a.Kind, c.Microbatch, t.hasVirtualWorkers(a), []claim{c}}, excess
 		}
 	}

@@ -80,7 +80,8 @@ func TestImportedFeaturesAreVerifiedAndCached(t *testing.T) {
 			t.Fatal("corrupt features were accepted")
 		}
 		took := must(other.Backbone.Import(t.Context(), b))(t)
-		if n += took; took == 0 {
+		n += took
+		if took == 0 {
 			if n != all || batches < 3 {
 				t.Errorf("features of %d samples in %d batches, want %d", n, batches, all)
 			}

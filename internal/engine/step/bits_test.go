@@ -222,7 +222,8 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 				return c
 			}
 			c := compute() // to find exponents that fit: overflows are reported
-			if exact.Raise(a.ScalarExps, c.Scalars.Seen()); a.Kind == Update {
+			exact.Raise(a.ScalarExps, c.Scalars.Seen())
+			if a.Kind == Update {
 				exact.Raise(a.GradExps, c.Grad.Seen())
 			}
 			allocs := testing.AllocsPerRun(3, func() { compute() })

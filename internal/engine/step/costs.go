@@ -96,7 +96,8 @@ func parseCosts(b []byte, all []uint16) ([]byte, error) {
 	if len(b) < 8 {
 		return nil, fmt.Errorf("invalid step header: truncated cost section (%d bytes)", len(b))
 	}
-	first, n := uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[4:]))
+	first := uint64(binary.LittleEndian.Uint32(b))
+	n := uint64(binary.LittleEndian.Uint32(b[4:]))
 	if b = b[8:]; first+n > uint64(len(all)) || 2*n > uint64(len(b)) {
 		return nil, fmt.Errorf("invalid step header: the costs for microbatches [%d, %d) are truncated or out of range for %d microbatches", first, first+n, len(all))
 	}

@@ -36,7 +36,8 @@ func (t *Task) Earlier(run [32]byte, canonical []byte) *Task {
 	}
 	e := *t
 	e.Job, e.canonical = &j, canonical
-	if e.identify(); e.Trajectory != run {
+	e.identify()
+	if e.Trajectory != run {
 		return nil
 	}
 	return &e

@@ -20,7 +20,8 @@ func endingTask(t *testing.T, version int, validates bool, e end) *Task {
 		if !validates {
 			j.Validation, j.EarlyStopping.Monitor = nil, "loss"
 		}
-		if j.EarlyStopping.Patience = e.patience; e.patience == 0 {
+		j.EarlyStopping.Patience = e.patience
+		if e.patience == 0 {
 			j.EarlyStopping = nil
 		}
 	})
@@ -30,7 +31,8 @@ func endingTask(t *testing.T, version int, validates bool, e end) *Task {
 func statesOf(t *testing.T, task *Task) (all []*checkpoint.Snapshot) {
 	t.Helper()
 	for r := solo(t, task, 1); ; r.advance(t) {
-		if all = append(all, Snapshot(task, r.state.clone())); r.Done() {
+		all = append(all, Snapshot(task, r.state.clone()))
+		if r.Done() {
 			return all
 		}
 	}

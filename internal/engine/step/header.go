@@ -66,7 +66,8 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	if a.Kind == Update || a.Kind == Evaluate {
 		h.ScalarSeen, sums = c.Scalars.Seen(), c.Scalars.Acc()
 	} else {
-		h.ScalarSeen, sums = nothingSeen(len(t.metricsOf(a.Kind))), make([]float64, t.numSums(a.Kind))
+		h.ScalarSeen = nothingSeen(len(t.metricsOf(a.Kind)))
+		sums = make([]float64, t.numSums(a.Kind))
 	}
 	b := h.append(make([]byte, 0, t.headerLen(a.Kind)-8*max(0, len(sums)-fewSums)))
 	if t.hasCosts(a.Kind) {

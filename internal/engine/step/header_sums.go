@@ -58,7 +58,8 @@ func parseSums(b []byte, n int) (iter.Seq2[int, float64], error) {
 			return nil, errInvalidSums
 		}
 		next, b = next+int(zeros)+1, b[i+j:]
-		indices, sums = append(indices, next-1), append(sums, math.Float64frombits(bits.Reverse64(reversed)))
+		indices = append(indices, next-1)
+		sums = append(sums, math.Float64frombits(bits.Reverse64(reversed)))
 	}
 	return func(yield func(int, float64) bool) {
 		for k := 0; k < len(sums) && yield(indices[k], sums[k]); k++ {

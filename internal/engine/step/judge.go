@@ -81,13 +81,15 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 		vd.add(rank, h)
 	}
 	j := judge{t, a, v, hs, vd}
-	if j.compareReplicas(); vd.Fatal != nil || vd.Faults != nil {
+	j.compareReplicas()
+	if vd.Fatal != nil || vd.Faults != nil {
 		return vd
 	}
 	if vd.Fatal = j.checkSamples(ranges); vd.Fatal != nil {
 		return vd
 	}
-	if j.compareSpotChecks(); vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil {
+	j.compareSpotChecks()
+	if vd.Retry != nil || vd.Fatal != nil || vd.Faults != nil {
 		return vd
 	}
 	j.checkExponents()

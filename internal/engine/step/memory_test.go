@@ -155,7 +155,8 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 	} {
 		p := NewPool(newEngine(task, 4, task.allot(4, 1, func() int64 { return beside + c.room })))
 		got := must(p.computeAndWait(t.Context(), attempt, shard.Range{Hi: 4}, s.params))(t).Grad.Memory()
-		if p.Close(); want == nil {
+		p.Close()
+		if want == nil {
 			want = got
 		}
 		_, note, _ := strings.Cut(p.engine.MemoryNote(), ": ")

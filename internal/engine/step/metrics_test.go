@@ -263,7 +263,8 @@ func TestMetricsOfNaNOutputs(t *testing.T) {
 	}
 	e := must(task.Evaluate(t.Context(), params, task.Train))(t)
 	for i, name := range task.Scalars() {
-		switch got := e.Scalars[i]; name {
+		got := e.Scalars[i]
+		switch name {
 		case "loss":
 			if !math.IsNaN(got) {
 				t.Errorf("the loss is %v, want NaN", got)

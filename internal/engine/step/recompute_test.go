@@ -21,7 +21,8 @@ func recompute(t *testing.T, task *Task, from *checkpoint.Snapshot, threads int)
 		if got.Kind == Update {
 			checkParts(t, r, got)
 		}
-		if r.Commit(); got.Kind == Update && got.Step == 9 {
+		r.Commit()
+		if got.Kind == Update && got.Step == 9 {
 			ninth = Snapshot(task, r.state.clone())
 		}
 	}

@@ -63,7 +63,8 @@ func newRounds(t *Task) (*rounds, error) {
 // uncutSteps returns the length of the round that starts at step first, ignoring the end of the run. A round is either one of several
 // nearly equal parts of an epoch, or one or more whole epochs.
 func (*rounds) uncutSteps(t *Task, first uint64) uint64 {
-	most, epoch := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps)), t.StepsPerEpoch()
+	most := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps))
+	epoch := t.StepsPerEpoch()
 	left := epoch - first%epoch
 	if left == epoch && most >= epoch {
 		return most / epoch * epoch
@@ -113,7 +114,8 @@ func (r *rounds) start(t *Task, s *State) *roundStart {
 func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch) error {
 	t, v, start := w.task, w.virtual, w.attempt.round
 	var err error
-	if w.timed(&w.loadTime, func() { err = w.dealRound() }); err != nil {
+	w.timed(&w.loadTime, func() { err = w.dealRound() })
+	if err != nil {
 		return err
 	}
 	local := v.result[:len(params)]
@@ -163,7 +165,8 @@ func (*rounds) divisor(t *Task, _ uint64) float64 { return float64(t.Job.Sync.Vi
 func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
 	for _, w := range t.Trained.Tensors() {
 		inPieces(parallel, w.Off, w.Off+w.Len, func(lo, hi int) {
-			switch params := s.params[lo:hi]; w.Use {
+			params := s.params[lo:hi]
+			switch w.Use {
 			case nn.Weight:
 				kernel.Momentum(params, mean[lo:hi], s.slots[outerVelocity][lo:hi], -1, outerMomentum, true)
 			case nn.Statistic:

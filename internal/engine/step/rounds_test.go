@@ -240,7 +240,8 @@ func TestEveryHeaderCoversTheSecondMomentInRounds(t *testing.T) {
 	before := WatchSum(s, Sequential)
 	for i := range s.params {
 		was := s.slots[secondMoment][i]
-		if s.slots[secondMoment][i] = was + 1; WatchSum(s, Sequential) == before {
+		s.slots[secondMoment][i] = was + 1
+		if WatchSum(s, Sequential) == before {
 			t.Errorf("element %d is not watched", i)
 		}
 		s.slots[secondMoment][i] = was

@@ -251,7 +251,8 @@ func TestInputTimes(t *testing.T) {
 	var waited, read time.Duration
 	var trained uint64 // retries read their samples again
 	for !f.Done() {
-		if f.advance(t); f.attempt.Kind == Update {
+		f.advance(t)
+		if f.attempt.Kind == Update {
 			trained += f.verdict.Count
 			waited += f.part.Input.Waited
 			read += f.part.Input.Read

@@ -37,11 +37,13 @@ func readSklearnCases(t *testing.T) (all []sklearnCase) {
 	}
 	for _, c := range file.Cases {
 		for i := range c.X {
-			if c.X[i] /= 1024; nn.Regression(c.Loss) {
+			c.X[i] /= 1024
+			if nn.Regression(c.Loss) {
 				c.Y[i] /= 1024
 			}
 		}
-		if all = append(all, c); c.Positive != "" {
+		all = append(all, c)
+		if c.Positive != "" {
 			two := c
 			two.Name, two.Loss, two.Units, two.X = c.Name+" with softmax", "sparse_categorical_crossentropy", 2, nil
 			for _, logit := range c.X {
@@ -72,7 +74,8 @@ func (c sklearnCase) task(t *testing.T) *Task {
 	j := job.Default()
 	j.Model, j.Loss, j.PositiveClass = []job.Section{nn.NewDense(c.Units, activation)}, c.Loss, c.Positive
 	j.Batch, j.Validation = job.Batch{Global: n, Microbatch: 64}, &job.Validation{Split: 0.5}
-	if j.Metrics = slices.Sorted(maps.Keys(c.Values)); c.Confusion != nil {
+	j.Metrics = slices.Sorted(maps.Keys(c.Values))
+	if c.Confusion != nil {
 		j.Metrics = append(j.Metrics, nn.ConfusionMatrix)
 	}
 	data := must(dataset.NewMemory(info, nil, slices.Concat(c.X, c.X), slices.Concat(c.Y, c.Y)))(t)
@@ -204,7 +207,8 @@ func TestEpochMeansIgnoreSkippedSteps(t *testing.T) {
 	}
 	a, vd := judged(t, task, NextAttempt(task, s), 1)
 	task.addToEpoch(s, a, vd)
-	if s.Samples += vd.Count; EpochMeans(task, s)[0] != 3 {
+	s.Samples += vd.Count
+	if EpochMeans(task, s)[0] != 3 {
 		t.Errorf("the loss is %v, want 3", EpochMeans(task, s)[0])
 	}
 }

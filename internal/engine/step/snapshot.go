@@ -35,7 +35,9 @@ const minSharedBytes = 4 << 20
 // versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
 	always := t.Job.Checkpoint.SharedBase
-	if !always && (t.from == nil || s.Transition == 0 || s.Next == Done || numerics.UnsharedCheckpoints.In(t.Job.Numerics)) {
+	intermediate := s.Transition != 0 && s.Next != Done
+	withStart := t.from != nil && intermediate && !numerics.UnsharedCheckpoints.In(t.Job.Numerics)
+	if !always && !withStart {
 		return nil
 	}
 	names, size := map[string]bool{}, int64(0)

@@ -84,7 +84,8 @@ func StateFor(t *Task, m Meta) *State {
 
 // setMeta sets the metadata, and allocates or drops the best weights accordingly.
 func (s *State) setMeta(m Meta) {
-	if s.Meta = m; !s.HasBest {
+	s.Meta = m
+	if !s.HasBest {
 		s.best = nil
 	} else if s.best == nil {
 		s.best = pages.Float32s(len(s.params))

@@ -64,7 +64,8 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 	if err := t.initStart(fill); err != nil {
 		return nil, err
 	}
-	if t.identify(); t.redrawsStart() {
+	t.identify()
+	if t.redrawsStart() {
 		t.start = &State{Meta: t.start.Meta}
 	}
 	return t, nil

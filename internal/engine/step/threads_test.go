@@ -95,7 +95,8 @@ func TestThreadsThatShareMicrobatchesChangeNoBit(t *testing.T) {
 						w.prefetch.minCost, w.prefetch.hasCPU = 0, true
 					}
 				}
-				if w := e.workers[0]; others != nil {
+				w := e.workers[0]
+				if others != nil {
 					w.ws.ShareWith(others)
 					w.scratch.ShareWith(others)
 				}

@@ -129,7 +129,8 @@ func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
 		if w.Off >= hi {
 			break
 		}
-		if from, to := max(lo, w.Off), min(hi, w.Off+w.Len); w.Use == nn.Weight {
+		from, to := max(lo, w.Off), min(hi, w.Off+w.Len)
+		if w.Use == nn.Weight {
 			kernel.Quantize(x[from-lo:to-lo], from, noise)
 		}
 	}

@@ -36,7 +36,8 @@ func Hold(m *nn.Model, src []checkpoint.Tensor) error {
 // is exact, and leaves src undefined.
 func Take(m *nn.Model, src []checkpoint.Tensor) error {
 	return eachPair(heldShapes(m), src, func(i int, v floats.Values) {
-		if from := v; v.Type() == floats.F32 {
+		from := v
+		if v.Type() == floats.F32 {
 			v = floats.Make(floats.Narrowest(v), v.Len())
 			move(v, from)
 		}

@@ -65,7 +65,8 @@ func (v Values) Type() Type {
 
 // Slice returns the elements from lo to hi, or to the end, without copying them.
 func (v Values) Slice(lo, hi int) Values {
-	if hi = min(hi, v.Len()); v.Type() == F32 {
+	hi = min(hi, v.Len())
+	if v.Type() == F32 {
 		v.Float32 = v.Float32[lo:hi]
 	} else {
 		v.Half.Bits = v.Half.Bits[lo:hi]

@@ -79,7 +79,9 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 }
 
 func (h *Header) parse(text string) error {
-	descr, fortran, shape := descrEntry.FindStringSubmatch(text), fortranEntry.FindStringSubmatch(text), shapeEntry.FindStringSubmatch(text)
+	descr := descrEntry.FindStringSubmatch(text)
+	fortran := fortranEntry.FindStringSubmatch(text)
+	shape := shapeEntry.FindStringSubmatch(text)
 	if descr == nil || fortran == nil || shape == nil {
 		return fmt.Errorf("the header is %.200q, expected a plain dtype in 'descr', 'fortran_order' and 'shape'", text)
 	}

@@ -115,7 +115,8 @@ func outerLayersOf(t *step.Task) (outer outerLayers) {
 			last = nil
 		}
 		for _, name := range r.Inputs {
-			if last = append(last, nearest[name]...); nearest[name] == nil {
+			last = append(last, nearest[name]...)
+			if nearest[name] == nil {
 				last = append(last, sample)
 			}
 		}

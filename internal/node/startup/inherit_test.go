@@ -114,7 +114,8 @@ func (w *workspace) wantSamples(t *step.Task, want ...string) {
 		w.must(err)
 		got = append(got, fmt.Sprint(x, y))
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		w.Errorf("got the samples %q, want %q", got, want)
 	}
 }

@@ -33,8 +33,11 @@ func JoinedJob(inv *agent.Invitation) (*job.Job, error) {
 	}
 	j := job.Default()
 	j.Maths, j.MinNodes = *maths, max(inv.MinNodes, 1)
-	j.Checkpoint.EverySteps, j.Checkpoint.Keep, j.Checkpoint.Replicas = max(inv.EverySteps, 0), max(inv.Keep, 0), max(inv.Replicas, 1)
-	j.Checkpoint.EveryMinutes, j.Checkpoint.SharedBase = max(inv.EveryMinutes, 0), inv.SharedBase
+	j.Checkpoint.EverySteps = max(inv.EverySteps, 0)
+	j.Checkpoint.Keep = max(inv.Keep, 0)
+	j.Checkpoint.Replicas = max(inv.Replicas, 1)
+	j.Checkpoint.EveryMinutes = max(inv.EveryMinutes, 0)
+	j.Checkpoint.SharedBase = inv.SharedBase
 	return j, nil
 }
 

@@ -38,7 +38,8 @@ func (w *workspace) outputs(snap *checkpoint.Snapshot, pair bool) []float32 {
 		w.must(err)
 	}
 	x := make([]float32, pre.InputLen())
-	if text := "the good soup was " + strings.Repeat("bad ", 9); pair {
+	text := "the good soup was " + strings.Repeat("bad ", 9)
+	if pair {
 		w.must(pre.Preprocess.Table.Encode(func(name string) string { return map[string]string{"text": text, "pair": "fine"}[name] }, x))
 	} else {
 		pre.Text(text, x)

@@ -72,7 +72,8 @@ func quantizeInt8() {
 		}
 		for apart := 1; apart < 8; apart *= 2 {
 			for i := range v {
-				if sum := s.vec(); i&apart == 0 {
+				sum := s.vec()
+				if i&apart == 0 {
 					VADDPS(v[i|apart], v[i], sum)
 					VFNMADD231PS(v[i|apart], one, v[i])
 					v[i], v[i|apart] = sum, v[i]

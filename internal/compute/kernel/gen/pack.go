@@ -283,7 +283,8 @@ func (p packer) emit(x stream, dst GPVirtual, h shape, codes Mem) {
 			}
 		}
 		top := Mem{Base: dst, Index: h.bytes, Scale: 8}
-		if pair := pairs[group/2]; group%2 == 0 {
+		pair := pairs[group/2]
+		if group%2 == 0 {
 			VMOVQ(pair, top)
 		} else {
 			VMOVHPS(pair, top)

@@ -40,7 +40,8 @@ func basicBlocks(code []instruction) []*block {
 			blocks = append(blocks, &block{})
 		}
 		b := blocks[len(blocks)-1]
-		if b.code = append(b.code, in); in.flow == target {
+		b.code = append(b.code, in)
+		if in.flow == target {
 			labels[in.label] = b
 		}
 	}
@@ -248,7 +249,8 @@ func (g graph) color(blocks []*block) ([]instruction, error) {
 	partners := map[register][]register{}
 	for _, b := range blocks {
 		for _, in := range b.code {
-			if code = append(code, in); in.isMove() {
+			code = append(code, in)
+			if in.isMove() {
 				from, to := in.registers[0], in.registers[1]
 				partners[from], partners[to] = append(partners[from], to), append(partners[to], from)
 			}

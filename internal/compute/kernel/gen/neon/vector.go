@@ -384,7 +384,8 @@ func broadcast(bits int) rule {
 			x = t.read(o[0], 16)[0]
 		default:
 			scalar := t.read(o[0], bits/8)[0]
-			if x = t.compute(dup[bits], scalar); bits == 32 {
+			x = t.compute(dup[bits], scalar)
+			if bits == 32 {
 				t.scalars[x] = scalar
 			}
 		}
