@@ -113,7 +113,9 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {
 	best, least := Auto, ^uint64(0)
 	for _, a := range [...]Algorithm{Exchange, Direct, Binomial, Ring, TwoLevel} {
-		if world > MaxMesh && (a == Exchange || a == Direct) || a == TwoLevel && !severalZones(zones) || a == Binomial && world <= 3 {
+		tooManyLinks := world > MaxMesh && (a == Exchange || a == Direct)
+		pointless := a == TwoLevel && !severalZones(zones) || a == Binomial && world <= 3
+		if tooManyLinks || pointless {
 			continue
 		}
 		if t := cost(a, m, elements, world, zones, segmentBytes); t < least {

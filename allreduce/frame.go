@@ -123,7 +123,8 @@ func (f Frame) Pack(buf []byte) (Frame, error) {
 
 // Code is Pack with a Huffman code, for a Raw frame of quantized elements. It reports whether the frame is one.
 func (f Frame) Code(c *packing.Coder, buf []byte) (coded Frame, ok bool) {
-	switch coded = f; {
+	coded = f
+	switch {
 	case f.Encoding != Raw || len(f.More) > 0:
 	case f.Kind == Reduce || f.Kind == Share:
 		coded.Payload, ok = c.AppendInts(buf, read64(f.Payload))

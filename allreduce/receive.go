@@ -114,7 +114,9 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 		return reject(f, "duplicate frame")
 	}
 	r.received[s.children+child] = true
-	if s.sent && s.summands == 1 && r.trees[s.chunk].Parent < 0 && r.op.Eager && f.Encoding != Packed && r.op.Align <= 1 {
+	completesTotal := s.sent && s.summands == 1 && r.trees[s.chunk].Parent < 0
+	inOnePass := r.op.Eager && f.Encoding != Packed && r.op.Align <= 1
+	if completesTotal && inOnePass {
 		s.summands = 0
 		sum := r.addAndFinish(s, f)
 		r.freePartial(s)

@@ -236,7 +236,8 @@ func (r *Reducer) otherRanks() []int { return r.plan.Heads[r.cfg.Rank].Children 
 
 // Ready marks elements [lo, hi) of an Open op as final. Each element must be marked exactly once.
 func (r *Reducer) Ready(lo, hi int, emit Emit) {
-	if !r.busy || !r.op.Open || lo < 0 || hi < lo || hi > len(r.op.Vec) {
+	outOfRange := lo < 0 || hi < lo || hi > len(r.op.Vec)
+	if !r.busy || !r.op.Open || outOfRange {
 		panic(fmt.Sprintf("allreduce: op %d: elements %d to %d are ready, but no op waits for them", r.seq, lo, hi))
 	}
 	first, _ := slices.BinarySearchFunc(r.ordered, lo, func(i, lo int) int { return r.segments[i].hi - lo - 1 }) // that ends after lo

@@ -149,7 +149,8 @@ func (f *fleet) end() (err error) {
 // clean undoes the fault that has ended the node's process.
 func (n *node) clean() error {
 	cleanup := n.cleanup
-	if n.cleanup = nil; cleanup == nil {
+	n.cleanup = nil
+	if cleanup == nil {
 		return nil
 	}
 	return cleanup()

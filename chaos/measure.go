@@ -167,7 +167,8 @@ func joins(played []*Played, t *journal.Timeline, usual time.Duration) []Join {
 func dateDeaths(played []*Played, t *journal.Timeline) {
 	for _, x := range played {
 		for _, p := range t.Processes {
-			if x.Kind == OutOfMem && !x.Survived && p.Node == x.Victims[0] && p.Last.After(x.Start) && p.Last.Before(x.Noticed) {
+			endedMeanwhile := p.Last.After(x.Start) && p.Last.Before(x.Noticed)
+			if x.Kind == OutOfMem && !x.Survived && p.Node == x.Victims[0] && endedMeanwhile {
 				x.Start = p.Last
 			}
 		}

@@ -63,7 +63,8 @@ func (a *assembled) open(fsys FS, dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w (to copy a single checkpoint, use 'dlnode checkpoint tar')", err)
 	}
-	if frozen.ReadCloser, frozen.size = r, size; a.base.Path != "" {
+	frozen.ReadCloser, frozen.size = r, size
+	if a.base.Path != "" {
 		a.base.Manifest.Files[0].Size = size
 	}
 	if err := frozen.readHeader(); err != nil {

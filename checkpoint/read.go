@@ -317,7 +317,8 @@ func (s *Store) entry(path string, version uint64) Entry {
 	if err == nil {
 		err = misplaced(m, path)
 	}
-	if e.Err = err; err == nil {
+	e.Err = err
+	if err == nil {
 		e.Manifest = m
 	}
 	return e

@@ -149,7 +149,8 @@ func (g *Gossip) begin(at netip.AddrPort) error {
 	if err != nil {
 		return fmt.Errorf("cluster: start gossip on %s: %w", g.net.bound, err)
 	}
-	if g.list.Store(list); old == nil {
+	g.list.Store(list)
+	if old == nil {
 		close(g.net.started)
 	} else {
 		g.search.moved.Send()

@@ -28,8 +28,9 @@ func (g *Gossip) reachedAt(local net.Addr) error {
 	defer g.starting.Unlock()
 	at, runs := *g.addr.Load(), g.list.Load() != nil
 	ip, ok := reachable(local)
+	moved := ok && ip != at.Addr() && g.floats()
 	switch {
-	case ok && ip != at.Addr() && g.floats() && g.work.Err() == nil && g.mayLeave(at.Addr()):
+	case moved && g.work.Err() == nil && g.mayLeave(at.Addr()):
 		return g.begin(netip.AddrPortFrom(ip, at.Port()))
 	case !runs:
 		return g.begin(at)

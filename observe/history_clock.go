@@ -23,7 +23,8 @@ type clock struct {
 func clockOf(processes []*journal.Process) (c clock) {
 	var spans []span
 	for _, p := range processes {
-		if spans = append(spans, span{p.First, p.First}); !p.Started.IsZero() {
+		spans = append(spans, span{p.First, p.First})
+		if !p.Started.IsZero() {
 			spans = append(spans, span{p.Started, p.Last})
 		}
 	}

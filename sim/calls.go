@@ -109,7 +109,9 @@ func (p *process) call(op, addr string, timeout time.Duration, serve func(to *pr
 		}
 		to := c.listenerAt(addr)
 		blocked, told := c.blocks(p.id, home.id)
-		if blocked && !told || !c.reachable(p.id, home.id) || fresh && !c.reachable(home.id, p.id) || to == nil && !home.refusesCalls() {
+		cutOff := !c.reachable(p.id, home.id) || fresh && !c.reachable(home.id, p.id)
+		silent := to == nil && !home.refusesCalls()
+		if blocked && !told || cutOff || silent {
 			c.after(c.between(100*time.Millisecond, 300*time.Millisecond), arrive)
 			return
 		}

@@ -244,7 +244,8 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && q.node().String() == note.Blame
 	})
 	overtaken = overtaken || strings.HasSuffix(note.Reason, "starts from a later state") // it had begun without the others
-	if k.c.opt.NoFailures && note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done && !overtaken {
+	breaksEarly := note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done
+	if k.c.opt.NoFailures && breaksEarly && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
 	}
 }
@@ -304,6 +305,8 @@ func (k *checks) exited(p *process, e *replica.Exit) {
 	if e.Err != nil {
 		k.explain(p, e)
 	}
+	// A state that it has copied since its group closed was not compared there; the donors have it.
+	audited := s.Transition > 0 && p.closedGracefully && p.closedAt == s.Transition && !p.faultReported
 	switch {
 	case e.Finished: // maybe with an error of its last checkpoint
 		if _, d := p.host.Digests(); d != k.c.workload.Want && k.c.workload.Want != ([32]byte{}) {
@@ -312,8 +315,7 @@ func (k *checks) exited(p *process, e *replica.Exit) {
 	case e.Err != nil:
 	case !p.leaving:
 		k.fail("left-out", "%s exits at version %d without the final state: %s", p.name(), s.Transition, e.Reason)
-	// A state that it has copied since was not compared there; the donors have it.
-	case p.leaving && e.Reason == "left" && s.Transition > 0 && p.closedGracefully && p.closedAt == s.Transition && !p.faultReported && p.disk.durable < s.Transition:
+	case e.Reason == "left" && audited && p.disk.durable < s.Transition:
 		k.fail("durable", "%s left at version %d, but its last durable checkpoint is of version %d", p.name(), s.Transition, p.disk.durable)
 	}
 }
@@ -324,7 +326,8 @@ func (k *checks) explain(p *process, e *replica.Exit) {
 	if disk && (strings.Contains(e.Err.Error(), "checkpoint") || strings.Contains(e.Err.Error(), "space")) {
 		return
 	}
-	if k.flipped != nil && k.flipped.explains(p, e.Err) || k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError) {
+	provoked := k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError)
+	if k.flipped != nil && k.flipped.explains(p, e.Err) || provoked {
 		return
 	}
 	k.fail("error", "%s exits with an unexpected error: %v", p.name(), e.Err)
@@ -382,7 +385,8 @@ func (k *checks) epochSamples() {
 func (k *checks) durableStates() {
 	seen := map[*disk]bool{}
 	for _, p := range k.ended {
-		if !p.exit.Finished || p.exit.Err != nil || seen[p.disk] || p.disk.corrupted || k.c.diskOf(p.id) != p.disk {
+		diskFailed := p.disk.corrupted || k.c.diskOf(p.id) != p.disk
+		if !p.exit.Finished || p.exit.Err != nil || seen[p.disk] || diskFailed {
 			continue
 		}
 		seen[p.disk] = true

@@ -77,7 +77,9 @@ func (k *checks) retention(p *process, r checkpoint.Result, debris int) {
 func (d *disk) checkpoints(run [32]byte, upTo uint64) (n int) {
 	ofRun := fmt.Sprintf("/%x/", run[:8])
 	for _, name := range d.Paths() {
-		if t, err := strconv.ParseUint(path.Base(name), 10, 64); err == nil && len(path.Base(name)) == 12 && t <= upTo && strings.Contains(name, ofRun) {
+		t, err := strconv.ParseUint(path.Base(name), 10, 64)
+		isCheckpoint := err == nil && len(path.Base(name)) == 12
+		if isCheckpoint && t <= upTo && strings.Contains(name, ofRun) {
 			n++
 		}
 	}

@@ -284,7 +284,9 @@ func (c *Cluster) drawFaults() {
 // victim returns a random running node that is not frozen or leaving. It returns nil if a fault would hide a bit flip.
 func (c *Cluster) victim() *process {
 	ps := c.runningThat(func(p *process) bool { return !p.frozen && !p.leaving && !c.checks.flipped.mustSurvive(p) })
-	if f := c.checks.flipped; len(ps) == 0 || c.opt.FailOthers && f != nil && !f.named && c.trainedNodes() <= 3 {
+	f := c.checks.flipped
+	hidesFlip := c.opt.FailOthers && f != nil && !f.named && c.trainedNodes() <= 3
+	if len(ps) == 0 || hidesFlip {
 		return nil
 	}
 	return ps[c.rnd.IntN(len(ps))]

@@ -33,7 +33,8 @@ func (p *process) beliefAbout(o *process) *peerBelief {
 // learn passes a fact about another process to the Host, unless it already has a newer one.
 func (p *process) learn(o *process, f view.Fact, seq uint64) {
 	belief := p.beliefAbout(o)
-	if seq < belief.seq || !o.alive || !p.alive || seq == belief.seq && belief.up {
+	known := seq < belief.seq || seq == belief.seq && belief.up
+	if known || !o.alive || !p.alive {
 		return
 	}
 	belief.up, belief.seq, belief.unreachableSince = true, seq, 0

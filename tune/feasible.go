@@ -32,7 +32,8 @@ func (s *Search) Fit(shape Shape) error {
 	}
 	for i := range s.Params {
 		section, _, _ := strings.Cut(s.Params[i].path, ".")
-		if section != "data" && section != "loss" && !(strings.HasPrefix(section, "outputs") && strings.HasSuffix(s.Params[i].path, ".loss")) {
+		isOutputLoss := strings.HasPrefix(section, "outputs") && strings.HasSuffix(s.Params[i].path, ".loss")
+		if section != "data" && section != "loss" && !isOutputLoss {
 			continue
 		}
 		for _, c := range s.constraints {

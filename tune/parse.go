@@ -201,7 +201,8 @@ func (r *reader) repeat(at place, n *yaml.Node) []*node {
 	if number.param != "" {
 		p = r.search.param(number.param)
 	}
-	if p == nil || p.Kind == Choice || !whole(p.Min) || !whole(p.Max) || p.Min < 0 || p.Max > maxDepth {
+	isIntegerRange := p != nil && p.Kind != Choice && whole(p.Min) && whole(p.Max)
+	if !isIntegerRange || p.Min < 0 || p.Max > maxDepth {
 		r.fail(count, at.path+".repeat", "must be an integer range within 0 to %d, such as {min: 1, max: 3}", maxDepth)
 		return nil
 	}

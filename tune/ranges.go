@@ -82,7 +82,8 @@ func (r *reader) name(p *Param, at place, n *yaml.Node) (own bool) {
 		}
 		return false
 	}
-	if n.Kind != yaml.ScalarNode || n.Value == "" || n.Value == weights || len(n.Value) > 100 || strings.ContainsAny(n.Value, " \t\n<>=!+-*/,\"") {
+	malformed := n.Value == "" || len(n.Value) > 100 || strings.ContainsAny(n.Value, " \t\n<>=!+-*/,\"")
+	if n.Kind != yaml.ScalarNode || n.Value == weights || malformed {
 		r.fail(n, at.path+".name", "must be a name without whitespace, commas or operators, and must not be "+weights)
 		return false
 	}
@@ -130,7 +131,9 @@ func (r *reader) bounds(at place, p *Param, n *yaml.Node, given map[string]*yaml
 		if v == nil {
 			return
 		}
-		if tag := v.ShortTag(); v.Kind != yaml.ScalarNode || tag != "!!int" && tag != "!!float" || v.Decode(to) != nil || !finite(*to) {
+		tag := v.ShortTag()
+		isNumber := v.Kind == yaml.ScalarNode && (tag == "!!int" || tag == "!!float")
+		if !isNumber || v.Decode(to) != nil || !finite(*to) {
 			r.fail(v, at.path+"."+name, "%s (want a number)", summary(v, false))
 		} else if tag == "!!float" && !(whole(*to) && strings.ContainsAny(v.Value, "eE")) { // 1e3 is an integer, 1.0 is not
 			p.Kind = Real

@@ -14,7 +14,8 @@ func (s *Search) ShortNames() []string {
 	out := make([]string, len(s.Params))
 	for i := range s.Params {
 		for _, end := range endings(s.Params[i].Name) {
-			if out[i] = end; ends[end] == 1 {
+			out[i] = end
+			if ends[end] == 1 {
 				break
 			}
 		}

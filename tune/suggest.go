@@ -75,7 +75,8 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 		if r.Saved > 0 && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
 			score = r.Score
 		}
-		if out[i] = s.cost(score); r.State == Failed || !ok {
+		out[i] = s.cost(score)
+		if r.State == Failed || !ok {
 			out[i] = math.Inf(1)
 		}
 	}
@@ -214,7 +215,8 @@ func (s *Search) rest(fits func(Values) bool) Values {
 			return complete(i + 1)
 		}
 		for _, x := range p.spread(s.Method == "grid") {
-			if v[p.Name] = x; left > 0 && complete(i+1) {
+			v[p.Name] = x
+			if left > 0 && complete(i+1) {
 				return true
 			}
 		}

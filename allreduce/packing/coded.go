@@ -135,7 +135,8 @@ func decodeCoded[T float32 | float64](dst []T, src []byte, add bool, plain func(
 		if read <= 0 {
 			return errTruncated
 		}
-		switch tags = tags[read:]; {
+		tags = tags[read:]
+		switch {
 		case tag == plainTag:
 			done, read := plain(block, tags)
 			if done < len(block) {
@@ -184,7 +185,8 @@ func readSymbols(src []byte, n int) (symbols, rest []byte, err error) {
 	if more <= 0 || size > uint64(len(src)-read-more) {
 		return nil, nil, errTruncated
 	}
-	if src = src[read+more:]; count > uint64(n) {
+	src = src[read+more:]
+	if count > uint64(n) {
 		return nil, nil, fmt.Errorf("packing: too many symbols: %d for %d elements", count, n)
 	}
 	table, streams, err := huff0.ReadTable(src[:size], nil)

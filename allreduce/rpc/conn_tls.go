@@ -77,7 +77,8 @@ func (r *recordBuffer) Write(b []byte) (n int, err error) {
 		return n, r.err
 	}
 	if len(r.out)+len(b) > maxBuffered {
-		if r.flush(); r.err != nil {
+		r.flush()
+		if r.err != nil {
 			return 0, r.err
 		}
 	}

@@ -295,7 +295,8 @@ func (l *link) fromSharedMemory(f allreduce.Frame) (allreduce.Frame, error) {
 		return f, fmt.Errorf("%v has its payload in shared memory, but the link does not use shared memory", f)
 	}
 	payload, err := l.memory.Get(f.Payload)
-	if f.Payload = payload; f.Encoding == allreduce.Shared {
+	f.Payload = payload
+	if f.Encoding == allreduce.Shared {
 		f.Encoding = allreduce.Raw
 	}
 	return f, err

@@ -115,7 +115,8 @@ func (q *sendQueue) add(c outgoing) {
 		c.drop()
 		return
 	}
-	if q.backlog.Add(1); c.large.Kind < allreduce.Probe {
+	q.backlog.Add(1)
+	if c.large.Kind < allreduce.Probe {
 		c.frames, c.bytes = 1, c.large.RawSize()
 	}
 	q.messages = append(q.messages, c)

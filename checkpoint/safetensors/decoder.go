@@ -57,7 +57,8 @@ func (d Decoder) values(r io.Reader, e format.Entry) (v floats.Values, err error
 		}
 		if v.Len() > 0 {
 			place, old := v.Slice(at, at+chunk.Len()), old.Slice(0, n-at)
-			if known >= 0 && place.CopyTo(old) && old.Equal(chunk) || known < 0 && chunk.CopyTo(place) {
+			equalsKnown := known >= 0 && place.CopyTo(old) && old.Equal(chunk)
+			if equalsKnown || known < 0 && chunk.CopyTo(place) {
 				continue
 			}
 		}

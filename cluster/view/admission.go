@@ -87,7 +87,9 @@ func (a *admission) probeOutsiders() {
 func (a *admission) witnesses() []Member {
 	ps, nodes := a.peers, []Member{a.peers.seniority(a.self)}
 	for w, p := range ps.of(a.last) {
-		if rank := a.last.Rank(w.Node()); p.marks&available != 0 && (a.last.World() <= manyNodes || rank == 0 || rank == a.last.World()-1) {
+		rank := a.last.Rank(w.Node())
+		linked := a.last.World() <= manyNodes || rank == 0 || rank == a.last.World()-1
+		if p.marks&available != 0 && linked {
 			nodes = append(nodes, ps.seniority(p.fact))
 		}
 	}
@@ -107,7 +109,8 @@ func (a *admission) onReached(p *peer, r Reached) {
 	for _, w := range a.witnesses() {
 		other := a.peers.byNode[w.Node()]
 		isMember := other == nil || a.last != nil && a.last.Rank(w.Node()) >= 0
-		if other == p || slices.Contains(r.Nodes, w.Node()) || !isMember && (p.passed || !other.passed) {
+		optional := !isMember && (p.passed || !other.passed)
+		if other == p || slices.Contains(r.Nodes, w.Node()) || optional {
 			continue
 		}
 		if !isMember {
@@ -136,7 +139,8 @@ func (ps *peers) obstacle(p *peer) string {
 // onProbe knocks at the nodes of a probe. If an earlier probe is incomplete, the coordinator learns which nodes are missing.
 func (a *admission) onProbe(from Node, probe *Probe) {
 	incomplete := a.probe != nil
-	if a.probe, a.prober = probe, from; incomplete {
+	a.probe, a.prober = probe, from
+	if incomplete {
 		a.report(true)
 	} else {
 		a.began = a.now
@@ -149,7 +153,8 @@ func (a *admission) onProbe(from Node, probe *Probe) {
 }
 
 func (a *admission) onEcho(from *peer) {
-	if from.echoed = a.now; a.probe != nil {
+	from.echoed = a.now
+	if a.probe != nil {
 		a.report(false)
 	}
 }

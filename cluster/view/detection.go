@@ -35,7 +35,8 @@ func (ps *peers) onDown(f Fact, left, bound bool) bool {
 	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
 	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
 	watches := ps.count(electable) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
-	if watches && (ps.inGroup(n) || !left && (ps.phase == idle || bound)) {
+	matters := ps.inGroup(n) || !left && (ps.phase == idle || bound)
+	if watches && matters {
 		ps.suspect(n)
 	} else if ps.inGroup(n) {
 		p.down = true // see enterView
@@ -189,7 +190,8 @@ const relaxAfter = 30 * time.Second
 // timeout at once, since every further mistake would cost a view change.
 func (ps *peers) allowMoreTime(p *peer) {
 	longest := time.Duration(maxPingTimeout * float64(ps.cfg.PingAfter))
-	if p.pingTimeout = min(2*p.pingTimeout, longest); p.lostSilent {
+	p.pingTimeout = min(2*p.pingTimeout, longest)
+	if p.lostSilent {
 		p.pingTimeout = longest
 	}
 	p.lostSilent = false

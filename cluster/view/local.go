@@ -97,7 +97,8 @@ func (l *local) waitFor(reason string) {
 		l.waitingSince, l.waitingLogged = l.now, false
 	}
 	l.waitingFor = reason
-	if reason != "" && reason != shortWait && reason != ForOthers && !l.waitingLogged && l.since(l.waitingSince) >= 2*time.Second {
+	notable := reason != "" && reason != shortWait && reason != ForOthers
+	if notable && !l.waitingLogged && l.since(l.waitingSince) >= 2*time.Second {
 		l.waitingLogged = true
 		l.emit(Note{"waiting", l.me, "waiting for " + reason})
 	}

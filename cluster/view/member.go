@@ -67,7 +67,8 @@ func (m *member) awaitProposal() {
 	n := m.peers.coordinator()
 	p := m.peers.byNode[n]
 	pause := m.pace(m.peers.count(electable))
-	if p == nil || p.pinging || m.since(p.pinged) < pause || !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry {
+	justBeganWaiting := !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry
+	if p == nil || p.pinging || m.since(p.pinged) < pause || justBeganWaiting {
 		return
 	}
 	if m.peers.count(electable) > 16*manyNodes && m.since(m.helloSent) < m.cfg.Retry {
@@ -191,14 +192,15 @@ func (m *member) declines() string {
 
 // objection returns why a proposed view is rejected, or "".
 func (m *member) objection(v *View, name Name) string {
+	fromOutside := m.last == nil || m.last.Rank(v.Proposer) < 0
 	switch {
 	case !newer(v.Generation, name, m.generation, m.generationName):
 		return m.notNewer(v.Generation)
-	case m.phase != idle && m.last.Rank(v.Proposer) < 0 && !v.Includes(m.last): // a member that proposes has left the group, so the group is breaking anyway
+	case m.phase != idle && fromOutside && !v.Includes(m.last): // a member that proposes has left the group, so the group is breaking anyway
 		return fmt.Sprintf("it is training in generation %d, and the proposed view is missing some of its members", m.last.Generation)
-	case m.phase != idle && m.last.Rank(v.Proposer) < 0 && !m.hasReached(v.Proposer): // a former member that does not know that it is one
+	case m.phase != idle && fromOutside && !m.hasReached(v.Proposer): // a former member that does not know that it is one
 		return fmt.Sprintf("it is training in generation %d, and has not been probed by the proposer", m.last.Generation)
-	case m.accepted != nil && m.accepted.Rank(v.Proposer) < 0 && (m.last == nil || m.last.Rank(v.Proposer) < 0) && !v.Includes(m.accepted): // the accepted view is dropped if its proposer is lost
+	case m.accepted != nil && m.accepted.Rank(v.Proposer) < 0 && fromOutside && !v.Includes(m.accepted): // the accepted view is dropped if its proposer is lost
 		return fmt.Sprintf("it is waiting for generation %d to start, and the proposed view is missing some of its members", m.accepted.Generation)
 	}
 	return ""

@@ -244,7 +244,8 @@ func (ps *peers) learn(f Fact) {
 
 // newest returns f, unless gossip has brought it from the time before the peer went on standby.
 func (p *peer) newest(f Fact) Fact {
-	if p.fact.Standby && !f.Standby && !f.Finished && !f.Leaving && f.Entry != 0 && f.Generation <= p.fact.Generation {
+	trains := !f.Standby && !f.Finished && !f.Leaving && f.Entry != 0
+	if p.fact.Standby && trains && f.Generation <= p.fact.Generation {
 		return p.fact
 	}
 	return f

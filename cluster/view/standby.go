@@ -73,7 +73,8 @@ func (m *Machine) Reserved(r Reserve) {
 		return
 	}
 	measured := r.SampleTime != m.self.Reserve.SampleTime
-	if m.self.Reserve = r; measured {
+	m.self.Reserve = r
+	if measured {
 		m.announce()
 	}
 }

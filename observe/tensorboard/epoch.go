@@ -49,7 +49,8 @@ func (w *Writer) knows(e train.EpochState) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fingerprint = hex.EncodeToString(e.Task.Trajectory[:])
-	if w.do(w.addLosses); !w.started {
+	w.do(w.addLosses)
+	if !w.started {
 		return true // there is no log to add it to
 	}
 	old, ok := w.train.losses[int64(e.Epoch.Epoch)]

@@ -116,7 +116,8 @@ func (n *Node) addSamples(r *observe.Run) {
 func describe(r *observe.Run, s *train.Status) {
 	r.ID, r.Name, r.State, r.Waiting, r.Scalars, r.Classes = s.Trajectory, s.Job, s.State, s.Progress.Waiting, s.Scalars, s.ClassNames
 	r.Progress, r.PositiveClass = progressOf(s, r.Progress), s.PositiveClass
-	if r.Speedup = (&observe.Speedup{}); s.Speedup != nil {
+	r.Speedup = (&observe.Speedup{})
+	if s.Speedup != nil {
 		r.Speedup.Summary, r.Speedup.Advice = s.Speedup.Summary(), s.Speedup.Advice()
 	}
 	if s.State == "standby" { // the page is about the run

@@ -263,7 +263,8 @@ func (f *Fleet) event(e supervise.Event) {
 			f.roster.drop(e.ID)
 			f.saveRoster()
 		}
-		if over := e.Outcome == supervise.Finished || e.Kind == supervise.Exited && e.Exit.Status == fatal; over && f.settled.IsZero() {
+		over := e.Outcome == supervise.Finished || e.Kind == supervise.Exited && e.Exit.Status == fatal
+		if over && f.settled.IsZero() {
 			f.settled = now
 		}
 	})

@@ -59,10 +59,12 @@ func Explain(l *Log) (s *Summary, err error) {
 	nodeOf := func(source *journal.Source) *Node { return &s.Nodes[slices.Index(t.Sources, source)] }
 	for _, p := range t.Processes {
 		n := nodeOf(p.Source)
-		if n.Last = p.Last; p.Started.IsZero() {
+		n.Last = p.Last
+		if p.Started.IsZero() {
 			continue
 		}
-		if n.Starts++; t.Died(p) {
+		n.Starts++
+		if t.Died(p) {
 			n.Deaths++
 		}
 	}
@@ -206,7 +208,8 @@ func describeChange(c journal.Change) string {
 // state changes. It excludes pauses.
 func (s *Summary) Cost() (failures int, delay time.Duration, recomputed int) {
 	for _, c := range s.Changes {
-		if recomputed += c.Recomputed; c.Failure {
+		recomputed += c.Recomputed
+		if c.Failure {
 			failures++
 			delay += max(0, c.Pause-c.Idle-s.Interval)
 		}

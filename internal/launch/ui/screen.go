@@ -60,7 +60,8 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 		s.began, s.from = now, p.Step
 	}
 	if p.Title != "" && p.Step > s.from && p.Step < p.Steps { // the pace so far, as of the last step
-		if p.Left = s.progress.Left; p.Step != s.progress.Step {
+		p.Left = s.progress.Left
+		if p.Step != s.progress.Step {
 			p.Left = now.Sub(s.began) / time.Duration(p.Step-s.from) * time.Duration(p.Steps-p.Step)
 		}
 	}

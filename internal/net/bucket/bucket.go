@@ -85,7 +85,7 @@ func Open(address string) (*Bucket, error) {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	endpoint, err := url.Parse(s.endpoint)
-	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || strings.Trim(endpoint.Path, "/") != "" {
+	if err != nil || !isOrigin(endpoint) {
 		return nil, fmt.Errorf("%s: invalid endpoint %q (expected a URL such as https://HOST:PORT): %w", address, s.endpoint, fs.ErrInvalid)
 	}
 	opts := &minio.Options{Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: s.region, Transport: transport(s.tls), MaxRetries: tries}
@@ -234,4 +234,9 @@ func (b *Bucket) DeleteParts(ctx context.Context, before time.Time, match func(n
 		}
 	}
 	return nil
+}
+
+// isOrigin reports whether a URL names an HTTP server, and no path on it.
+func isOrigin(u *url.URL) bool {
+	return (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" && strings.Trim(u.Path, "/") == ""
 }

@@ -48,7 +48,8 @@ func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err erro
 	case !yes:
 		noMemory = errors.New("shared memory is not available on the peer")
 	default:
-		if noMemory = errDropped; len(fds) > 0 {
+		noMemory = errDropped
+		if len(fds) > 0 {
 			m.Other, noMemory = mapRegion(fds[0])
 		}
 		err = writeGreeting(c, noMemory == nil)

@@ -48,7 +48,8 @@ func (a *agent) activity(now time.Time, world int) report.Activity {
 		part = 1
 	}
 	p := workLeft(a.task, s, part)
-	if p.At = now; !n.Copying() {
+	p.At = now
+	if !n.Copying() {
 		p.Nodes = world
 	}
 	p.Busy, p.Backbone = a.engine.BackboneTime()

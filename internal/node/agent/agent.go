@@ -256,7 +256,8 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 		return report.Result{}, err
 	}
 	defer a.cfg.Health.gone()
-	if a.loop(training); context.Cause(training) == errRunStopped {
+	a.loop(training)
+	if context.Cause(training) == errRunStopped {
 		a.completeStop(ctx)
 	}
 	return a.end(ctx)
@@ -317,7 +318,8 @@ func (a *agent) finish(computed func()) {
 	}
 	defer a.turn.Unlock()
 	a.queue.drain(computed)
-	if a.endTurn(); a.host.Exit() != nil {
+	a.endTurn()
+	if a.host.Exit() != nil {
 		a.queue.post(func() {}) // so that the loop ends
 	}
 }

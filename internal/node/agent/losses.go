@@ -165,7 +165,8 @@ func (a *agent) backfill(ctx context.Context) {
 			l.write(node, lo+1, answer[:n*lossBytes])
 			return n > 0
 		})
-		if done = lo + n; n == 0 {
+		done = lo + n
+		if n == 0 {
 			done, incomplete = hi, true
 		}
 	}

@@ -48,7 +48,8 @@ func (a *agent) watchLoad(ctx context.Context) {
 	for due := time.Now().Add(lagUnit); notify.Wait(ctx, nil, lagUnit); {
 		now := time.Now()
 		overload := recent.add(now, now.Sub(due))
-		if due = now.Add(lagUnit); a.overload.Swap(uint32(overload)) != uint32(overload) {
+		due = now.Add(lagUnit)
+		if a.overload.Swap(uint32(overload)) != uint32(overload) {
 			a.log.Debug("the load of this machine has changed", "timeouts", 1+overload)
 			a.queue.post(func() { a.host.Overloaded(overload) })
 		}

@@ -24,7 +24,8 @@ func (q *queue) post(f func()) {
 	if q.closed {
 		return
 	}
-	if q.todo = append(q.todo, f); !q.silent {
+	q.todo = append(q.todo, f)
+	if !q.silent {
 		q.filled.Send()
 	}
 }

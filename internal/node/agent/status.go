@@ -68,8 +68,11 @@ func (a *agent) setState(state, waiting string) {
 	s.Progress.Node, s.Progress.Waiting, s.Progress.World, s.Progress.Activity, s.Rate = a.self.ID, waiting, 0, report.Activity{}, 0
 	if a.host == nil {
 		s.Job = a.cfg.FromPeers.Job.Name
-	} else if s.Checkpoint, s.SavedAt = a.saver.newest, a.saver.saved; a.cfg.Status != nil {
-		a.cfg.Status(&s)
+	} else {
+		s.Checkpoint, s.SavedAt = a.saver.newest, a.saver.saved
+		if a.cfg.Status != nil {
+			a.cfg.Status(&s)
+		}
 	}
 	a.server.status.Store(&s)
 }

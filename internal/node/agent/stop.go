@@ -19,7 +19,8 @@ import (
 // reportEnd reports once that the run is finished, if the node stays up to serve the final state. Otherwise the result of Run reports it.
 func (a *agent) reportEnd(now time.Time) {
 	n := a.host.Node()
-	if a.endReported || a.host.Exit() != nil || !n.Ended() || n.Saving() || !a.cfg.Stay && !n.Views().OthersLack() {
+	waitsForOthers := n.Ended() && !n.Saving() && (a.cfg.Stay || n.Views().OthersLack())
+	if a.endReported || a.host.Exit() != nil || !waitsForOthers {
 		return
 	}
 	a.endReported = true

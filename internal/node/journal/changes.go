@@ -32,7 +32,8 @@ type Progress struct {
 func (t *Timeline) Progress(each func(*Source, *Record)) (Progress, error) {
 	f := &changeFinder{timeline: t, seen: map[generation]bool{}, intervals: durations{}}
 	err := t.interleave(func(s *Source, r *Record) {
-		if f.add(r); each != nil {
+		f.add(r)
+		if each != nil {
 			each(s, r)
 		}
 	})
@@ -79,7 +80,8 @@ func (f *changeFinder) add(r *Record) {
 	if known && before != g && len(f.Changes) > 0 {
 		f.Changes[len(f.Changes)-1].Recomputed++
 	}
-	if f.seen[g] = true; !known || before != g {
+	f.seen[g] = true
+	if !known || before != g {
 		f.last = r.Time
 	}
 	f.idle = time.Time{}

@@ -25,7 +25,8 @@ func (s *spans[V]) put(n uint64, v V) (old V, known bool) {
 			return old, true
 		}
 		rest := slices.DeleteFunc([]span[V]{{all[i].lo, n, old}, {n + 1, all[i].hi, old}}, func(p span[V]) bool { return p.lo == p.hi })
-		if all = slices.Replace(all, i, i+1, rest...); len(rest) > 0 && rest[0].hi == n {
+		all = slices.Replace(all, i, i+1, rest...)
+		if len(rest) > 0 && rest[0].hi == n {
 			i++
 		}
 	}

@@ -51,7 +51,8 @@ func readTimeline(dir string, keep func(*Record) bool) (*Timeline, error) {
 		if (r.T == "step" || r.T == "end") && r.Time.After(t.advanced) {
 			t.advanced = r.Time
 		}
-		if runs[s.Process] = s.Run; keep(r) {
+		runs[s.Process] = s.Run
+		if keep(r) {
 			s.Process.Records = append(s.Process.Records, new(*r))
 		}
 	}); err != nil {

@@ -105,12 +105,14 @@ func (w *Writer) run() {
 		for _, r := range records {
 			w.encode(r)
 		}
-		if unwritten += len(records); len(w.text) > 0 {
+		unwritten += len(records)
+		if len(w.text) > 0 {
 			n, err := w.file.Write(w.text)
 			if n > 0 {
 				w.text = w.text[:copy(w.text, w.text[n:])]
 			}
-			if w.wrote(unwritten, err); err == nil {
+			w.wrote(unwritten, err)
+			if err == nil {
 				unwritten = 0
 			}
 		}
@@ -139,7 +141,8 @@ func (w *Writer) take() (records []Record, after []func(), last bool) {
 func (w *Writer) wrote(n int, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err = err; err == nil {
+	w.err = err
+	if err == nil {
 		w.pending -= n
 	}
 }

@@ -69,7 +69,8 @@ func Newest(ctx context.Context, client *rpc.Client, addr string, fingerprint [3
 	if err != nil {
 		return nil, nil, err
 	}
-	if store.Decoder.Narrow = true; own != nil {
+	store.Decoder.Narrow = true
+	if own != nil {
 		n.own, store.Decoder = own.Dir(), own.Decoder
 	}
 	snap, skipped, err := store.Latest(fingerprint)

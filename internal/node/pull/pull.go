@@ -75,7 +75,8 @@ type reader struct {
 
 func (r *reader) Read(b []byte) (int, error) {
 	n, err := r.part(r.offset, b[:min(len(b), r.size)])
-	if r.offset += int64(n); n == 0 && err == nil {
+	r.offset += int64(n)
+	if n == 0 && err == nil {
 		err = io.EOF
 	}
 	return n, err

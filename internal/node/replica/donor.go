@@ -85,6 +85,7 @@ var (
 func (n *Node) ServeLearner(now time.Time, r wire.FollowRequest) (wire.Piece, error) {
 	p := wire.Piece{Newest: n.state.Transition, Transition: r.Transition}
 	s := n.donor.serving
+	hasCopy := s != nil && s.state != nil && s.version == r.Transition
 	switch {
 	case r.Trajectory != n.task.Trajectory:
 		return p, wrongRun(r.Trajectory, n.task)
@@ -98,7 +99,7 @@ func (n *Node) ServeLearner(now time.Time, r wire.FollowRequest) (wire.Piece, er
 		return n.serveStandby(now, r, p)
 	case r.Begin && n.Copying(): // a learner would catch up with a state that the members have left behind
 		return p, errNotYet
-	case r.State && !r.Begin && r.Transition == n.state.Transition && (s == nil || s.state == nil || s.version != r.Transition):
+	case r.State && !r.Begin && r.Transition == n.state.Transition && !hasCopy:
 		return p, readItem(n.currentState(), &p, r)
 	case n.views.Fact().Entry == 0:
 		return p, errors.New("this node is not a member yet")

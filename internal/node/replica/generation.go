@@ -236,11 +236,16 @@ func (n *Node) startReduce(head []byte, s step.Sums) {
 	n.emit(Reduce{g.name, op, served})
 }
 
+// awaitsOp reports whether an all-reduce is the current one of this generation, which may be nil.
+func (g *generation) awaitsOp(v view.Name, seq uint64) bool {
+	return g != nil && g.name == v && g.seq == seq && !g.closing
+}
+
 // Reduced receives the headers of all ranks and the total of a complete all-reduce. The mean gradient is in the memory that the op was
 // given. All ranks judge the same headers, so all reach the same decision.
 func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte, total uint64) {
 	g := n.gen
-	if g == nil || g.name != v || g.seq != seq || g.closing || n.over {
+	if !g.awaitsOp(v, seq) || n.over {
 		return
 	}
 	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
@@ -301,7 +306,8 @@ func (n *Node) retry(now time.Time, vd *step.Verdict) {
 
 func (n *Node) commit(now time.Time, vd *step.Verdict, headers [][]byte, total uint64) {
 	n.learnAuditTime(vd)
-	if n.compareDone(); n.stateIsBeingWritten() {
+	n.compareDone()
+	if n.stateIsBeingWritten() {
 		n.gen.paused = &pausedCommit{now, vd, headers, total}
 		return
 	}

@@ -124,7 +124,8 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 	} else if m.missingSince.IsZero() {
 		m.missingSince = now
 	}
-	if m.doing = p.Doing; p.Beat != m.progress || m.progressAt.IsZero() {
+	m.doing = p.Doing
+	if p.Beat != m.progress || m.progressAt.IsZero() {
 		m.progress, m.progressAt = p.Beat, now
 	}
 }
@@ -185,7 +186,8 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	o.disk.update(s.Disk, passed)
 	if g == nil || !g.computing {
 		o.idleTicks++
-		if o.closingFor = 0; n.Copying() {
+		o.closingFor = 0
+		if n.Copying() {
 			doing = "it is copying the state"
 		} else {
 			o.work = standstill{number: s.Work}

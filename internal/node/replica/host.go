@@ -357,13 +357,15 @@ func (h *Host) compareRuns(s unanswered) {
 	h.world.Describe(s.Fact.Addr, func(answer []byte, err error) {
 		e, adopted := h.incompatibility(s.Fact, answer, err)
 		h.event(func(now time.Time) {
+			mayAskAgain := now.Sub(s.since) < askTimeout
+			neitherStarted := s.Fact.Entry == 0 && h.node.State().Transition == 0
 			switch {
-			case err != nil && now.Sub(s.since) < askTimeout:
+			case err != nil && mayAskAgain:
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case len(e.Differences) == 0: // a process of this run has that address now
 			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
-			case !e.Fork && s.Fact.Entry == 0 && h.node.State().Transition == 0 && now.Sub(s.since) < askTimeout && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
+			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
 			case s.Senior || e.Fork:

@@ -35,7 +35,8 @@ func (n *Node) stateIsBeingWritten() bool {
 // like any other that was interrupted.
 func (n *Node) resumeCommit(now time.Time) {
 	g := n.gen
-	if g == nil || g.paused == nil || g.closing || n.over || n.stateIsBeingWritten() {
+	paused := g != nil && g.paused != nil && !g.closing
+	if !paused || n.over || n.stateIsBeingWritten() {
 		return
 	}
 	p, took := g.paused, now.Sub(g.paused.since)

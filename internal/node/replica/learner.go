@@ -95,7 +95,8 @@ const (
 // mayLearn reports whether the node is in no view, and may copy while the members train or after the end of the run.
 func (n *Node) mayLearn(now time.Time) bool {
 	joins := n.views.Fact().Following && n.views.Admitted()
-	return n.gen == nil && (joins || n.views.Sources() != nil || n.standby.copyDue(now)) && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
+	needsState := joins || n.views.Sources() != nil || n.standby.copyDue(now)
+	return n.gen == nil && needsState && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
 }
 
 // mayAdvance reports whether a learner may change the state. It may not once the node has acknowledged a view with it.

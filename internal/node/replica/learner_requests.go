@@ -63,7 +63,9 @@ func (l *learner) expectEntry() bool {
 	if k := len(l.transfers); k > 0 {
 		next = l.transfers[k-1].version + 1
 	}
-	if !l.hasState() || len(l.transfers) >= maxTransfers || len(l.transfers) > 0 && next > l.newest || n.gen != nil && next >= n.gen.start.Transition {
+	aheadOfDonors := len(l.transfers) > 0 && next > l.newest
+	pastViewStart := n.gen != nil && next >= n.gen.start.Transition
+	if !l.hasState() || len(l.transfers) >= maxTransfers || aheadOfDonors || pastViewStart {
 		return false
 	}
 	var mean []float32
@@ -84,12 +86,14 @@ func (l *learner) send(r request) {
 	}
 	if t := r.transfer; t != nil {
 		q.Transition, q.State = t.version, t.isState
-		if q.Begin = t.isState && r.span == (span{}) && !l.inView; q.State {
+		q.Begin = t.isState && r.span == (span{}) && !l.inView
+		if q.State {
 			q.At = t.version
 		}
 	}
 	if l.recent {
-		if q.At = noVersion; q.Begin {
+		q.At = noVersion
+		if q.Begin {
 			q.Transition = n.state.Transition
 		}
 	}
@@ -175,7 +179,8 @@ func (n *Node) Followed(now time.Time, number uint64, p wire.Piece, err error) {
 			return
 		}
 	}
-	if d.failures++; d.gone() {
+	d.failures++
+	if d.gone() {
 		n.report(now, report.EventCopyFailed, d.ID, fmt.Sprintf("stopped copying from %s: %v", d.ID, err), 0)
 		l.drop(r.donor)
 	}
@@ -187,7 +192,8 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 	last := -1
 	for i := range l.donors {
 		d := &l.donors[i]
-		if i != silent && !d.gone() && now.Sub(d.heard) < minSilence && (last < 0 || d.heard.After(l.donors[last].heard)) {
+		answers := i != silent && !d.gone() && now.Sub(d.heard) < minSilence
+		if answers && (last < 0 || d.heard.After(l.donors[last].heard)) {
 			last = i
 		}
 	}
@@ -209,11 +215,14 @@ func (l *learner) replaceSilent(now time.Time, silent int) bool {
 // use stores a piece. After an error, another donor must send it.
 func (l *learner) use(now time.Time, r request, p wire.Piece) error {
 	n, t := l.node, r.transfer
-	switch {
-	case t == nil || !slices.Contains(l.transfers, t):
+	if t == nil || !slices.Contains(l.transfers, t) {
 		return nil
-	case len(p.Bytes) == 0 && p.Elements == 0 && r.span != (span{}) && !t.isState && p.Newest > t.version && p.First <= t.version:
-		t.expect(nil) // the donor has the log entry, and it has no gradient
+	}
+	donorHasEntry := !t.isState && p.First <= t.version && t.version < p.Newest
+	noElements := len(p.Bytes) == 0 && p.Elements == 0 && r.span != (span{})
+	switch {
+	case donorHasEntry && noElements:
+		t.expect(nil) // the log entry has no gradient
 		return nil
 	case len(p.Bytes) == 0 && n.gen != nil:
 		return errors.New("it no longer has the required data")

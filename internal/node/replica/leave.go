@@ -69,7 +69,8 @@ func (n *Node) tryLeave(now time.Time) {
 func (n *Node) abandonStep(now time.Time) {
 	g, audited := n.gen, n.proof.sound == n.state.Transition
 	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
-	if n.state.Transition > 0 && (audited || n.isLastMember()) && (g == nil || g.faults == nil && !g.rollback) {
+	unsuspected := g == nil || g.faults == nil && !g.rollback
+	if n.state.Transition > 0 && (audited || n.isLastMember()) && unsuspected {
 		n.assumeSound()
 		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
 	}
@@ -93,10 +94,11 @@ func (n *Node) handOver(now time.Time) {
 	if h.began.IsZero() || n.leaving || n.over {
 		return
 	}
+	inLastStep := g != nil && g.stop && !g.closing && g.paused == nil
 	switch standbys, waited := n.views.Standbys(), now.Sub(h.began); {
 	case waited >= handoverLimit, !n.isLastMember(), len(standbys) == 0 && !n.views.Joining():
 		n.announceLeave(now)
-	case waited >= leaveWait && g != nil && g.stop && !g.closing && g.paused == nil: // the next view waits for this step
+	case waited >= leaveWait && inLastStep: // the next view waits for this step
 		n.abandonStep(now)
 		n.trySave()
 	case !n.views.Joining() && !now.Before(h.nextCall):

@@ -193,7 +193,8 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 	}
 	var longest, slowest float64
 	for _, r := range t.ranks {
-		if longest = max(longest, r.took); r.samples > 0 {
+		longest = max(longest, r.took)
+		if r.samples > 0 {
 			slowest = max(slowest, r.took/r.samples)
 		}
 	}
@@ -283,7 +284,8 @@ func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples fl
 	slowest := 0.0
 	for rank, w := range work {
 		r, took := &t.ranks[rank], max(time.Duration(w.Nanos), 0).Seconds()
-		if r.threads = max(1, w.Threads); ranges[rank].Len() > 0 {
+		r.threads = max(1, w.Threads)
+		if ranges[rank].Len() > 0 {
 			r.took += took
 			r.samples += float64(waves(ranges[rank].Len(), r.threads) * unitSamples)
 			slowest = max(slowest, took)

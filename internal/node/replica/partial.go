@@ -75,8 +75,7 @@ func (p *partialGradient) read(piece *wire.Piece, r wire.FollowRequest) bool {
 
 // Final reports elements of the mean gradient that are complete before the all-reduce is.
 func (n *Node) Final(v view.Name, seq uint64, spans []span) {
-	g := n.gen
-	if g == nil || g.name != v || g.seq != seq || g.closing || n.donor.partial.id == 0 || n.over {
+	if !n.gen.awaitsOp(v, seq) || n.donor.partial.id == 0 || n.over {
 		return
 	}
 	for _, s := range spans {

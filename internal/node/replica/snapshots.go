@@ -67,7 +67,8 @@ func (n *Node) trySave() {
 	if !n.snapshots.due || n.snapshots.writing || n.proof.sound != n.state.Transition {
 		return
 	}
-	if n.keep(); n.snapshots.large() {
+	n.keep()
+	if n.snapshots.large() {
 		n.verify(n.state)
 	}
 	if n.over {
@@ -125,7 +126,8 @@ func (n *Node) Saved(now time.Time, took time.Duration, err error) {
 	if n.over {
 		return
 	}
-	if n.snapshots.err = nil; n.exiting != nil || n.snapshots.source.Next == step.Done {
+	n.snapshots.err = nil
+	if n.exiting != nil || n.snapshots.source.Next == step.Done {
 		n.snapshots.err = err
 	}
 	n.snapshots.source = nil

@@ -184,7 +184,8 @@ func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 	s.computing = false
 	switch g, r := n.gen, s.rehearsal; {
 	case g != nil: // its view has waited for the engine
-		if g.computing = false; g.closing {
+		g.computing = false
+		if g.closing {
 			n.settle(now)
 		} else {
 			n.getStartState(now)

@@ -42,10 +42,11 @@ type claim struct {
 // serveStandby answers a node on standby. A request that begins a copy has the version of that node's state as its Transition.
 func (n *Node) serveStandby(now time.Time, r wire.FollowRequest, p wire.Piece) (wire.Piece, error) {
 	c := &n.donor.recent
+	needsNewer := c.state == nil || c.state.Transition == r.Transition && r.Transition != n.state.Transition
 	switch {
 	case n.views.Fact().Entry == 0 || n.views.Fact().Standby:
 		return p, errors.New("this node is not training")
-	case r.Begin && (c.state == nil || c.state.Transition == r.Transition && r.Transition != n.state.Transition || now.Sub(c.askedAt) > minSilence):
+	case r.Begin && (needsNewer || now.Sub(c.askedAt) > minSilence):
 		c.wanted = true // nodes share a copy only while one of them reads it
 		return p, errNotYet
 	case !r.Begin && (c.state == nil || c.state.Transition != r.Transition):

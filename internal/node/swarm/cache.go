@@ -22,7 +22,8 @@ func (c Cache) path(p piece) string { return filepath.Join(c.Dir, p.sum.String()
 func (c *copier) loadCached() {
 	var size int64
 	for i, p := range c.pieces {
-		if size += p.size(); !c.Cache.load(p) {
+		size += p.size()
+		if !c.Cache.load(p) {
 			c.total += p.size()
 			continue
 		}

@@ -38,7 +38,8 @@ func replace(path string, content io.WriterTo, mode fs.FileMode, gid int) (err e
 	if err != nil {
 		return err
 	}
-	if _, err = content.WriteTo(f); gid >= 0 {
+	_, err = content.WriteTo(f)
+	if gid >= 0 {
 		err = errors.Join(err, f.Chown(-1, gid))
 	}
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {

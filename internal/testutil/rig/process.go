@@ -91,7 +91,8 @@ func (c Command) Start() (*Process, error) {
 		runtime.LockOSThread() // Linux kills the child when the thread that started it ends
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			p.read(lines)
 		}
 	}()
@@ -117,7 +118,8 @@ func (p *Process) read(lines io.Reader) {
 		p.add(l)
 	}
 	_, err := io.Copy(io.Discard, lines)
-	if p.err = p.cmd.Wait(); !p.Signaled() { // a killed process may leave half a line
+	p.err = p.cmd.Wait()
+	if !p.Signaled() { // a killed process may leave half a line
 		p.err = errors.Join(bad, err, p.err)
 	}
 }

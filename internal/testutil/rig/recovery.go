@@ -33,7 +33,8 @@ type Recovery struct {
 func RecoveryFrom(views []journal.View, start, until time.Time, victims ...string) (r Recovery) {
 	done := slices.Clone(victims)
 	for _, v := range views {
-		if !v.Lost() || v.Time.Before(start) || v.Known.After(until) || v.Next.IsZero() || !blames(v, victims) || slices.Contains(done, v.Node) {
+		outsideWindow := v.Time.Before(start) || v.Known.After(until)
+		if !v.Lost() || outsideWindow || v.Next.IsZero() || !blames(v, victims) || slices.Contains(done, v.Node) {
 			continue
 		}
 		if !v.Known.After(start) { // the view before was over already, for another reason
