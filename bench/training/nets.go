@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// net is a network and the shape of its samples, whose values are random. peer.py,
-// peer_jax.py and peer_keras.py define the same networks under the same names.
+// net is a network and the shape of its samples, whose values are random. peer.py
+// and peer_jax.py define the same networks under the same names.
 type net struct {
 	name      string
 	about     string
@@ -20,7 +20,7 @@ type net struct {
 	conv      bool
 	recipe    func(*job.Job) // changes the optimizer; nil: Adam with its defaults
 	slow      bool           // a step takes about a second
-	onlyTorch bool           // peer_jax.py and peer_keras.py don't have it
+	onlyTorch bool           // peer_jax.py doesn't have it
 
 	// length returns the tokens of sample i, which is padded with zeros; nil: there is no padding. Since steps then differ, each window is an epoch.
 	length func(i int) int

@@ -15,8 +15,6 @@ var (
 	torchScript string
 	//go:embed peer_jax.py
 	jaxScript string
-	//go:embed peer_keras.py
-	kerasScript string
 )
 
 // Side is one of the programs that are compared, and what it did in a row. Its slices are empty if it took no part.

@@ -1,7 +1,7 @@
-// Package training compares the training steps of a dlnode node with those of PyTorch, JAX, Keras and other builds of dlnode.
+// Package training compares the training steps of a dlnode node with those of PyTorch, JAX and other builds of dlnode.
 //
 // Each of these is a side. A turn is a new process of a side that trains one net for some seconds: this program, or a Python that runs
-// peer.py, peer_jax.py or peer_keras.py. The processes of a row exist at the same time, and train one after the other, window by window.
+// peer.py or peer_jax.py. The processes of a row exist at the same time, and train one after the other, window by window.
 // Each process reports when its first step was complete, its speed in each window, and its memory. dlnode also reports where its time went.
 package training
 
@@ -22,7 +22,7 @@ import (
 
 // Command is the benchmark of one process.
 var Command = harness.Command[Result]{
-	Name: "training", Summary: "training speed, memory and startup of one node beside PyTorch, JAX, Keras or another commit",
+	Name: "training", Summary: "training speed, memory and startup of one node beside PyTorch, JAX or another commit",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Result] {
 		c := &config{}
 		c.rows = harness.Pattern(flags, "rows", "measure only the rows whose name, such as \"MNIST CNN, batch 128, 2 threads\", matches this `regexp`")
@@ -35,7 +35,6 @@ var Command = harness.Command[Result]{
 		flags.BoolVar(&c.compile, "compile", true, "also run PyTorch with torch.compile, which needs a C++ compiler")
 		harness.BFloat16Flag(flags, &c.bfloat16)
 		flags.StringVar(&c.jax, "jax", "", "`interpreter` with jax and optax")
-		flags.StringVar(&c.keras, "keras", "", "`interpreter` with tensorflow and keras")
 		harness.List(flags, &c.beside, "beside", "", "further `sides`: fit, which is train.Fit, int8, or the path of another build of this program", harness.Word)
 		flags.StringVar(&c.profiles, "profile", "", "write a CPU profile of each row to this `directory`")
 		return c.measure
@@ -44,15 +43,15 @@ var Command = harness.Command[Result]{
 
 // config holds the flags of Command.
 type config struct {
-	rows                 *regexp.Regexp
-	rounds               int
-	seconds              float64
-	threads              []int
-	micro                int
-	pythons, switches    []string
-	compile, bfloat16    bool
-	jax, keras, profiles string
-	beside               []string
+	rows              *regexp.Regexp
+	rounds            int
+	seconds           float64
+	threads           []int
+	micro             int
+	pythons, switches []string
+	compile, bfloat16 bool
+	jax, profiles     string
+	beside            []string
 }
 
 func (c *config) measure(ctx context.Context, env *harness.Env) (rows Result, err error) {
@@ -94,10 +93,8 @@ func (c *config) sides(n *net) []*Side {
 			all = append(all, &Side{Name: "torch compiled", Python: python, script: torchScript, switches: switches, compile: true, absent: n.length != nil})
 		}
 	}
-	for _, s := range []*Side{{Name: "jax", Python: c.jax, script: jaxScript}, {Name: "keras", Python: c.keras, script: kerasScript}} {
-		if s.absent = n.onlyTorch; s.Python != "" {
-			all = append(all, s)
-		}
+	if c.jax != "" {
+		all = append(all, &Side{Name: "jax", Python: c.jax, script: jaxScript, absent: n.onlyTorch})
 	}
 	for _, other := range c.beside {
 		switch other {
