@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
 	"github.com/dlnode/dlnode/bench/lora"
 	"github.com/dlnode/dlnode/bench/memory"
@@ -32,7 +33,7 @@ type command interface {
 var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command,
-	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery,
+	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
 	pretrained.Probabilities,
 }
 

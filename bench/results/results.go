@@ -1,4 +1,4 @@
-// Package results measures the speed tables of docs/results.md on this machine, and writes them into that page.
+// Package results measures the speed tables of the manual on this machine, and writes them into its pages.
 //
 // Each benchmark runs in a new process of this program, so that none inherits the memory of another. Its result is kept as JSON, and a
 // benchmark whose result exists is not run again: so the command resumes after an interruption.
@@ -21,17 +21,17 @@ import (
 	"github.com/dlnode/dlnode/bench/internal/table"
 )
 
-// Command writes the page.
+// Command writes the tables.
 var Command = harness.Command[harness.None]{
-	Name: "results", Summary: "measure the speed tables of docs/results.md and write them into that page (needs root and over an hour)",
+	Name: "results", Summary: "measure the speed tables of the manual and write them into its pages (needs root and over an hour)",
 	Flags: func(flags *flag.FlagSet) harness.Measure[harness.None] {
 		r := &runner{}
 		flags.StringVar(&r.dir, "dir", "results/out", "`directory` for the results of the benchmarks; delete a file to repeat its measurement")
 		flags.StringVar(&r.python, "python", "python3", "`interpreter` with torch, torchvision, torchft, transformers, peft, jax and optax")
-		page := flags.String("page", "../docs/results.md", "Markdown `file` that gets the tables")
+		docs := flags.String("docs", "../docs", "`directory` of the pages that get the tables")
 		only := harness.Pattern(flags, "tables", "write only the tables whose name matches this `regexp`")
 		return func(ctx context.Context, _ *harness.Env) (harness.None, error) {
-			return harness.None{}, r.write(ctx, *page, only)
+			return harness.None{}, r.write(ctx, *docs, only)
 		}
 	},
 }
@@ -39,8 +39,8 @@ var Command = harness.Command[harness.None]{
 // runner runs benchmarks.
 type runner struct{ dir, python string }
 
-// write measures tables one after the other, and saves the page after each.
-func (r *runner) write(ctx context.Context, page string, only *regexp.Regexp) error {
+// write measures tables one after the other, and saves each in its page below the directory docs.
+func (r *runner) write(ctx context.Context, docs string, only *regexp.Regexp) error {
 	if err := os.MkdirAll(r.dir, 0o755); err != nil {
 		return err
 	}
@@ -52,6 +52,7 @@ func (r *runner) write(ctx context.Context, page string, only *regexp.Regexp) er
 		if err != nil {
 			return fmt.Errorf("table %s: %w", t.name, err)
 		}
+		page := filepath.Join(docs, t.page)
 		text, err := os.ReadFile(page)
 		if err != nil {
 			return err

@@ -15,14 +15,14 @@ import (
 	"github.com/dlnode/dlnode/bench/internal/table"
 )
 
-func TestThePageHasAPlaceForEachTable(t *testing.T) {
-	page, err := os.ReadFile("../../docs/results.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestEachTableHasAPlaceInItsPage(t *testing.T) {
 	some := table.New("a")
 	some.Add("b")
 	for _, each := range new(runner).tables() {
+		page, err := os.ReadFile(filepath.Join("../../docs", each.page))
+		if err != nil {
+			t.Fatal(err)
+		}
 		if _, err := replaceTable(string(page), each.name, some); err != nil {
 			t.Error(err)
 		}
@@ -32,7 +32,8 @@ func TestThePageHasAPlaceForEachTable(t *testing.T) {
 func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
 	r := &runner{dir: t.TempDir()}
 	write := func(name string, text []byte, err error) {
-		if err := errors.Join(err, os.WriteFile(filepath.Join(r.dir, name), text, 0o644)); err != nil {
+		path := filepath.Join(r.dir, name)
+		if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,12 +45,12 @@ func TestStoredResultsAreNotMeasuredAgain(t *testing.T) {
 		write(e.name+"-1gbit.json", stored, err)
 		write(e.name+"-100mbit.json", stored, err)
 	}
-	write("page.md", []byte("above\n<!-- table efficiency -->\nold\n<!-- end -->\nbelow\n"), nil)
+	write(scalingPage, []byte("above\n<!-- table efficiency -->\nold\n<!-- end -->\nbelow\n"), nil)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // so no benchmark starts
-	page := filepath.Join(r.dir, "page.md")
-	if err := r.write(ctx, page, regexp.MustCompile("efficiency|recovery")); err == nil || !strings.Contains(err.Error(), "table recovery") {
+	page := filepath.Join(r.dir, scalingPage)
+	if err := r.write(ctx, r.dir, regexp.MustCompile("efficiency|recovery")); err == nil || !strings.Contains(err.Error(), "table recovery") {
 		t.Errorf("got %v, want the error of the table that is not stored", err)
 	}
 	const want = `above

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
 	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/bench/internal/table"
@@ -14,30 +15,38 @@ import (
 	"github.com/dlnode/dlnode/bench/training"
 )
 
-// pageTable is a table of the page.
+// The pages that have tables, relative to the directory docs.
+const (
+	resultsPage = "results.md"
+	scalingPage = "design/scaling.md"
+)
+
+// pageTable is a table of a page.
 type pageTable struct {
-	name    string
-	measure func(context.Context) (*table.Table, error)
+	page, name string
+	measure    func(context.Context) (*table.Table, error)
 }
 
-// tables lists the speed tables of the page, in its order.
+// tables lists the speed tables in the order of their measurement.
 func (r *runner) tables() []pageTable {
 	return []pageTable{
-		{"time-to-score", r.timeToScore},
-		{"peer-steps", r.peerSteps},
-		{"efficiency", r.efficiency},
-		{"two-nodes", r.twoNodes},
-		firstTable(r, "many-nodes", nodes.Command),
-		firstTable(r, "one-process", training.Command, "-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3"),
-		firstTable(r, "lora", lora.Command, "-python", r.python, "-steps", "10", "-rounds", "3"),
-		firstTable(r, "memory", memory.Command),
-		firstTable(r, "recovery", nodes.Recovery),
+		{resultsPage, "time-to-score", r.timeToScore},
+		{scalingPage, "peer-steps", r.peerSteps},
+		{scalingPage, "efficiency", r.efficiency},
+		{scalingPage, "two-nodes", r.twoNodes},
+		firstTable(r, scalingPage, "many-nodes", nodes.Command),
+		firstTable(r, resultsPage, "all-reduce", allreduce.Command, "-python", r.python),
+		firstTable(r, resultsPage, "one-process", training.Command,
+			"-python", r.python, "-jax", r.python, "-beside", "fit,int8", "-rounds", "1", "-seconds", "3"),
+		firstTable(r, resultsPage, "lora", lora.Command, "-python", r.python, "-steps", "10", "-rounds", "3"),
+		firstTable(r, resultsPage, "memory", memory.Command),
+		firstTable(r, resultsPage, "recovery", nodes.Recovery),
 	}
 }
 
-// firstTable returns a table of the page that is the first one of a command.
-func firstTable[R harness.Result](r *runner, name string, c harness.Command[R], args ...string) pageTable {
-	return pageTable{name, func(ctx context.Context) (*table.Table, error) {
+// firstTable returns a table of a page that is the first one of a command.
+func firstTable[R harness.Result](r *runner, page, name string, c harness.Command[R], args ...string) pageTable {
+	return pageTable{page, name, func(ctx context.Context) (*table.Table, error) {
 		result, err := measure(ctx, r, name, c, args...)
 		if err != nil {
 			return nil, err
