@@ -23,7 +23,7 @@ RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cm
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
-UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|errors|fork|homes|resume)$$|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
+UNRACED = ^TestScripts$$|^TestReleased|^TestNumerics2ParsesAsTheFirstRelease$$|^TestTuneScripts$$/^(names|rules|search)$$|^TestLaunchScripts$$/^(columns|demo_offline|errors|fork|homes|resume)$$|^TestTheCommandsOfTheFirstPagesWork$$|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumericsVersions|^TestBandsDoNotChangeABit$$
 
 # Number of schedules of make sim.
 SEEDS ?= 2000
@@ -51,8 +51,8 @@ packages: ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 .
 
 .PHONY: test
-test: ## all tests but the long ones
-	go test ./...
+test: ## all tests but the long ones; TESTFLAGS=-v for flags of go test
+	go test $(TESTFLAGS) ./...
 
 .PHONY: test-long
 test-long: ## all tests, long ones too

@@ -1,0 +1,45 @@
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # scripts/version.sh counts commits
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - name: Allow user namespaces, for the chaos test and Chromium's sandbox
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: bash .ci/run
+
+  dist:
+    if: github.ref_type == 'tag'
+    needs: check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false # a release is compiled from source
+      - run: make dist
+      - uses: actions/upload-artifact@v6
+        with:
+          name: dlnode-${{ github.ref_name }}
+          path: dist/
+          if-no-files-found: error
