@@ -33,7 +33,8 @@ func newDemoCommand(m *Main) *cobra.Command {
 		Short: "Demonstrate fault tolerance and reproducibility on MNIST",
 		Long: "Download MNIST and train the network of the Keras tutorial with four local processes. During\n" +
 			"training, kill the coordinator with SIGKILL and start a new node, which joins the others. Then\n" +
-			"train the same job with a single process and check that the two models are bit-identical.",
+			"train the same job with a single process and check that the two models are bit-identical.\n\n" +
+			"If MNIST cannot be downloaded, train on synthetic digits that the program draws.",
 		RunE: does(cmd.run),
 	}
 	fl := c.Flags()
@@ -113,6 +114,11 @@ func demoDir(dir string) (path string, temporary bool, err error) {
 
 // compare trains a job with several nodes and faults, then with one node, and compares the models.
 func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) error {
+	if cmd.job == "" {
+		if err := cmd.chooseDigits(ctx, j, dir); err != nil {
+			return err
+		}
+	}
 	if _, err := (&launchCommand{Main: cmd.Main}).prepareData(ctx, j); err != nil {
 		return err
 	}
