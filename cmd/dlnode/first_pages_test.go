@@ -1,0 +1,114 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/dlnode/dlnode/internal/data/digits"
+)
+
+// checkout is the root of the repository.
+const checkout = "../.."
+
+// TestTheCommandsOfTheFirstPagesWork runs the sh blocks of the pages that a new user pastes from, in a directory that has only the
+// examples. Downloads have small stand-ins, and machines are processes on the loopback interface.
+func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, page := range []string{"README.md", "docs/guides/getting-started.md"} {
+		writeFile(t, dir, filepath.Base(page)+".txtar", scriptOfPage(t, page))
+	}
+	testscript.Run(t, testscript.Params{Dir: dir, Setup: isolate, Cmds: map[string]func(*testscript.TestScript, bool, []string){
+		"clone": func(ts *testscript.TestScript, _ bool, _ []string) { cloneWithStandIns(ts) },
+		"port":  func(ts *testscript.TestScript, _ bool, args []string) { port(ts, args) },
+	}})
+}
+
+var (
+	shellBlock      = regexp.MustCompile("(?s)```sh\n(.*?)```")
+	indentedCommand = regexp.MustCompile(`(?m)^ {4,}(\$ )?(dlnode|make) .*`)
+	machinesFlag    = regexp.MustCompile(`--machines (\d+)`)
+)
+
+// scriptOfPage translates the commands of a page to a test script.
+func scriptOfPage(t *testing.T, page string) string {
+	const loopback = " --threads 1 --bind 127.0.0.1:0 --grpc 127.0.0.1:"
+	script, machines := []string{"clone", "port PORT"}, 0
+	for _, command := range commandsOfPage(t, page) {
+		switch words := strings.Fields(command); {
+		case command == "export PATH=$PWD/bin:$PATH": // scripts have dlnode on their PATH
+		case words[0] == "make":
+			if !strings.Contains(readCheckout(t, "Makefile"), "\n"+words[1]+":") {
+				t.Errorf("%s: %s: no such target", page, command)
+			}
+		case machinesFlag.MatchString(command):
+			var err error
+			machines, err = strconv.Atoi(machinesFlag.FindStringSubmatch(command)[1])
+			check(t, err)
+			script = append(script, "exec "+command+loopback+"$PORT --expect-for 2m &")
+		case strings.HasPrefix(command, "dlnode join "):
+			command = strings.Replace(command, "10.0.0.1", "127.0.0.1:$PORT", 1)
+			for i := 1; i < machines; i++ {
+				script = append(script, fmt.Sprintf("exec %s%s0 --name machine-%d --dir machine-%[3]d &", command, loopback, i))
+			}
+			script = append(script, "wait", fmt.Sprintf("stderr '%d nodes .* start with step 0'", machines))
+		default:
+			script = append(script, "exec "+command)
+		}
+	}
+	return strings.Join(script, "\n") + "\n"
+}
+
+// commandsOfPage returns the commands in the sh blocks of a page, without comments and with the quotes of test scripts.
+func commandsOfPage(t *testing.T, page string) (commands []string) {
+	text := readCheckout(t, page)
+	if command := indentedCommand.FindString(text); command != "" {
+		t.Errorf("%s: %q is not tested: put it in an sh block", page, command)
+	}
+	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
+		for line := range strings.Lines(strings.NewReplacer("\\\n", "", `"`, "'").Replace(block[1])) {
+			command, _, _ := strings.Cut(line, "#")
+			if command = strings.TrimSpace(command); command != "" {
+				commands = append(commands, command)
+			}
+		}
+	}
+	if len(commands) == 0 {
+		t.Fatalf("%s has no commands", page)
+	}
+	return commands
+}
+
+func readCheckout(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(checkout, name))
+	check(t, err)
+	return string(text)
+}
+
+// cloneWithStandIns copies the examples, and replaces the language model by a tiny one and MNIST by a few synthetic digits.
+func cloneWithStandIns(ts *testscript.TestScript) {
+	ts.Check(os.CopyFS(ts.MkAbs("examples"), os.DirFS(filepath.Join(checkout, "examples"))))
+	ts.Setenv("DLNODE_SECRET", "0123456789abcdef0123456789abcdef")
+
+	const base = "HuggingFaceTB/SmolLM2-135M-Instruct" // a directory takes precedence over the Hub
+	const template = "{% for m in messages %}{{ m.content + eos_token }}{% endfor %}"
+	copyModel(ts, []string{"llama", base})
+	ts.Check(writeInPlace(ts.MkAbs(base+"/chat_template.jinja"), []byte(template)))
+	config := base + "/config.json"
+	replace(ts, []string{config, `"max_position_embeddings": 48`, `"max_position_embeddings": 192`, config}) // its tokens are letters
+
+	const mlp = "examples/mnist-mlp.yaml"
+	f, err := digits.Write(ts.MkAbs("."), 300, 20)
+	ts.Check(err)
+	data := fmt.Sprintf("data: {idx: {train_images: %q, train_labels: %q, test_images: %q, test_labels: %q, classes: %d}}",
+		f.TrainImages, f.TrainLabels, f.TestImages, f.TestLabels, f.Classes)
+	replace(ts, []string{mlp, "data: mnist", data, mlp})
+}
