@@ -69,9 +69,9 @@ type CustomLoss struct {
 
 // RegisterLoss makes a custom loss available to jobs. The rules of [RegisterLayer] apply.
 func RegisterLoss(name string, l CustomLoss) {
-	kind := numbers
+	kind := NumericLabels
 	if l.Classes {
-		kind = classIndex
+		kind = ClassLabels
 	}
 	register(losses, "loss", name, lossKind{"", kind, func(op, float64) loss { return customLoss{l} }})
 }

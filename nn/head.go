@@ -167,7 +167,7 @@ func (h *head) tooFewUnits(units int) error {
 
 // fitLoss checks that the final activation, the loss and the labels are compatible.
 func (h *head) fitLoss() error {
-	if t := h.target; h.lossKind.labels == classIndex && t.Classes == 0 && t.Len > 1 && len(h.shape) == 2 && t.Len == h.shape[0] {
+	if t := h.target; h.lossKind.labels == ClassLabels && t.Classes == 0 && t.Len > 1 && len(h.shape) == 2 && t.Len == h.shape[0] {
 		return fmt.Errorf("got %d labels per sample, but the data has no classes: for one label per timestep, set classes to the number of classes", t.Len)
 	}
 	end := h.end
@@ -178,7 +178,7 @@ func (h *head) fitLoss() error {
 		return fmt.Errorf("is computed from logits and needs the model to end with %s, but it ends with %s", want, end)
 	}
 	switch kind, t := h.lossKind.labels, h.target; {
-	case t.Sequence && kind != classIndex:
+	case t.Sequence && kind != ClassLabels:
 		return fmt.Errorf("does not support one class label per timestep: use %s", sparseCE)
 	case t.Sequence && (len(h.shape) < 2 || h.steps != t.Len):
 		return fmt.Errorf("got labels for %d timesteps and outputs of shape %s, expected [%d, classes]", t.Len, shapeString(h.shape), t.Len)
@@ -186,15 +186,15 @@ func (h *head) fitLoss() error {
 		return h.tooFewUnits(h.units)
 	case t.Sequence:
 		return nil
-	case kind == classIndex && t.Len != 1:
+	case kind == ClassLabels && t.Len != 1:
 		return fmt.Errorf("expects one integer class label, got labels of length %d: use %s for one-hot labels", t.Len, categoricalCE)
-	case kind == classIndex && t.Classes > h.output:
+	case kind == ClassLabels && t.Classes > h.output:
 		return h.tooFewUnits(h.output)
-	case kind == classIndex:
+	case kind == ClassLabels:
 		return nil
-	case kind == distribution && t.Len == 1:
+	case kind == OneHotLabels && t.Len == 1:
 		return fmt.Errorf("expects one-hot labels, got integer class labels: use %s", sparseCE)
-	case kind == probabilities && t.Len == 1 && t.Classes > 2:
+	case kind == BinaryLabels && t.Len == 1 && t.Classes > 2:
 		return fmt.Errorf("expects 2 classes, got %d: use %s for more than 2 classes", t.Classes, sparseCE)
 	case len(h.shape) != 1:
 		return errors.New("expects outputs with one axis, got shape " + shapeString(h.shape) + ": add a flatten layer")
@@ -219,9 +219,9 @@ func (h *head) fitWeights() error {
 	switch kind := h.lossKind.labels; {
 	case h.target.Sequence:
 		return errors.New("does not support class_weight with one class label per timestep")
-	case kind == probabilities && h.target.Len == 1:
+	case kind == BinaryLabels && h.target.Len == 1:
 		classes = 2
-	case kind == classIndex, kind == distribution:
+	case kind == ClassLabels, kind == OneHotLabels:
 	default:
 		return fmt.Errorf("does not support class_weight, which requires single-label classification: %s, %s, or %s with one unit", sparseCE, categoricalCE, binaryCE)
 	}
@@ -307,7 +307,7 @@ func (m *Model) CheckTarget(y []float32) error {
 
 func (h *head) checkTarget(y []float32) error {
 	switch h.lossKind.labels {
-	case classIndex:
+	case ClassLabels:
 		for _, c := range y {
 			if h.padded && c == padding {
 				continue
@@ -317,9 +317,9 @@ func (h *head) checkTarget(y []float32) error {
 			}
 		}
 		return nil
-	case distribution:
+	case OneHotLabels:
 		return checkDistribution(y)
-	case probabilities:
+	case BinaryLabels:
 		return checkRange(y, 0, 1, "a number from 0 to 1")
 	}
 	return checkRange(y, -math.MaxFloat32, math.MaxFloat32, "a finite number")

@@ -14,7 +14,7 @@ type lossKind struct {
 	// input, the logits, and so is the gradient. "" for a loss that is computed from the
 	// output of any model.
 	activation string
-	labels     labelKind
+	labels     LabelKind
 	// make returns the loss for a workspace, whose last operation is end. smoothing is
 	// Spec.LabelSmoothing, for a loss with an activation.
 	make func(end op, smoothing float64) loss
@@ -22,16 +22,6 @@ type lossKind struct {
 
 // fused reports whether the loss includes the model's last activation.
 func (k lossKind) fused() bool { return k.activation != "" }
-
-// labelKind is the kind of labels that a loss requires.
-type labelKind byte
-
-const (
-	numbers       labelKind = iota // finite numbers, one for each output
-	probabilities                  // numbers from 0 to 1, one for each output
-	distribution                   // the same, with a sum of 1: one class is 1 and the others are 0
-	classIndex                     // one class index, or one per timestep
-)
 
 // padding is the label of a timestep that losses and metrics ignore.
 const padding = -1

@@ -190,7 +190,7 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 	}
 	h.scales = slices.Clone(o.Scales)
 	h.keras = numerics.KerasMetrics.In(b.numerics)
-	if h.twoClasses() || h.lossKind.labels == probabilities {
+	if h.twoClasses() || h.lossKind.labels == BinaryLabels {
 		h.decision = o.Decision
 	}
 	if o.Decision.FirstPositive && !h.twoClasses() {
@@ -230,12 +230,12 @@ func Increases(metric string) bool { return metrics[metric].increases }
 // over several units, Keras compares the argmax of both, which is meaningless for multi-label outputs: here it is binary_accuracy.
 func (h *head) accuracy() func(p, y []float32) float64 {
 	switch {
-	case h.units == 1 || h.lossKind.labels == probabilities:
+	case h.units == 1 || h.lossKind.labels == BinaryLabels:
 		return h.decision.binaryHits
 	case h.binary():
 		l := h.labels()
 		return func(p, y []float32) float64 { return hit(h.decision.Class(p) == l.class(y)) }
-	case h.lossKind.labels == classIndex:
+	case h.lossKind.labels == ClassLabels:
 		return sparseHit
 	}
 	return categoricalHit
@@ -243,7 +243,7 @@ func (h *head) accuracy() func(p, y []float32) float64 {
 
 // wantClassIndices checks that labels are class indices.
 func wantClassIndices(h *head) error {
-	if h.lossKind.labels != classIndex {
+	if h.lossKind.labels != ClassLabels {
 		return fmt.Errorf("requires integer class labels and loss %s, got %s", sparseCE, h.loss)
 	}
 	return nil
@@ -273,7 +273,7 @@ func wantSeveralOutputs(h *head) error {
 
 // wantClasses checks that the task is single-label classification.
 func wantClasses(h *head) error {
-	if err := wantProbabilities(h); err != nil || h.lossKind.labels != probabilities || h.units == 1 {
+	if err := wantProbabilities(h); err != nil || h.lossKind.labels != BinaryLabels || h.units == 1 {
 		return err
 	}
 	return fmt.Errorf("requires single-label classification, got %s with %d units: use %s, %s, or one unit", h.loss, h.units, sparseCE, categoricalCE)

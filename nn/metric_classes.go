@@ -3,11 +3,11 @@ package nn
 import "math"
 
 // softmaxed reports whether the outputs of a classifier are those of a softmax.
-func (h *head) softmaxed() bool { return h.lossKind.labels != probabilities }
+func (h *head) softmaxed() bool { return h.lossKind.labels != BinaryLabels }
 
 // twoClasses reports whether the head is one sigmoid unit or two softmax units.
 func (h *head) twoClasses() bool {
-	return h.lossKind.labels == probabilities && h.units == 1 || h.lossKind.fused() && h.softmaxed() && h.units == 2
+	return h.lossKind.labels == BinaryLabels && h.units == 1 || h.lossKind.fused() && h.softmaxed() && h.units == 2
 }
 
 // binary reports whether the head's metrics have a positive class.
@@ -49,7 +49,7 @@ func (l labels) pair(p, y []float32, j int) (probability, label float32) {
 		j = l.decision.Positive()
 	}
 	switch {
-	case l.lossKind.labels == classIndex:
+	case l.lossKind.labels == ClassLabels:
 		return p[j], float32(hit(classOf(y) == j))
 	case l.onlyPositive:
 		return l.decision.probability(p), l.decision.probability(y)
@@ -60,7 +60,7 @@ func (l labels) pair(p, y []float32, j int) (probability, label float32) {
 // class returns the class of a label.
 func (l labels) class(y []float32) int {
 	switch {
-	case l.lossKind.labels == classIndex:
+	case l.lossKind.labels == ClassLabels:
 		return classOf(y)
 	case len(y) == 1:
 		return int(hit(y[0] > 0.5))

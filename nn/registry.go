@@ -98,12 +98,12 @@ var activations = map[string]activation{
 
 // losses are the losses. See lossKind for their fields.
 var losses = map[string]lossKind{
-	binaryCE:      {"sigmoid", probabilities, newBinaryCrossEntropy},
-	categoricalCE: {"softmax", distribution, newCrossEntropy},
-	huber:         {"", numbers, func(op, float64) loss { return huberLoss{} }},
-	meanAbsolute:  {"", numbers, func(op, float64) loss { return absoluteError{} }},
-	meanSquared:   {"", numbers, func(op, float64) loss { return squaredError{} }},
-	sparseCE:      {"softmax", classIndex, newSparseCrossEntropy},
+	binaryCE:      {"sigmoid", BinaryLabels, newBinaryCrossEntropy},
+	categoricalCE: {"softmax", OneHotLabels, newCrossEntropy},
+	huber:         {"", NumericLabels, func(op, float64) loss { return huberLoss{} }},
+	meanAbsolute:  {"", NumericLabels, func(op, float64) loss { return absoluteError{} }},
+	meanSquared:   {"", NumericLabels, func(op, float64) loss { return squaredError{} }},
+	sparseCE:      {"softmax", ClassLabels, newSparseCrossEntropy},
 }
 
 // metrics are the metrics. See metricKind for their fields.
@@ -157,7 +157,7 @@ func Losses() []string { return slices.Sorted(maps.Keys(losses)) }
 // Regression reports whether loss is a regression loss.
 func Regression(loss string) bool {
 	kind, ok := losses[loss]
-	return ok && kind.labels == numbers
+	return ok && kind.labels == NumericLabels
 }
 
 // UnitsOf returns the power of the target's unit in which a metric is measured: 2 for a squared error.
