@@ -1,0 +1,86 @@
+package recipe
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/dlnode/dlnode/nn"
+)
+
+// Baseline is a predictor that ignores its input, with the metric on which a model is compared with it. Labels, predictions and the
+// baseline are compared as vectors of numbers or of class IDs.
+type Baseline struct {
+	Metric  string // as in report.Comparison
+	Rule    string // names the predictor, as in "most frequent class"
+	Numeric bool   // the vectors hold numbers, and Metric is their RMSE
+	Alias   string // another name of Metric for this output, or ""
+	Squared string // the metric that is the square of Metric, or ""
+
+	Truth     func(label []float32) []float32  // converts the output's part of a label; the result does not share its memory
+	Predicted func(values []float32) []float32 // likewise for the output's values
+	Fit       func(iter.Seq[Target]) []float32 // returns the best constant vector for the training labels
+}
+
+// A Target is one element of the Truth of a sample.
+type Target struct {
+	Position int
+	Value    float32
+	Weight   float64 // of the sample
+}
+
+// means returns the weighted mean at each of n positions.
+func means(targets iter.Seq[Target], n int) []float32 {
+	sums, weights := make([]float64, n), make([]float64, n)
+	for t := range targets {
+		sums[t.Position] += float64(t.Weight * float64(t.Value))
+		weights[t.Position] += t.Weight
+	}
+	all := make([]float32, n)
+	for i := range all {
+		all[i] = float32(sums[i] / weights[i])
+	}
+	return all
+}
+
+// mostFrequentClass returns the baseline of an output that predicts n classes for a sample, each from an equal part of its values.
+func mostFrequentClass(o Output, n int) *Baseline {
+	width := o.Units / n
+	b := &Baseline{Metric: "accuracy", Rule: "most frequent class", Predicted: classesOf(width, o.class)}
+	b.Fit = func(targets iter.Seq[Target]) []float32 {
+		counts := make([]float64, max(2, width))
+		for t := range targets {
+			counts[int(t.Value)] += t.Weight
+		}
+		return slices.Repeat([]float32{float32(argmax(counts))}, n)
+	}
+	switch o.loss.Labels {
+	case nn.BinaryLabels:
+		b.Alias, b.Truth = "binary_accuracy", classesOf(width, nn.Decision{}.Class)
+	case nn.OneHotLabels:
+		b.Alias, b.Truth = "categorical_accuracy", classesOf(width, nn.Decision{}.Class)
+	default:
+		b.Alias, b.Truth = "sparse_categorical_accuracy", slices.Clone
+	}
+	return b
+}
+
+// classesOf returns a function that converts each width values to a class ID.
+func classesOf(width int, class func([]float32) int) func([]float32) []float32 {
+	return func(values []float32) (ids []float32) {
+		for p := range slices.Chunk(values, width) {
+			ids = append(ids, float32(class(p)))
+		}
+		return ids
+	}
+}
+
+// argmax returns the index of the first largest value.
+func argmax[T cmp.Ordered](values []T) (best int) {
+	for i, v := range values {
+		if v > values[best] {
+			best = i
+		}
+	}
+	return best
+}

@@ -1,0 +1,67 @@
+package recipe
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// chat is language modeling on conversations, of which only the answers have labels.
+type chat struct{ corpus }
+
+// chatLength is the number of tokens of a chat in a first job, unless the model accepts fewer.
+const chatLength = 1024
+
+func (chat) String() string { return "a chat model" }
+
+func (chat) Usage() Usage { return Usage{"chat with it", "generate %s --chat 'Hello'"} }
+
+func (k chat) is(o Output) bool { return k.corpus.is(o) && o.padded }
+
+func (chat) adapt(spec dataset.Spec, b *Base) bool {
+	s, ok := spec.(*dataset.Chats)
+	if !ok || b.Input != Language {
+		return false
+	}
+	s.SequenceLength = min(b.Length, chatLength)
+	return true
+}
+
+func (chat) suits(d Data, b *Base) bool { return b != nil && is[*dataset.Chats](d.Spec) }
+
+// plan also trains those of the template's tokens that the model has never seen, without which its answers would not end.
+func (k chat) plan(d Data, b *Base) (Plan, error) {
+	p := languageTuning(k, d, k.Usage().Command)
+	if d.Info.Preprocess == nil { // a placeholder
+		return p, nil
+	}
+	text := d.Info.Preprocess.Windows
+	tokens, err := text.TemplateTokens()
+	if err != nil {
+		return p, err
+	}
+	untrained, err := b.Untrained(tokens)
+	if err != nil || len(untrained) == 0 {
+		return p, err
+	}
+	var ids, names []string
+	for _, id := range untrained {
+		name, _ := text.Tokenizer.Token(int32(id)) // it is one of the template's
+		ids = append(ids, strconv.Itoa(id))
+		names = append(names, strconv.Quote(name))
+	}
+	p.Method.Fields += fmt.Sprintf("\n  trainable_token_indices: [%s] # the model was not trained on %s", strings.Join(ids, ", "), strings.Join(names, ", "))
+	return p, nil
+}
+
+// EndProbability is the metric of a chat model: the probability that it gives to the end token after a complete answer.
+const EndProbability = "end_token_probability"
+
+// Baseline is the share of the end token among the labels, since any pretrained language model beats the most frequent token.
+func (k chat) Baseline(o Output) *Baseline {
+	b := k.corpus.Baseline(o)
+	b.Metric, b.Alias, b.Rule = EndProbability, "", "token frequency"
+	return b
+}

@@ -1,0 +1,113 @@
+package recipe
+
+import (
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// A planner is a task, as far as it concerns the first job for some data.
+type planner interface {
+	// adapt reports whether a published model can learn the task from data of a detected format. If so, it sets the lengths or sizes in the
+	// spec to those of the model.
+	adapt(dataset.Spec, *Base) bool
+	// suits reports whether data that has been read has this task. The earlier planners don't suit it. Base is nil without a published model.
+	suits(Data, *Base) bool
+	plan(Data, *Base) (Plan, error)
+}
+
+// Adapt fits the spec of detected data to a published model, and the model's form to the data. It reports whether there is a task that the
+// model can learn from the data.
+func Adapt(spec dataset.Spec, b *Base) bool {
+	return slices.ContainsFunc(planners, func(p planner) bool { return p.adapt(spec, b) })
+}
+
+// PlanFor returns the plan for some data. b is nil for a model that is trained from scratch. Only reading the weights of b can fail.
+func PlanFor(d Data, b *Base) (Plan, error) { return firstPlan(planners, d, b) }
+
+func firstPlan(tasks []planner, d Data, b *Base) (Plan, error) {
+	return tasks[slices.IndexFunc(tasks, func(p planner) bool { return p.suits(d, b) })].plan(d, b)
+}
+
+// Data describes a dataset that has been read.
+type Data struct {
+	Spec    dataset.Spec // reads the data
+	Info    dataset.Info
+	Samples int   // number of training and validation samples; 0 if the data is a placeholder
+	Counts  []int // number of these samples in each class; nil if unknown
+	Held    bool  // the dataset has its own validation set
+}
+
+// Input is what a published model reads.
+type Input string
+
+// The inputs, named as in dataset.Hints.
+const (
+	Image    Input = "image"
+	Text     Input = "text"
+	Language Input = "language"
+)
+
+// Base describes a published model.
+type Base struct {
+	Input         Input
+	Length        int // maximum number of tokens
+	Preprocessing *dataset.Preprocessing
+	Pooling       bool // it was published with the pooling of sentence-transformers
+	Embeds        bool // the job's head reads these sentence embeddings
+
+	OutputLayer string   // the name of a classifier's last layer
+	Outputs     int      // of the published classifier; 0 if there is none
+	Labels      []string // its names for them, if it has any
+	Classifier
+
+	// Untrained returns those of some tokens on which the model was not trained.
+	Untrained func(tokens []int32) ([]int, error)
+}
+
+// Classifier is the head that a model was published with.
+type Classifier interface {
+	KnowsNames(classes []string) bool // each is one of its labels
+	KnowsIDs(labels []string) bool    // they are the numbers of its outputs
+	DescribeHead() string
+}
+
+// Plan holds the decisions of a first job.
+type Plan struct {
+	Kind    Kind
+	Loss    string
+	Metrics []string
+	Rare    string   // the positive class, if one of two is rare
+	Notes   []string // what becomes of the published model
+
+	// For a model that is trained from scratch.
+	Summary    string // of the task and its data
+	Units      int    // of the output layer
+	Activation string // "" for none
+	UnitPer    string // what a unit stands for, if that needs a comment
+
+	Method Method // for a published model
+}
+
+// Method is a way to fine-tune a model.
+type Method struct {
+	Name          string
+	Pretrained    string // the fields of that section other than from, as indented lines
+	Fields        string // select what is trained
+	Rate          string // learning rate
+	Batch, Micro  int
+	Epochs        int
+	StepsPerEpoch int     // 0 means one pass
+	Validation    float64 // the fraction that is held out
+	StopsEarly    bool    // if there is a validation set
+	Frozen        bool    // most of the published weights are not trained
+	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
+	Command       string  // that uses the result, as in Usage
+}
+
+// samples returns the approximate number of samples that remain for training.
+func (m *Method) samples(d Data) float64 { return math.Ceil(float64(d.Samples) * (1 - m.Validation)) }
+
+// steps returns the number of steps in a pass over them.
+func (m *Method) steps(d Data) float64 { return math.Ceil(m.samples(d) / float64(m.Batch)) }

@@ -1,0 +1,71 @@
+package recipe
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+)
+
+// regression predicts one or more numbers.
+type regression struct{ supervised }
+
+const regressionLoss = "mean_squared_error"
+
+func (regression) String() string { return "a regression model" }
+
+func (regression) Objective() (string, []string) { return regressionLoss, nil }
+
+func (regression) is(Output) bool { return true }
+
+func (regression) suits(Data, *Base) bool { return true }
+
+func (k regression) plan(d Data, b *Base) (Plan, error) {
+	return k.fineTuning(Plan{
+		Kind: k, Loss: regressionLoss, Metrics: []string{"mean_absolute_error", "root_mean_squared_error", "r2_score"},
+		Units: d.Info.Target, Summary: fmt.Sprintf("regression with %d training samples.", d.Samples),
+	}, d, b), nil
+}
+
+// Check fails if the model would learn class IDs that are not the numbers which the classes are named after. Two classes with other names,
+// such as no and yes, are learned as 0 and 1.
+func (regression) Check(o Output) error {
+	l := o.Label
+	if o.Name != "" && l.Classes > 2 {
+		return fmt.Errorf("%s is a regression loss, but %s has %d classes (use %s)", o.lossName, l.Name, l.Classes, classLoss)
+	}
+	if numerics.UncheckedRegression.In(o.numerics) || l.Len > 1 {
+		return nil
+	}
+	for id, name := range l.ClassNames {
+		learned := len(l.ClassNames) <= 2
+		if v, err := strconv.ParseFloat(name, 64); err == nil {
+			learned = v == float64(id)
+		}
+		if !learned {
+			return fmt.Errorf("%s is a regression loss, but the labels are classes, and the model would predict %d for the class %q "+
+				"(use %s; to predict numbers, list the samples with their numbers in a table)", o.lossName, id, name, classLoss)
+		}
+	}
+	return nil
+}
+
+// Baseline is nil for a custom loss, whose model may predict a quantile or a logit.
+func (regression) Baseline(o Output) *Baseline {
+	if o.loss.Custom {
+		return nil
+	}
+	return &Baseline{
+		Metric: "root_mean_squared_error", Squared: "mean_squared_error", Rule: "mean", Numeric: true,
+		Truth: slices.Clone[[]float32], Predicted: slices.Clone[[]float32],
+		Fit: func(targets iter.Seq[Target]) []float32 { return means(targets, o.Units) },
+	}
+}
+
+func (regression) Decode(Output, []float32, int) Answer { return Answer{} }
+
+func (regression) Head(o Output) Head {
+	return Head{Activation: "linear", ProblemType: "regression", Content: "numbers", Names: o.Label.ClassNames}
+}
