@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // batcher collects samples of one shape, decodes them in parallel, and predicts them together. It emits the predictions in the
@@ -112,7 +113,8 @@ func predictionOf(s samples.Sample) Prediction {
 }
 
 func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
-	if *p = predictionOf(*s); s.Decode == nil {
+	*p = predictionOf(*s)
+	if s.Decode == nil {
 		return
 	}
 	var rejected error
@@ -140,25 +142,25 @@ func (b *batcher) postprocess(p *Prediction, y []float32, names []string) {
 		return
 	}
 	p.Values = y
-	for i := range outputs {
-		o := &outputs[i]
+	for _, o := range outputs {
 		b.model.pre.RestoreLabel(o.Label.Name, o.Of(y))
 		p.Outputs = append(p.Outputs, b.output(o, y, nil))
 	}
 }
 
 // output returns the result of one output layer.
-func (b *batcher) output(o *inference.PredictedOutput, y []float32, names []string) Output {
-	classes, threshold := o.Label.ClassNames, b.model.options.Threshold
+func (b *batcher) output(o recipe.Output, y []float32, names []string) Output {
+	o.Decision.Threshold = b.model.options.Threshold
+	answer := o.Decode(y, cmp.Or(b.topK, math.MaxInt))
 	return Output{
 		Layer: o.Name, Values: o.Of(y), Names: names,
-		Classes: named(o.Decide(y, cmp.Or(b.topK, math.MaxInt), threshold), classes),
-		Labels:  named(o.Labels(y, threshold), names),
-		Steps:   named(o.Steps(y), classes),
+		Classes: named(answer.Classes, o.Label.ClassNames),
+		Labels:  named(answer.Labels, names),
+		Steps:   named(answer.Steps, o.Label.ClassNames),
 	}
 }
 
-func named(choices []inference.Choice, names []string) []Class {
+func named(choices []recipe.Choice, names []string) []Class {
 	if choices == nil {
 		return nil
 	}

@@ -169,7 +169,8 @@ func (m *Model) DefaultSampling() (s Sampling, warnings []string) {
 		}
 		return fallback
 	}
-	if s.MaxTokens = int(number("max_new_tokens", 0)); config["do_sample"] == true {
+	s.MaxTokens = int(number("max_new_tokens", 0))
+	if config["do_sample"] == true {
 		s.Temperature, s.TopK, s.TopP = number("temperature", 1), int(number("top_k", 50)), number("top_p", 1)
 	}
 	for _, key := range slices.Sorted(maps.Keys(config)) {

@@ -97,7 +97,8 @@ func Values(x []float32, shape ...int) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
 		s := samples.Sample{Shape: shape, Decode: samples.Values(x)}
 		if len(shape) == 0 {
-			if s.Shape = []int{len(x)}; m.pre != nil && m.pre.InputLen() == len(x) {
+			s.Shape = []int{len(x)}
+			if m.pre != nil && m.pre.InputLen() == len(x) {
 				s.Shape = m.pre.Input
 			}
 		}

@@ -65,7 +65,7 @@ type Output struct {
 type Class struct {
 	ID          int     // from 0
 	Name        string  // empty if the training data didn't name their classes
-	Probability float32 // from 0 to 1
+	Probability float32 // from 0 to 1; with a custom loss, the model's output for the class
 }
 
 // String returns the name of the class, or its ID if it has no name.

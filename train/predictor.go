@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -61,7 +62,7 @@ func (p *Predictor) Target() nn.Target { return p.built().Target() }
 
 // Outputs lists the outputs of a multi-output model, in the order of the job. It is nil for a model with a single output.
 func (p *Predictor) Outputs() []PredictedOutput {
-	return convert(p.built().Outputs(), func(o inference.PredictedOutput) PredictedOutput { return PredictedOutput{o.Name, o.Label, o} })
+	return convert(p.built().Outputs(), func(o recipe.Output) PredictedOutput { return PredictedOutput{o.Name, o.Label, o} })
 }
 
 // Generate continues a prompt with a language model. It yields the text piece by piece until it reaches MaxTokens or the end-of-text
@@ -97,7 +98,7 @@ type PredictedOutput struct {
 	Name  string        // name of the layer
 	Label dataset.Label // what it predicts; Label.Classes is 0 for regression
 
-	built inference.PredictedOutput
+	built recipe.Output
 }
 
 // Of returns the values of this output.
@@ -109,10 +110,12 @@ func (o *PredictedOutput) Choices(out []float32, k int) []Choice {
 }
 
 // Steps is like [Predictor.Steps] for this output.
-func (o *PredictedOutput) Steps(out []float32) []Choice { return publicChoices(o.built.Steps(out)) }
+func (o *PredictedOutput) Steps(out []float32) []Choice {
+	return publicChoices(o.built.Decode(out, 0).Steps)
+}
 
-func publicChoices(all []inference.Choice) []Choice {
-	return convert(all, func(c inference.Choice) Choice { return Choice(c) })
+func publicChoices(all []recipe.Choice) []Choice {
+	return convert(all, func(c recipe.Choice) Choice { return Choice(c) })
 }
 
 // convert applies f to each element of a slice. The result is nil for an empty slice.

@@ -86,7 +86,8 @@ const jsonFileUsage = "`file` for the results as JSON"
 
 // printReport prints a report. Unless the measurement has failed, it also writes it to the file of --json.
 func printReport(out *printer, r interface{ Table() [][]any }, file string, failed error) error {
-	if out.numbers(r.Table()); file == "" || failed != nil {
+	out.numbers(r.Table())
+	if file == "" || failed != nil {
 		return failed
 	}
 	b, err := json.MarshalIndent(r, "", "  ")

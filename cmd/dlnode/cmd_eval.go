@@ -196,7 +196,8 @@ func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *pr
 	if cmd.on != "" { // the history says nothing about other data
 		subject.History = nil
 	}
-	if r.Assessment = diagnose.Assess(ctx, subject); cmd.worst > 0 || cmd.plotDir != "" {
+	r.Assessment = diagnose.Assess(ctx, subject)
+	if cmd.worst > 0 || cmd.plotDir != "" {
 		err = cmd.addMistakes(ctx, e, r)
 	}
 	return r, err

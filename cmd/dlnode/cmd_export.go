@@ -102,7 +102,8 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 // writePublished writes a fine-tuned published model, its adapters or its weights, and prints what was written.
 func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, tuned *family.Run, to string) error {
 	write, directory := tuned.Export, filepath.Ext(to) == ""
-	if tuned.DType = cmd.dtype; cmd.adapter {
+	tuned.DType = cmd.dtype
+	if cmd.adapter {
 		write = tuned.ExportAdapter
 	} else if !directory {
 		write = tuned.ExportWeights

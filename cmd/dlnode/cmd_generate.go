@@ -73,7 +73,8 @@ func (cmd *generateCommand) check() error {
 // useDefaults takes the sampling flags that were not given from a model's settings. --top-k and --top-p turn sampling on.
 func (cmd *generateCommand) useDefaults(model infer.Sampling) {
 	s := &cmd.sampling
-	if !cmd.given("temperature") && (model.Temperature > 0 || !cmd.given("top-k") && !cmd.given("top-p")) {
+	unfiltered := !cmd.given("top-k") && !cmd.given("top-p")
+	if !cmd.given("temperature") && (model.Temperature > 0 || unfiltered) {
 		s.Temperature = model.Temperature
 	}
 	if !cmd.given("top-k") {
@@ -147,7 +148,8 @@ func (cmd *generateCommand) print(ctx context.Context, model *infer.Model, promp
 	var text strings.Builder
 	out := io.Writer(&text)
 	if cmd.format == "text" {
-		if out = cmd.stdout; !cmd.given("chat") {
+		out = cmd.stdout
+		if !cmd.given("chat") {
 			cmd.stdout.printf("%s", prompt)
 		}
 	}
@@ -163,7 +165,8 @@ func (cmd *generateCommand) print(ctx context.Context, model *infer.Model, promp
 	case cmd.format == "json":
 		cmd.stdout.jsonLine(generateResult{prompt, text.String(), reason})
 	default:
-		if cmd.stdout.lines(""); reason == infer.FinishLength {
+		cmd.stdout.lines("")
+		if reason == infer.FinishLength {
 			cmd.notef("the text was cut after %s, before an end token (--max-tokens sets the limit)", ui.Plural(cmd.sampling.MaxTokens, "token"))
 		}
 	}

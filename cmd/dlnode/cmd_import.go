@@ -11,12 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/exchange/weights"
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/predict"
@@ -176,61 +174,17 @@ func importPublished(ctx context.Context, m *Main, model, dir string) error {
 		}
 		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", model, family.ConfigFile))
 	}
-	base, err := openBase(ctx, model, m.dataEnv())
+	r := draft.Request{Name: runName(dir), File: filepath.Join(dir, importedJob), From: model, Env: m.dataEnv()}
+	if _, err := os.Lstat(r.File); err == nil {
+		return usage("%s already exists: specify another directory after %s", r.File, model)
+	}
+	text, summary, err := r.WithoutData(ctx)
 	if err != nil {
+		return exit(codeData, err)
+	}
+	if err := writeNew(r.File, []byte(text)); err != nil {
 		return err
 	}
-	d := base.placeholder()
-	d.Name, d.File = runName(dir), filepath.Join(dir, importedJob)
-	if _, err := os.Lstat(d.File); err == nil {
-		return usage("%s already exists: specify another directory after %s", d.File, model)
-	}
-	text, err := base.job(ctx, d)
-	if err != nil {
-		return err
-	}
-	if err := writeNew(d.File, []byte(text)); err != nil {
-		return err
-	}
-	m.stdout.printf("%s: fine-tunes a model of type %s. %s.\nSet the job's data field to your dataset, then start training:\n"+
-		"  dlnode train %[1]s\n", d.File, base.Type, d.Notes[0])
+	m.stdout.printf("%s: %s\nSet the job's data field to your dataset, then start training:\n  dlnode train %[1]s\n", r.File, summary)
 	return nil
-}
-
-// placeholder describes data that suits the model and its head. Its note says what becomes of the head.
-func (b baseModel) placeholder() draft.Data {
-	d := draft.Data{Info: dataset.Info{Target: 1, Classes: 2}, Notes: []string{b.headNote()}}
-	switch {
-	case b.input() == languageInput && b.Preprocessing.Preprocess.Windows.Model.Template != "":
-		d.Spec = b.chats("chats.jsonl")
-	case b.input() == languageInput:
-		d.Spec = &dataset.Corpus{Path: "text.txt", SequenceLength: min(b.Length, textLength)}
-	case b.input() == imageInput:
-		d.Spec = &dataset.ImageFolder{Folder: dataset.Folder{Path: "photos", OnBroken: "fail"}}
-	case b.Outputs > 0 && !strings.HasPrefix(b.Loss, "sparse_"): // scores, or several labels
-		table := &dataset.TextCSV{Text: "text", Label: "label", Options: b.textOptions()}
-		table.Table = dataset.Table{Path: "texts.csv", Header: true, Delimiter: "auto", OnBroken: "fail"}
-		if !nn.Regression(b.Loss) {
-			table.MultiLabel = ";"
-		}
-		d.Spec, d.Info.Classes = table, 0
-	default:
-		d.Spec = &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}, Options: b.textOptions()}
-	}
-	return d
-}
-
-// headNote says what a run does with the model's head.
-func (b baseModel) headNote() string {
-	switch {
-	case b.Head == family.Language:
-		return "The model keeps its language modeling head"
-	case b.Outputs == 0:
-		return "The model has no classifier for whole samples, so a new one is trained and any other head is dropped"
-	case b.Outputs == 1:
-		return "The model keeps its trained head, which predicts a score"
-	case b.Labels == nil:
-		return fmt.Sprintf("The model's trained head has no names for its %d classes, so it is replaced", b.Outputs)
-	}
-	return fmt.Sprintf("The model keeps its trained head if the data has only its classes (%s), and gets a new head otherwise", diag.List(b.Labels))
 }

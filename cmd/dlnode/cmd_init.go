@@ -13,12 +13,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -160,83 +162,34 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 	if err == nil && isJobFile(data) {
 		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode train %[1]s", data)
 	}
-	return func(ctx context.Context) (string, error) { return cmd.draftJob(ctx, data) }, exit(codeData, err)
+	return func(ctx context.Context) (string, error) {
+		text, err := cmd.request(runName(data)).ForFiles(ctx, data)
+		return text, dataError(ctx, err)
+	}, exit(codeData, err)
 }
 
-// draftJob returns the text of a job for files.
-func (cmd *initCommand) draftJob(ctx context.Context, data string) (string, error) {
-	if cmd.from != "" {
-		return cmd.draftFineTuning(ctx, data)
-	}
-	guess, err := dataset.GuessSpec(ctx, data, cmd.hints(""), cmd.dataEnv())
-	if err == nil {
-		err = fitPhotos(ctx, guess)
-	}
-	if err != nil {
-		return "", dataError(ctx, err)
-	}
-	d, err := cmd.readData(ctx, data, guess, cmd.dataEnv())
-	if err != nil {
-		return "", err
-	}
-	cmd.addNotes(&d, draft.SplitNotes(d))
-	if cmd.machines > 1 {
-		return cmd.forMachines(ctx, draft.Job(d), d.Samples)
-	}
-	text, err := timedJob(ctx, d)
-	return text, dataError(ctx, err)
-}
+// measuredFor is how long the command trains to estimate the time of a job. Tests shorten it.
+var measuredFor = 300 * time.Millisecond
 
-// hints returns what the flags say about the files. input is what a published model reads, or "".
-func (cmd *initCommand) hints(input string) dataset.Hints {
-	return dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding, Input: input}
-}
-
-// readData reads files, prints how they were interpreted, and describes them.
-func (cmd *initCommand) readData(ctx context.Context, data string, guess *dataset.Guess, env dataset.Env) (draft.Data, error) {
-	train, test, err := guess.Open(ctx, env)
-	if err != nil {
-		return draft.Data{}, dataError(ctx, err)
+// request returns what the flags say about the job. name is that of the data.
+func (cmd *initCommand) request(name string) draft.Request {
+	r := draft.Request{
+		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Env: cmd.dataEnv(),
+		Hints:  dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding},
+		Timer:  draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
+		Notify: func(text string) { cmd.stdout.lines("note: " + text) },
+		Opened: func(train dataset.Dataset) { printReading(cmd.stdout, train) },
 	}
-	if cmd.output != "-" {
-		printReading(cmd.stdout, guess, train)
+	if cmd.output == "-" { // the output is only the job
+		r.File = "job.yaml"
+		r.Notify = func(string) {}
+		r.Opened = func(dataset.Dataset) {}
 	}
-	d := draft.Data{
-		Name: cmp.Or(cmd.name, runName(data)), File: jobFile(cmd.output), Spec: guess.Spec, Info: train.Info(), Samples: train.Len(),
-		Held: dataset.HeldOut(train) > 0, Notes: guess.Notes, Columns: guess.Columns,
-	}
-	d.Counts, err = dataset.ClassCounts(train)
-	return d, exit(codeData, errors.Join(err, dataset.Close(train, test)))
-}
-
-// draftFor returns the text of a job for a number of machines. Only for one does it say how long training takes.
-func draftFor(ctx context.Context, d draft.Data, machines int) (string, error) {
-	if machines == 1 {
-		return timedJob(ctx, d)
-	}
-	return draft.ForMachines(draft.Job(d), draft.Work{Samples: d.Samples}, machines)
-}
-
-// exampleFor returns the text of an example for a number of machines. Its data is not read.
-func exampleFor(text string, machines int) (string, error) {
-	j, err := job.Parse("the example", []byte(text))
-	if err != nil {
-		return "", err
-	}
-	samples := 0
-	if spec, ok := j.Data.(dataset.Spec); ok {
-		if blank, ok := dataset.Blank(spec); ok {
-			samples = blank.Len()
-		}
-	}
-	return draft.ForMachines(text, draft.Work{Samples: samples}, machines)
+	return r
 }
 
 // printReading prints how the files of a dataset were interpreted.
-func printReading(out *printer, guess *dataset.Guess, train dataset.Dataset) {
-	for _, n := range guess.Notes {
-		out.lines("note: " + n)
-	}
+func printReading(out *printer, train dataset.Dataset) {
 	for _, n := range dataset.Notes(train) {
 		out.lines(noteLine(n))
 	}
@@ -250,7 +203,7 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	var known []string
 	for _, e := range examples.All() {
 		if e.Name == name {
-			return func(context.Context) (string, error) { return exampleFor(string(e.Text), cmd.machines) }, nil
+			return func(context.Context) (string, error) { return cmd.request(name).ForExample(string(e.Text)) }, nil
 		}
 		known = append(known, e.Name)
 	}
@@ -259,20 +212,11 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	if spec, ok := dataset.NewSpec(strings.ReplaceAll(name, "-", "_")); ok {
 		if blank, ok := dataset.Blank(spec); ok {
-			d := draft.Data{Name: cmp.Or(cmd.name, name), File: jobFile(cmd.output), Spec: spec, Info: blank.Info(), Samples: blank.Len()}
-			return func(ctx context.Context) (string, error) { return draftFor(ctx, d, cmd.machines) }, nil
+			return func(ctx context.Context) (string, error) { return cmd.request(name).ForBuiltIn(ctx, spec, blank) }, nil
 		}
 	}
 	slices.Sort(known)
 	return nil, usage("init: %s is not a file, a folder, an example or a built-in dataset (want a path, or one of %s)", name, strings.Join(known, ", "))
-}
-
-// jobFile returns the name of the job file for its comments.
-func jobFile(output string) string {
-	if output == "-" {
-		return "job.yaml"
-	}
-	return output
 }
 
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9._-]+`)

@@ -101,7 +101,8 @@ func (cmd *predictCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if copy(cmd.Pair[:], cmd.pair); cmd.format == "csv" {
+	copy(cmd.Pair[:], cmd.pair)
+	if cmd.format == "csv" {
 		cmd.TopK = 0
 	}
 	cmd.Stdin, cmd.BlankLines = cmd.stdin, cmd.format != "json" // the line field of JSON shows the gaps

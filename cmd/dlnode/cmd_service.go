@@ -207,7 +207,8 @@ func serviceFlags(flags *pflag.FlagSet) (args []string) {
 // fullPath returns the full path of a flag's file or directory, and other values as they are.
 func fullPath(f *pflag.Flag, value string) string {
 	kind, _ := pflag.UnquoteUsage(f)
-	if kind != "file" && kind != "directory" && f.Name != "data" || value == "" || value == fromPeers {
+	isPath := kind == "file" || kind == "directory" || f.Name == "data"
+	if !isPath || value == "" || value == fromPeers {
 		return value
 	}
 	if u, err := url.Parse(value); err == nil && u.Scheme != "" {

@@ -8,15 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -63,46 +59,77 @@ func newTrainCommand(m *Main) *cobra.Command {
 	return c
 }
 
-func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
-	n := &node{runCommand: cmd.node}
-	n.resolve(c.Flags())
-	if n.http.addr = cmp.Or(n.http.addr, loopbackPage()); n.http.addr == "off" {
-		n.http.addr = ""
-	}
-	if err := n.check(); err != nil {
+func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
+	n, err := cmd.newNode(c)
+	if err != nil {
 		return err
 	}
-	if n.expect > 1 && !n.listen && n.bind == "" {
-		return usage("--expect needs --listen, so that the other machines can join")
-	}
-	if n.jobFile = arg; !isJobFile(arg) {
-		if err := cmd.writeJob(c.Context(), arg); err != nil {
-			return cmd.unlessInterrupted(err)
-		}
-		n.jobFile = cmd.init.output
-	} else if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
-		return usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
+	if n.jobFile, err = cmd.jobFileFor(c, arg); err != nil {
+		return cmd.unlessInterrupted(err)
 	}
 	if n.job, err = loadJob(n.jobFile); err != nil {
 		return err
 	}
-	name := runName(n.jobFile)
-	if slices.Contains(n.job.Given(), "name") {
-		name = n.job.Name
-	}
-	n.dir = cmp.Or(n.dir, filepath.Join(runsDir, name))
+	n.dir = cmp.Or(n.dir, defaultRunDir(n.job, n.jobFile))
+
 	ctx, stop := untilInterrupted(c.Context())
 	defer stop()
-	if err = n.train(ctx); is[*train.OtherTrajectoryError](err) {
-		words := append([]string{"train"}, givenFlags(c, append(trainInitFlags, "dir", "fork")...)...)
-		again := slices.Concat([]string{"dlnode"}, words, []string{"--dir", unusedPath(filepath.Clean(n.dir), ""), n.jobFile})
-		if startsFrom(n.job, n.dir) {
-			return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, shellText(again)))
-		}
-		err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo start again, and keep the earlier run:\n  %s", err, shellText(again))
-		err = withForkCommand(err, words, n.dir, n.dir, n.jobFile)
+	err = n.train(ctx)
+	if is[*train.OtherTrajectoryError](err) {
+		err = explainOtherRun(c, n, err)
 	}
 	return cmd.unlessInterrupted(n.end.exit(err))
+}
+
+// newNode returns the node that the flags describe, without its job.
+func (cmd *trainCommand) newNode(c *cobra.Command) (*node, error) {
+	n := &node{runCommand: cmd.node}
+	n.resolve(c.Flags())
+	switch n.http.addr {
+	case "":
+		n.http.addr = loopbackPage()
+	case "off":
+		n.http.addr = ""
+	}
+	if err := n.check(); err != nil {
+		return nil, err
+	}
+	reachable := n.listen || n.bind != ""
+	if n.expect > 1 && !reachable {
+		return nil, usage("--expect needs --listen, so that the other machines can join")
+	}
+	return n, nil
+}
+
+// jobFileFor returns the job file for the command's argument. For data, it writes that file if necessary.
+func (cmd *trainCommand) jobFileFor(c *cobra.Command, arg string) (string, error) {
+	if !isJobFile(arg) {
+		err := cmd.writeJob(c.Context(), arg)
+		return cmd.init.output, err
+	}
+	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
+		return "", usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
+	}
+	return arg, nil
+}
+
+// defaultRunDir returns the run directory of a job, which is named after the job or else after its file.
+func defaultRunDir(j *job.Job, file string) string {
+	if slices.Contains(j.Given(), "name") {
+		return filepath.Join(runsDir, j.Name)
+	}
+	return filepath.Join(runsDir, runName(file))
+}
+
+// explainOtherRun adds the ways to continue to the error for a run directory that holds another run.
+func explainOtherRun(c *cobra.Command, n *node, err error) error {
+	words := append([]string{"train"}, givenFlags(c, append(trainInitFlags, "dir", "fork")...)...)
+	again := slices.Concat([]string{"dlnode"}, words, []string{"--dir", unusedPath(filepath.Clean(n.dir), ""), n.jobFile})
+	if startsFrom(n.job, n.dir) {
+		return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, shellText(again)))
+	}
+	err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo start again, and keep the earlier run:\n  %s", err, shellText(again))
+	return withForkCommand(err, words, n.dir, n.dir, n.jobFile)
 }
 
 // unlessInterrupted returns err, unless it reports a request to stop during startup. That is no failure, as it is none during training.
@@ -167,51 +194,4 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 		cmd.stderr.messagef("wrote %s, which you can edit\n", in.output)
 	}
 	return err
-}
-
-// warmUp is the time of training after which the estimate of a long run is reliable.
-const warmUp = 5 * time.Second
-
-// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
-// steps left, and the time that it needs when the first steps are done.
-func (n *node) announceNeeds(c *startup.Config) {
-	log, built, line, threads := n.out.log, c.Built, c.Line, cmp.Or(c.Threads, runtime.GOMAXPROCS(0))
-	c.Built = func(t *step.Task) {
-		built(t)
-		text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(threads, 1))/1e9, ui.Plural(threads, "thread"))
-		if n.listen {
-			text += fmt.Sprintf("; up to %.1f GB in a cluster", float64(t.Resident(threads, manyNodes))/1e9)
-		}
-		log.Info(text)
-	}
-	var began time.Time
-	first, said, joinAt := uint64(0), false, ""
-	c.Line = func(l train.Line) {
-		if p := l.Progress; l.Ready != nil && n.listen {
-			joinAt = l.Ready.GRPC
-		} else if joinAt != "" && p != nil && p.Step < p.Steps {
-			n.logHowToJoin(log, joinAt)
-			joinAt = ""
-		}
-		switch p := l.Progress; {
-		case said || p == nil:
-		case began.IsZero():
-			if began, first = time.Now(), p.Step; first > 0 && first == p.Steps {
-				log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs or early_stopping.patience in %s; "+
-					"to train again, use --dir %s", first, n.jobFile, shellText([]string{unusedPath(filepath.Clean(n.dir), "")})))
-			} else if first > 0 {
-				log.Info(fmt.Sprintf("resuming at step %d of %d", first, p.Steps))
-			}
-		case p.Step > first && p.Left > 0 && p.World == 1:
-			left := time.Duration(p.Left * float64(time.Second))
-			if said = time.Since(began) >= warmUp || left < 4*warmUp; said {
-				text := fmt.Sprintf("estimated time: about %s on this machine", roundedUp(left))
-				if n.job.EarlyStopping != nil {
-					text += ", or less with early stopping"
-				}
-				log.Info(text)
-			}
-		}
-		line(l)
-	}
 }

@@ -75,7 +75,8 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	if err := invalid(checkCount("--workers", cmd.workers, "the number of CPUs"), checkCount("--threads", cmd.threads, "a share of the CPUs")); err != nil {
 		return err
 	}
-	if cmd.workers, cmd.threads = tuner.Parallelism(s, cmd.workers, cmd.threads); cmd.dir == "" {
+	cmd.workers, cmd.threads = tuner.Parallelism(s, cmd.workers, cmd.threads)
+	if cmd.dir == "" {
 		cmd.dir = searchDir(s)
 	}
 	dir := tuner.Dir(cmd.dir)

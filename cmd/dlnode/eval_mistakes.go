@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // defaultWorst is the number of mistakes that --plots plots if --worst is not given.
@@ -27,15 +28,13 @@ type mistake struct {
 
 // addMistakes predicts all samples for --worst and --plots.
 func (cmd *evalCommand) addMistakes(ctx context.Context, e *predict.Evaluation, r *evalResult) error {
-	switch info, p := e.Data.Info(), e.Predictor(); {
-	case len(p.Outputs()) > 0:
-		return usage("--worst and --plots require a model with a single output, but this one has %d", len(p.Outputs()))
-	case info.Sequence:
-		return usage("--worst and --plots require one class per sample, but this model predicts a class per time step")
-	case e.Task.Job.Loss == "binary_crossentropy" && p.Whole().Classes() == 0:
-		return usage("--worst and --plots require one class per sample, but this is a multi-label model")
-	case info.Classes == 0 || p.Whole().Classes() == 0:
-		return usage("--worst and --plots require a classifier, but this is a regression model")
+	switch outputs := e.Task.Outputs(); {
+	case outputs[0].Name != "":
+		return usage("--worst and --plots require a model with a single output, but this one has %d", len(outputs))
+	case outputs[0].Kind != recipe.Classes:
+		return usage("--worst and --plots require one class per sample, but this is %v", outputs[0].Kind)
+	case e.Data.Info().Classes == 0:
+		return usage("--worst and --plots require one class per sample, but the labels of the data are numeric")
 	}
 	worst, confusion, err := e.Mistakes(ctx, cmp.Or(cmd.worst, defaultWorst))
 	if err != nil {

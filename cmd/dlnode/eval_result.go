@@ -163,7 +163,7 @@ type classMetrics struct {
 // metricsOf returns the per-class metrics of a confusion matrix. 0/0 is NaN, or 0 up to numerics version 3.
 func metricsOf(rows [][]uint64, names []string, version int) []classMetrics {
 	ratio := func(a, b float64) real {
-		if b == 0 && numerics.Of(version) <= numerics.V3 {
+		if b == 0 && numerics.KerasMetrics.In(version) {
 			return 0
 		}
 		return real(a / b)

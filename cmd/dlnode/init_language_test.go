@@ -7,9 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
-	"github.com/dlnode/dlnode/dataset"
 )
 
 // tinyChatModel copies the tiny Llama to a directory, with a chat template.
@@ -60,21 +57,6 @@ func TestABaseModelLearnsToStop(t *testing.T) {
 	}
 	if got := s.run("generate", filepath.Join(dir, "tokens"), "--chat", "good", "--temperature", "0", "--format", "json"); !strings.Contains(got, `"finish_reason":"stop"`) {
 		t.Errorf("generate prints %s", got)
-	}
-}
-
-func TestFewChatsGetMoreEpochsAndSmallSplits(t *testing.T) {
-	t.Parallel()
-	const stops = "early_stopping: {monitor: val_loss, patience: 2, restore_best: true}\n"
-	for samples, want := range map[int]string{
-		10:    "2 nodes\nepochs: 10\n# validation: {split: 0.2} # measures the model, which then learns from fewer samples\n",
-		60:    "2 nodes\nepochs: 8\nvalidation: {split: 0.1}\n",
-		1000:  "4 nodes\nepochs: 2\nvalidation: {split: 0.1}\n" + stops,
-		50000: "4 nodes\nepochs: 2\nvalidation: {split: 0.01}\n" + stops,
-	} {
-		if text := draft.LanguageTuning(draft.Data{Spec: &dataset.Chats{Path: "a"}, Samples: samples}, "m", nil); !strings.HasSuffix(text, want) {
-			t.Errorf("got\n%s\nwant it to end with\n%s", text, want)
-		}
 	}
 }
 

@@ -25,7 +25,8 @@ func nodeAddress(text string) (string, error) {
 		host, port = strings.Trim(text, "[]"), grpcPort
 	}
 	_, notIP := netip.ParseAddr(host)
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || notIP != nil && strings.ContainsAny(host, `/\:[] `) {
+	invalidHost := host == "" || notIP != nil && strings.ContainsAny(host, `/\:[] `)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || invalidHost {
 		return "", usage("%q is not an address (want a host or host:port, such as 10.0.0.1 or 10.0.0.1:%s)", text, grpcPort)
 	}
 	return net.JoinHostPort(host, port), nil

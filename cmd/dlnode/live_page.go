@@ -98,7 +98,8 @@ func (p *livePage) close() {
 	if p == nil {
 		return
 	}
-	if p.examples.Close(); p.node == nil {
+	p.examples.Close()
+	if p.node == nil {
 		return
 	}
 	defer panics.Log(p.log, "the live page")

@@ -64,7 +64,8 @@ func (n *node) train(ctx context.Context) (err error) {
 		n.cfg.Gossip.Name = n.name
 	}
 	defer n.announce(ctx)()
-	if n.cfg.Health = n.probes; n.health != "" && n.probes == nil {
+	n.cfg.Health = n.probes
+	if n.health != "" && n.probes == nil {
 		if n.cfg.Health, err = serveHealth(n.health, n.out.log); err != nil {
 			return err
 		}
@@ -212,7 +213,8 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 	if err = errors.Join(err, n.out.close()); err != nil {
 		return err
 	}
-	if n.report(result, time.Since(start)); ctx.Err() != nil && !result.Finished {
+	n.report(result, time.Since(start))
+	if ctx.Err() != nil && !result.Finished {
 		return errLeft
 	}
 	return notUploaded
@@ -248,7 +250,8 @@ func (n *node) observer() train.Observer {
 			case l.Result != nil:
 				_ = os.Remove(roster) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
-				if n.ended.Store(true); n.cfg.Stay && !n.supervised { // otherwise report draws them
+				n.ended.Store(true)
+				if n.cfg.Stay && !n.supervised { // otherwise report draws them
 					n.drawOwnCurves(n.cfg.Dir)
 				}
 			}

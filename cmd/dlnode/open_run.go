@@ -65,7 +65,8 @@ func findCheckpoints(path string) (*locate.Checkpoints, error) {
 		return nil, bucketError(err)
 	}
 	found := locate.Within(store, entries, path)
-	if found.Failed = failed; len(found.Entries) == 0 {
+	found.Failed = failed
+	if len(found.Entries) == 0 {
 		return nil, exit(codeData, fmt.Errorf("no checkpoints in %s", path))
 	}
 	return found, nil

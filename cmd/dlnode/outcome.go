@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -56,13 +57,13 @@ func (o outcome) print(w *printer) {
 	}
 	row("model SHA-256", r.ModelSHA256)
 	var waited []string
-	var speedup *train.Speedup // the most recent measurement, and of those the longest
+	var speedup *train.Speedup
 	for _, id := range slices.Sorted(maps.Keys(o.Nodes)) {
 		n := o.Nodes[id]
 		if n.Phases.Compute > 0 {
 			waited = append(waited, percent(n.Phases.Waiting())+" on "+id)
 		}
-		if n.Speedup != nil && (speedup == nil || n.Speedup.Step > speedup.Step || n.Speedup.Step == speedup.Step && n.Speedup.From < speedup.From) {
+		if n.Speedup != nil && (speedup == nil || supersedes(n.Speedup, speedup)) {
 			speedup = n.Speedup
 		}
 	}
@@ -90,15 +91,14 @@ func (o outcome) print(w *printer) {
 
 // printUses prints the commands that use the model of a finished run.
 func (o outcome) printUses(w *printer) {
-	use, command := "run inference", "predict %s FILE..."
-	switch {
-	case o.isChatModel():
-		use, command = "chat with it", "generate %s --chat 'Hello'"
-	case o.isLanguageModel():
-		use, command = "generate text", "generate %s"
+	maths := &o.job.Named().Maths
+	samples := recipe.Samples(maths, nil)
+	if o.data != nil {
+		samples = o.data.Info()
 	}
+	use := recipe.Of(maths, samples).Usage()
 	model := shellText([]string{o.model})
-	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+command+"\n", o.model, use, model)
+	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+use.Command+"\n", o.model, use.Purpose, model)
 	if !o.solo {
 		return
 	}
@@ -109,16 +109,9 @@ func (o outcome) printUses(w *printer) {
 	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, runName(o.dir)+export)
 }
 
-// isLanguageModel reports whether the run trained on a corpus, which may be packed.
-func (o outcome) isLanguageModel() bool {
-	_, corpus := o.job.Data.(*dataset.Corpus)
-	return corpus || o.data != nil && o.data.Info().Preprocess != nil && o.data.Info().Preprocess.Windows != nil
-}
-
-// isChatModel reports whether the run trained on chats, which may be packed.
-func (o outcome) isChatModel() bool {
-	_, chats := o.job.Data.(*dataset.Chats)
-	return chats || o.data != nil && o.data.Info().Padded && o.data.Info().Sequence
+// supersedes reports whether the measurement a is more recent than b, or as recent and longer.
+func supersedes(a, b *train.Speedup) bool {
+	return a.Step > b.Step || a.Step == b.Step && a.From < b.From
 }
 
 // took formats the duration of a run: "8.3s", "2m05s".

@@ -80,14 +80,17 @@ func (w *csvWriter) addEmptyRow(origin []byte) {
 
 // appendOrigin appends the cells file, sample and line, and the kept fields.
 func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
-	if b = append(appendCell(b, p.File), ','); p.Values != nil {
+	b = append(appendCell(b, p.File), ',')
+	if p.Values != nil {
 		b = strconv.AppendInt(b, int64(p.Index), 10)
 	}
-	if b = append(b, ','); p.Line > 0 {
+	b = append(b, ',')
+	if p.Line > 0 {
 		b = strconv.AppendInt(b, int64(p.Line), 10)
 	}
 	for i := range w.keep {
-		if b = append(b, ','); p.Kept != nil {
+		b = append(b, ',')
+		if p.Kept != nil {
 			b = appendCell(b, p.Kept[i])
 		}
 	}
@@ -124,7 +127,8 @@ func (w *csvWriter) addResults(o infer.Output) {
 
 // cell begins a result cell and returns the text to append it to. In the first prediction, the words name the cell's column.
 func (w *csvWriter) cell(words ...string) []byte {
-	if w.cells++; !w.started {
+	w.cells++
+	if !w.started {
 		w.columns = append(w.columns, strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), "_"))
 	}
 	return append(w.results, ',')

@@ -152,7 +152,8 @@ func cellText(cell any) string {
 
 // display returns a display, which redraws its last line on a terminal. The caller must close it.
 func (p *printer) display() *ui.Display {
-	if p.meter.end(); p.interactive() {
+	p.meter.end()
+	if p.interactive() {
 		return ui.Start(p, p.look, func() int { return ui.TerminalWidth(p.terminal) })
 	}
 	return plainDisplay(p)

@@ -29,6 +29,7 @@ func (m *progressMeter) show(p dataset.Progress) {
 	defer m.mu.Unlock()
 	terminal, changed := m.out.interactive(), p.File != m.file || p.Source != m.source
 	m.file, m.source = p.File, p.Source
+	redraw := changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond
 	switch {
 	case !terminal && changed:
 		m.drawn = time.Now()
@@ -40,7 +41,7 @@ func (m *progressMeter) show(p dataset.Progress) {
 	case !terminal && time.Since(m.drawn) > 10*time.Second:
 		m.drawn = time.Now()
 		m.printf("%s\n", progressLine(p))
-	case terminal && (changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond):
+	case terminal && redraw:
 		m.drawn, m.open, m.transient = time.Now(), true, false
 		m.printf("\r\x1b[K%s", progressLine(p))
 	}

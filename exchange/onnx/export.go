@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -60,13 +61,12 @@ func Export(snap *checkpoint.Snapshot, o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(spec.Outputs) == 0 {
-		e.output(m, "output", values[outputs[0]], spec.Loss, prep.Preprocess.TargetColumns(), prep.ClassNames)
+	trained, err := job.Restore(snap.Job)
+	if err != nil {
+		return nil, err
 	}
-	for i, o := range spec.Outputs {
-		label := prep.Labels[i]
-		others := func(c dataset.Column) bool { return c.Name != label.Name }
-		e.output(m, o.Layer, values[outputs[i]], o.Loss, slices.DeleteFunc(slices.Clone(prep.Preprocess.TargetColumns()), others), label.ClassNames)
+	for i, o := range recipe.Outputs(trained, recipe.Samples(trained, prep), e.network) {
+		e.output(m, o, values[outputs[i]])
 	}
 	m.describe(snap, prep)
 	return m, nil
@@ -106,7 +106,7 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	alone, last := nn.Spec{Layers: spec.Layers, Inputs: spec.Inputs, Lora: spec.Lora, Loss: "mean_squared_error"}, len(shape)-1
+	alone, last := nn.Spec{Layers: spec.Layers, Inputs: spec.Inputs, Lora: spec.Lora, Loss: recipe.Loss(recipe.Regression)}, len(shape)-1
 	if last > 0 { // one class per step
 		alone.Loss = spec.Loss
 		return nn.Build(alone, input, nn.Target{Len: volume(shape[:last]), Classes: shape[last], Sequence: true})

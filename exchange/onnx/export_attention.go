@@ -90,7 +90,8 @@ func (e *exporter) attentionWeights(scores string, l *nn.DotProductAttention, qu
 	visible := ""
 	if l.UseCausalMask || l.Window > 0 {
 		band := byDistance(queries, keys, func(d int) float32 {
-			if l.UseCausalMask && d > 0 || l.Window > 0 && max(d, -d) >= l.Window {
+			outsideWindow := l.Window > 0 && max(d, -d) >= l.Window
+			if l.UseCausalMask && d > 0 || outsideWindow {
 				return 0
 			}
 			return 1

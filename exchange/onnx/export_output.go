@@ -1,12 +1,12 @@
 package onnx
 
 import (
-	"fmt"
+	"cmp"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/internal/onnxpb"
-	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // Output describes an output of an exported model: a float32 array with the batch as its first dimension.
@@ -18,13 +18,14 @@ type Output struct {
 }
 
 // output makes a value an output of the graph. Predictions of target columns are converted back to their original units.
-func (e *exporter) output(m *Model, name string, v *value, loss string, targets []dataset.Column, classes []string) {
-	e.scope = name
-	out := Output{Name: e.unique(name), Shape: v.shape, Content: "numbers", Classes: classes}
+func (e *exporter) output(m *Model, o recipe.Output, v *value) {
+	e.scope = cmp.Or(o.Name, "output")
+	head := o.Head()
+	out := Output{Name: e.unique(e.scope), Shape: v.shape, Content: head.Content, Classes: head.Names}
 	y := e.asLast(v)
-	switch {
+	switch targets := o.Columns(); {
 	case len(targets) == 1 && len(targets[0].Names) > 0:
-		out.Content, out.Classes = "the probability of each label", targets[0].Names
+		out.Classes = targets[0].Names
 	case len(targets) > 0:
 		y = e.restored(y, targets)
 		var names []string
@@ -32,16 +33,6 @@ func (e *exporter) output(m *Model, name string, v *value, loss string, targets 
 			names = append(names, c.Name)
 		}
 		out.Content = strings.Join(names, ", ")
-	case nn.Regression(loss):
-	case len(v.shape) == 1 && v.shape[0] == 1:
-		out.Content = "the probability of class 1"
-		if len(classes) == 2 {
-			out.Content = fmt.Sprintf("the probability of %q, and not of %q", classes[1], classes[0])
-		}
-	case len(v.shape) > 1:
-		out.Content = "the probability of each class, for each step"
-	default:
-		out.Content = "the probability of each class"
 	}
 	e.result(y, out.Name, out.Shape)
 	m.Outputs = append(m.Outputs, out)

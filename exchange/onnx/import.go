@@ -158,7 +158,8 @@ func (r *importer) live() {
 		}
 		r.nodes = append(r.nodes, n)
 		for _, in := range n.Input {
-			if r.needed[in] = in != ""; n.OpType != "Shape" {
+			r.needed[in] = in != ""
+			if n.OpType != "Shape" {
 				r.uses[in]++
 			}
 		}
@@ -287,8 +288,11 @@ func (r *importer) node(p *onnxpb.NodeProto) error {
 func (r *importer) define(name string, t *term) {
 	if t.name != "" {
 		r.uses[t.name] += r.uses[name] - 1
-	} else if t.name = name; t.order == viewed {
-		t.base.name = name
+	} else {
+		t.name = name
+		if t.order == viewed {
+			t.base.name = name
+		}
 	}
 	r.terms[name] = t
 }

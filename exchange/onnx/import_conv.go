@@ -31,7 +31,8 @@ const (
 func sliding(convert conversionOf) operator {
 	return batched(func(r *importer, n *node, x *term) (*term, error) {
 		dims, kernel, pads := x.dims(), n.attribute("kernel_shape").GetInts(), n.attribute("pads").GetInts()
-		if x.order != viewed || len(dims) != 3 || dims[1] != 1 || len(kernel) != 2 || kernel[0] != 1 || len(pads) == 4 && pads[0]|pads[2] != 0 {
+		padsHeight := len(pads) == 4 && pads[0]|pads[2] != 0
+		if x.order != viewed || len(dims) != 3 || dims[1] != 1 || len(kernel) != 2 || kernel[0] != 1 || padsHeight {
 			return spatial(convert)(r, n)
 		}
 		for _, name := range []string{"kernel_shape", "strides", "dilations", "pads"} {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -49,18 +50,17 @@ func (r *importer) finish(loss string) (*Imported, error) {
 // end chooses a loss for an output if it has none, and appends the activation that the loss requires. It returns the name of the last
 // layer.
 func (r *importer) end(o *ImportedOutput, t *term) string {
-	wanted := map[string]string{"sparse_categorical_crossentropy": "softmax", "categorical_crossentropy": "softmax", "binary_crossentropy": "sigmoid"}
 	if o.Loss == "" {
 		switch {
 		case t.function == "sigmoid":
-			o.Loss = "binary_crossentropy"
+			o.Loss = recipe.Loss(recipe.Labels)
 		case t.function == "softmax" || t.function == "" && t.shape[0] > 1:
-			o.Loss = "sparse_categorical_crossentropy"
+			o.Loss = recipe.Loss(recipe.Classes)
 		default:
-			o.Loss = "mean_squared_error"
+			o.Loss = recipe.Loss(recipe.Regression)
 		}
 	}
-	if function := wanted[o.Loss]; function != "" && t.function != function {
+	if function := nn.LossOf(o.Loss).Activation; function != "" && t.function != function {
 		r.notes = append(r.notes, fmt.Sprintf("a final %s was added, which the loss %s requires", function, o.Loss))
 		t = r.apply(function, t)
 		t.name = function
@@ -112,7 +112,7 @@ func (r *importer) namedLayers(outputs []ImportedOutput) (layers []nn.LayerSpec)
 func (m *Imported) check() error {
 	spec := nn.Spec{Layers: m.Layers, Inputs: m.Inputs}
 	for _, o := range m.Outputs {
-		spec.Outputs = append(spec.Outputs, nn.Output{Layer: o.Layer, Loss: "mean_squared_error", Target: nn.Target{Len: o.Len}})
+		spec.Outputs = append(spec.Outputs, nn.Output{Layer: o.Layer, Loss: recipe.Loss(recipe.Regression), Target: nn.Target{Len: o.Len}})
 	}
 	network, err := build(spec, m.Input)
 	if err != nil {

@@ -132,7 +132,8 @@ func readConstant[T any](n *node, i int, read func(*onnxpb.TensorProto) ([]T, er
 	if err == nil && t.constant == nil {
 		err = fmt.Errorf("input %d must be a constant", i)
 	}
-	if n.fail(err); n.err != nil {
+	n.fail(err)
+	if n.err != nil {
 		return nil
 	}
 	v, err := read(t.constant)

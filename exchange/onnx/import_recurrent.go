@@ -133,7 +133,8 @@ func (r *importer) cellWeights(n *node, layer string, way, features, units int) 
 	if err != nil {
 		return err
 	}
-	if b = b[way*2*width:][:2*width]; n.OpType == "GRU" {
+	b = b[way*2*width:][:2*width]
+	if n.OpType == "GRU" {
 		r.weight(layer, "bias", b, 2, width)
 		return nil
 	}
@@ -161,7 +162,8 @@ func (r *importer) selected(n *node, x *term, axis, i int, keep bool) (*term, er
 		}
 		x = r.step(n, r.arranged(r.view(n, x, []int{steps, volume(x.dims()) / steps}, 0), plain), mode)
 	}
-	if full[axis] = 1; !keep {
+	full[axis] = 1
+	if !keep {
 		full = slices.Delete(full, axis, axis+1)
 	}
 	dims, batch := withoutBatch(full)

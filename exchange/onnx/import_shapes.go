@@ -115,7 +115,8 @@ func (r *importer) all(n *node) (all []*term, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, t); t.order != viewed && (largest == nil || volume(t.shape) > volume(largest.shape)) {
+		all = append(all, t)
+		if t.order != viewed && (largest == nil || volume(t.shape) > volume(largest.shape)) {
 			largest = t
 		}
 	}

@@ -151,7 +151,8 @@ func (r *importer) transpose(n *node) (*term, error) {
 	}
 	var dims, moved []int // moved lists the axes that are larger than 1, in their new order
 	for _, axis := range slices.Delete(perm, batch, batch+1) {
-		if dims = append(dims, full[axis]); full[axis] > 1 {
+		dims = append(dims, full[axis])
+		if full[axis] > 1 {
 			moved = append(moved, axis)
 		}
 	}

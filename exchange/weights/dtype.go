@@ -54,7 +54,8 @@ func (d data) copyBits(dst []uint16, b []byte) int {
 		exponent = 0x1f << 10
 	}
 	for i := range dst {
-		if dst[i] = binary.LittleEndian.Uint16(b[2*i:]); d.big {
+		dst[i] = binary.LittleEndian.Uint16(b[2*i:])
+		if d.big {
 			dst[i] = bits.ReverseBytes16(dst[i])
 		}
 		if dst[i]&exponent == exponent {

@@ -57,7 +57,8 @@ func (p *pickle) run() (any, error) {
 			object := p.pop()
 			return object, p.err
 		}
-		if p.step(op); p.err != nil {
+		p.step(op)
+		if p.err != nil {
 			return nil, fmt.Errorf("pickle, byte %d: %w", begin, p.err)
 		}
 	}

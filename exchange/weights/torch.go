@@ -283,7 +283,8 @@ func (c *collector) collect(name string, v any, depth int) {
 	}
 	switch v := v.(type) {
 	case Tensor:
-		if v.Name = name; name == "" {
+		v.Name = name
+		if name == "" {
 			v.Name = "tensor"
 		}
 		c.tensors = append(c.tensors, v)

@@ -190,7 +190,8 @@ func (c *peftConfig) adapter(t Tensor, model []checkpoint.Tensor) []checkpoint.T
 	}
 	count := len(down) / ndarray.Size(shape)
 	rank, module := count*c.Rank, t.module()
-	if c.Targets, c.InputsAsRows = append(c.Targets, module), len(t.Axes) == 0; count > 1 {
+	c.Targets, c.InputsAsRows = append(c.Targets, module), len(t.Axes) == 0
+	if count > 1 {
 		c.Ranks[module], c.Alphas[module] = rank, float64(count)*c.Alpha
 	}
 	shape[len(shape)-1] = rank

@@ -45,7 +45,8 @@ var formerNames = map[string]string{
 func OpenAdapter(dir string) (*Adapter, error) {
 	d := newDirectory(dir)
 	c := d.settings(AdapterFile)
-	if c.oneOf("peft_type", "", "LORA"); d.failed() != nil {
+	c.oneOf("peft_type", "", "LORA")
+	if d.failed() != nil {
 		return nil, d.failed()
 	}
 	a := &Adapter{
@@ -255,7 +256,8 @@ func (m *merger) addProduct(w []float32, t Tensor, a, b weights.Tensor) error {
 	if err := cmp.Or(err, errA, errB); err != nil {
 		return err
 	}
-	if kernel.Scale(up, up, scale); inputsAsRows {
+	kernel.Scale(up, up, scale)
+	if inputsAsRows {
 		kernel.Gemm(&m.scratch, true, true, in, out, rank, down, in, up, rank, w, out, true)
 	} else {
 		kernel.Gemm(&m.scratch, false, false, out, in, rank, up, rank, down, in, w, in, true)

@@ -41,7 +41,8 @@ func rotary(c *settings) nn.RotaryEmbedding {
 // rotaryOf reads one object with the parameters of rotary position embeddings.
 func rotaryOf(s *settings, wavelength float64) (r nn.RotaryEmbedding) {
 	kind := "rope_type"
-	if s.harmless("type"); s.has("type") && !s.has(kind) {
+	s.harmless("type")
+	if s.has("type") && !s.has(kind) {
 		kind = "type"
 	}
 	s.only("partial_rotary_factor", 1)
@@ -91,8 +92,10 @@ func (n *network) typedRotary(c, all *settings, layerType, key string, wavelengt
 		s = old
 	}
 	r := rotaryOf(s, c.number(key, wavelength, 1, 1e12))
-	if n.edits[key] = r.MaxWavelength; r.Scaling != (nn.RotaryScaling{}) {
-		if n.edits["rope_scaling"] = s.values; old == nil {
+	n.edits[key] = r.MaxWavelength
+	if r.Scaling != (nn.RotaryScaling{}) {
+		n.edits["rope_scaling"] = s.values
+		if old == nil {
 			s.reject("rope_type", "default")
 		}
 	}

@@ -76,7 +76,8 @@ func (n *network) encoderEmbeddings(d *directory, e encoder) string {
 		n.tensor(e.base+"embeddings.token_type_embeddings.weight", nil, "embeddings/token_embedding/segment_embeddings")
 	}
 	n.addNorm(e.base+"embeddings.LayerNorm", "embeddings_norm")
-	if n.addDropout(); n.dropout > 0 {
+	n.addDropout()
+	if n.dropout > 0 {
 		return "dropout" // the default name
 	}
 	return "embeddings_norm"

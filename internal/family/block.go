@@ -73,7 +73,8 @@ func (n *network) normalization(published, ours string, c nn.Common) nn.LayerSpe
 		n.tensor(published+".weight", nil, ours+"/scale")
 		return &nn.RMSNormalization{Epsilon: n.norms.epsilon, ZeroCentered: n.norms.zeroCentered, Common: c}
 	}
-	if n.tensor(published+".weight", nil, ours+"/gamma"); n.norms.bias {
+	n.tensor(published+".weight", nil, ours+"/gamma")
+	if n.norms.bias {
 		n.tensor(published+".bias", nil, ours+"/beta")
 	}
 	return &nn.LayerNormalization{Epsilon: n.norms.epsilon, Center: n.norms.bias, Scale: true, Common: c}

@@ -35,7 +35,8 @@ func newDirectory(path string) *directory { return &directory{path: path, kept: 
 // openDirectory reads the config.json of a directory.
 func openDirectory(path string) *directory {
 	d := newDirectory(path)
-	if d.config = d.settings(ConfigFile); d.kept[ConfigFile] == nil && d.errs == nil {
+	d.config = d.settings(ConfigFile)
+	if d.kept[ConfigFile] == nil && d.errs == nil {
 		d.fail(fmt.Errorf("%s: %w", ConfigFile, fs.ErrNotExist))
 	}
 	return d
@@ -44,7 +45,8 @@ func openDirectory(path string) *directory {
 // inMemory returns a directory that has only the settings of the network: config.json and, unless it is empty, the image processor.
 func inMemory(config, processor string) *directory {
 	d := &directory{kept: map[string][]byte{ConfigFile: []byte(config)}}
-	if d.config = d.parse("", []byte(config)); processor != "" {
+	d.config = d.parse("", []byte(config))
+	if processor != "" {
 		d.kept[processorFile] = []byte(processor)
 	}
 	return d
@@ -136,7 +138,8 @@ func edited(object string, edits map[string]any) (string, error) {
 		values[key] = v
 	}
 	for key, v := range edits {
-		if values[key] = v; v == nil {
+		values[key] = v
+		if v == nil {
 			delete(values, key)
 		}
 	}

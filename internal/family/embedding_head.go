@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -48,7 +49,7 @@ func (m *Model) UseEmbeddingHead(dir string) (load func(*checkpoint.Snapshot) er
 	if found, err := m.readEmbeddingHead(dir); !found || m.Head != Embedding {
 		return func(*checkpoint.Snapshot) error { return nil }, err
 	}
-	top := nn.NewDense(m.Outputs, outputActivation(m.Loss))
+	top := nn.NewDense(m.Outputs, recipe.HeadOf(m.Loss).Activation)
 	top.Name, m.Head, m.Layers = OutputLayer, Classifier, append(m.Layers, top)
 	m.nameOutputs()
 	return func(snap *checkpoint.Snapshot) error {
@@ -56,7 +57,8 @@ func (m *Model) UseEmbeddingHead(dir string) (load func(*checkpoint.Snapshot) er
 			rows := denseModule()
 			for i, t := range rows {
 				found, ok := f.Find(t.Name)
-				if rows[i].Shape = found.Shape; !ok {
+				rows[i].Shape = found.Shape
+				if !ok {
 					return fmt.Errorf("the tensor %s is missing", t.Name)
 				}
 			}

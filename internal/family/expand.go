@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -48,7 +49,7 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
 	m.Merged = newDirectory(published.Dir).read(MergedFile) != nil
-	m.Local = published.IsLocal() && strings.Contains(m.Name, "/") && numerics.Of(j.Numerics) > numerics.V4
+	m.Local = published.IsLocal() && strings.Contains(m.Name, "/") && !numerics.UnmarkedLocalModels.In(j.Numerics)
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err
@@ -73,9 +74,10 @@ func FitHead(j *job.Job, data dataset.Info) *job.Job {
 		return j
 	}
 	fitted, top := *j, *published
-	top.Activation, top.KernelRegularizer.L2 = outputActivation(j.Loss), j.Pretrained.HeadL2
+	top.Activation, top.KernelRegularizer.L2 = recipe.HeadOf(j.Loss).Activation, j.Pretrained.HeadL2
 	if j.Weights != nil && j.Weights.From != "" {
-		if top.Units = data.Target; top.Activation == "softmax" {
+		top.Units = data.Target
+		if top.Activation == "softmax" {
 			top.Units = max(data.Classes, data.Target)
 		}
 	}

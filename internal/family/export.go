@@ -90,7 +90,8 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 	all := contents{weightsFile: tensors, ConfigFile: indented(config)}
 	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
 		more, err := addModelfile(all, dir, w, ContextOf(r.Job, w))
-		if notes = append(notes, more...); err != nil {
+		notes = append(notes, more...)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -143,7 +144,8 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if r.Head == Embedding && originalNames { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
-	if file = r.stream(rows, merged, cmp.Or(r.DType, "float32")); r.DType == PublishedDType {
+	file = r.stream(rows, merged, cmp.Or(r.DType, "float32"))
+	if r.DType == PublishedDType {
 		if file.DType = r.base.dtype; file.DType == "" {
 			err = fmt.Errorf("the dtype of %s is unknown without its directory (specify bfloat16, float16 or float32)", r.Name)
 		}

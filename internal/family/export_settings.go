@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // Readers of a model directory differ in their defaults, and in the spellings that they know. An export therefore states each setting
@@ -33,13 +34,14 @@ func (r *Run) config(dtype string) (string, error) {
 		return "", err
 	}
 	for key, v := range d.config.assumed {
-		if _, set := edits[key]; !set && v != nil && (v == false || !reflect.ValueOf(v).IsZero()) {
+		worthStating := v != nil && (v == false || !reflect.ValueOf(v).IsZero())
+		if _, set := edits[key]; !set && worthStating {
 			edits[key] = v
 		}
 	}
 	if r.Head == Classifier && r.Preprocessing.Preprocess.Tokenizer() != nil {
 		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
-		if outputActivation(r.Job.Loss) == "linear" { // a cross-encoder applies a sigmoid by default
+		if recipe.HeadOf(r.Job.Loss).Activation == "linear" { // a cross-encoder applies a sigmoid by default
 			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
 		}
 	}
@@ -74,7 +76,7 @@ func (r *Run) labels() map[string]any {
 	for i, label := range labels {
 		names[strconv.Itoa(i)], ids[label] = label, i
 	}
-	return map[string]any{"id2label": names, "label2id": ids, "problem_type": problemTypes[outputActivation(r.Job.Loss)], "num_labels": nil, "_num_labels": nil}
+	return map[string]any{"id2label": names, "label2id": ids, "problem_type": recipe.HeadOf(r.Job.Loss).ProblemType, "num_labels": nil, "_num_labels": nil}
 }
 
 // addInputFiles adds the files that a model and its adapter have in common: all but the weights and config.json.
@@ -102,7 +104,8 @@ func (r *Run) addInputFiles(all contents) (err error) {
 		}
 	}
 	for name, text := range texts {
-		if all[name] = strings.NewReader(text); path.Ext(name) == ".json" && name != tokenizerFile {
+		all[name] = strings.NewReader(text)
+		if path.Ext(name) == ".json" && name != tokenizerFile {
 			all[name] = indented(text)
 		}
 	}

@@ -143,7 +143,8 @@ func (n *network) addDropout() {
 // base sets the prefix of the backbone's tensors, such as "bert.", and returns it if the model has a head. Without a head,
 // transformers stores the tensors without the prefix.
 func (n *network) base(prefix string) string {
-	if n.prefix = prefix; n.Head == Embedding {
+	n.prefix = prefix
+	if n.Head == Embedding {
 		return ""
 	}
 	return prefix

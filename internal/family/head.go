@@ -1,7 +1,6 @@
 package family
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,23 +8,17 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
 // timmType stands for the model_type of timm's models, whose config.json has none.
 const timmType = "timm"
 
-// The losses of published heads.
-const (
-	classLoss      = "sparse_categorical_crossentropy"
-	multiLabelLoss = "binary_crossentropy"
-	regressionLoss = "mean_squared_error"
-)
-
 // readHead reads the settings that all configurations share, and returns the head that the model was published with. A head that dlnode
 // doesn't have, such as that of a masked language model, counts as none.
 func (n *network) readHead(c *settings) Head {
-	n.Loss = classLoss
+	n.Loss = recipe.Loss(recipe.Classes)
 	if n.Type == timmType {
 		n.Outputs, n.Labels = c.between("num_classes", 0, 0, maxSize), get[[]string](c, "label_names", nil)
 		if n.Labels != nil && len(n.Labels) != n.Outputs {
@@ -47,8 +40,8 @@ func (n *network) readHead(c *settings) Head {
 	return Classifier
 }
 
-// problemTypes maps the activation of an output layer to the problem_type of transformers.
-var problemTypes = map[string]string{"softmax": "single_label_classification", "sigmoid": "multi_label_classification", "linear": "regression"}
+// problemType returns the problem_type of transformers for a task.
+func problemType(k recipe.Kind) string { return recipe.HeadOf(recipe.Loss(k)).ProblemType }
 
 // The activations of a cross-encoder of sentence-transformers, and the key that held them before its version 4.
 const (
@@ -71,27 +64,29 @@ func (m *Model) readLabels(c *settings) {
 	}
 	for id := range len(names) {
 		name, ok := names[strconv.Itoa(id)]
-		if m.Labels = append(m.Labels, name); !ok {
+		m.Labels = append(m.Labels, name)
+		if !ok {
 			c.reject("id2label", "the ids from 0 to %d", len(names)-1)
 		}
 	}
-	problem := c.oneOf("problem_type", problemTypes["softmax"], slices.Sorted(maps.Values(problemTypes))...)
+	classes, labels, regression := problemType(recipe.Classes), problemType(recipe.Labels), problemType(recipe.Regression)
+	problem := c.oneOf("problem_type", classes, labels, regression, classes)
 	crossEncoder := c.section("sentence_transformers")
 	crossEncoder.harmless("version")
 	score := crossEncoder.oneOf("activation_fn", c.oneOf(oldActivationKey, identityModule, identityModule, sigmoidModule), identityModule, sigmoidModule)
 	switch {
-	case problem == problemTypes["sigmoid"] || score == sigmoidModule:
-		m.Loss = multiLabelLoss
-	case problem == problemTypes["linear"] || m.Outputs == 1:
-		m.Loss = regressionLoss
+	case problem == labels || score == sigmoidModule:
+		m.Loss = recipe.Loss(recipe.Labels)
+	case problem == regression || m.Outputs == 1:
+		m.Loss = recipe.Loss(recipe.Regression)
 	}
 }
 
 // nameOutputs gives the preprocessing the labels of the published classifier, if it has classes.
 func (m *Model) nameOutputs() {
-	switch {
-	case m.Head != Classifier || m.Preprocessing == nil || len(m.Labels) < 2 || m.Loss == regressionLoss:
-	case m.Loss == multiLabelLoss && m.Preprocessing.Preprocess.Text != nil:
+	switch task := recipe.OfLoss(m.Loss); {
+	case m.Head != Classifier || m.Preprocessing == nil || len(m.Labels) < 2 || task == recipe.Regression:
+	case task == recipe.Labels && m.Preprocessing.Preprocess.Text != nil:
 		m.Preprocessing.Preprocess.Target = &dataset.Column{Name: "labels", Names: m.Labels, Scale: 1, Read: &column.Reading{Separator: ","}}
 	default:
 		m.Preprocessing.ClassNames = m.Labels
@@ -139,16 +134,5 @@ func (n *network) headDense(published, name string, units int, activation string
 // classifier appends the output layer of a classifier. published is its name in the files, such as "fc".
 func (n *network) classifier(published string) {
 	n.addDropout()
-	n.headDense(published, OutputLayer, max(1, n.Outputs), outputActivation(n.Loss))
-}
-
-// outputActivation returns the activation of an output layer that is trained with a loss.
-func outputActivation(loss string) string {
-	switch loss {
-	case classLoss, "categorical_crossentropy":
-		return "softmax"
-	case multiLabelLoss:
-		return "sigmoid"
-	}
-	return "linear"
+	n.headDense(published, OutputLayer, max(1, n.Outputs), recipe.HeadOf(n.Loss).Activation)
 }

@@ -71,7 +71,8 @@ func (n *network) imageProcessor(d *directory, class string) picture.Steps {
 // processorClass returns the key in processors of the class that the settings name.
 func processorClass(s *settings, class string) string {
 	key := "image_processor_type"
-	if s.harmless(key, "feature_extractor_type"); !s.has(key) {
+	s.harmless(key, "feature_extractor_type")
+	if !s.has(key) {
 		key = "feature_extractor_type"
 	}
 	name := strings.NewReplacer("ImageProcessor", "", "FeatureExtractor", "", "Fast", "").Replace(get(s, key, class))

@@ -3,6 +3,7 @@ package family
 import (
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -23,7 +24,7 @@ func TestAFrozenMPNetIsABackbone(t *testing.T) {
 	must(t, err)
 	head := nn.NewDense(1, "linear")
 	head.Name = OutputLayer
-	spec := nn.Spec{Layers: append(m.Layers, head), Loss: regressionLoss, TrainableFrom: OutputLayer}
+	spec := nn.Spec{Layers: append(m.Layers, head), Loss: recipe.Loss(recipe.Regression), TrainableFrom: OutputLayer}
 	if front, _, err := nn.Split(spec, m.Preprocessing.Input, nn.Target{Len: 1}); front == nil || err != nil {
 		t.Errorf("no backbone: %v", err)
 	}

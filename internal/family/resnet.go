@@ -30,7 +30,8 @@ func resnet(d *directory, n *network) {
 		},
 	}
 	r.depths, r.widths = c.stages("depths", "hidden_sizes", []int{3, 4, 6, 3}, []int{256, 512, 1024, 2048})
-	if n.residualNetwork(r); n.Head == Embedding {
+	n.residualNetwork(r)
+	if n.Head == Embedding {
 		n.exportAs("ResNetModel")
 		return
 	}

@@ -34,8 +34,9 @@ func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
 	order := []string{"Transformer", "Pooling", "Normalize"}
 	for i, m := range modules {
 		kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]
+		encoderInSubfolder := i == 0 && m.Path != ""
 		switch {
-		case i >= len(order) || kind != order[i] || !strings.HasPrefix(m.Type, "sentence_transformers.") || i == 0 && m.Path != "":
+		case i >= len(order) || kind != order[i] || !strings.HasPrefix(m.Type, "sentence_transformers.") || encoderInSubfolder:
 			d.fail(fmt.Errorf("modules.json: module %d: %s in %q is not supported (want Transformer in the directory itself, Pooling, and optionally Normalize)", i, m.Type, m.Path))
 		case kind == "Pooling":
 			n.readPooling(d.settings(path.Join(m.Path, ConfigFile)), t.Prompt != "")
@@ -76,7 +77,8 @@ func (n *network) readPooling(c *settings, prompt bool) {
 	var names []string
 	ours := map[string]string{}
 	for _, m := range poolingModes {
-		if ours[m.name] = m.ours; get(c, m.key, false) {
+		ours[m.name] = m.ours
+		if get(c, m.key, false) {
 			names = append(names, m.name)
 		}
 	}
@@ -86,7 +88,8 @@ func (n *network) readPooling(c *settings, prompt bool) {
 		names = get(c, "pooling_mode", names)
 	}
 	for _, name := range names {
-		if n.pooling = append(n.pooling, ours[name]); ours[name] == "" {
+		n.pooling = append(n.pooling, ours[name])
+		if ours[name] == "" {
 			c.reject("pooling_mode", "cls, max, mean or lasttoken")
 		}
 	}

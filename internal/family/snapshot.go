@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -28,15 +29,17 @@ func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 		return nil, err
 	}
 	j := job.Default()
-	j.Model, j.Loss, j.Batch = sections(m.Layers), m.Loss, job.Batch{Global: 8, Microbatch: 8}
-	switch {
-	case m.Head == Embedding:
-		j.Loss = regressionLoss
-	case m.Head == Language:
-		j.Metrics, j.Batch.Microbatch = []string{"accuracy", "perplexity"}, 1 // the logits of one full context can take gigabytes
-	case j.Loss == classLoss:
-		j.Metrics = []string{"accuracy"}
+	j.Model = sections(m.Layers)
+	j.Batch = job.Batch{Global: 8, Microbatch: 8}
+	task := recipe.OfLoss(m.Loss)
+	switch m.Head {
+	case Embedding:
+		task = recipe.Regression
+	case Language:
+		task = recipe.Corpus
+		j.Batch.Microbatch = 1 // the logits of one full context can take gigabytes
 	}
+	j.Loss, j.Metrics = task.Objective()
 	return &checkpoint.Snapshot{Job: j.Canonical(), Data: m.Preprocessing.Encode(), Model: model}, nil
 }
 
@@ -76,11 +79,12 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	target := nn.Target{Len: ndarray.Size(shape)}
-	if spec.Loss = regressionLoss; len(shape) == 2 { // a language model
-		spec.Loss, target = classLoss, nn.Target{Len: shape[0], Classes: shape[1], Sequence: true}
+	if len(shape) == 2 { // a language model
+		spec.Loss = recipe.Loss(recipe.Corpus)
+		return nn.Build(spec, input, nn.Target{Len: shape[0], Classes: shape[1], Sequence: true})
 	}
-	return nn.Build(spec, input, target)
+	spec.Loss = recipe.Loss(recipe.Regression)
+	return nn.Build(spec, input, nn.Target{Len: ndarray.Size(shape)})
 }
 
 // shortInput returns the shape of the smallest input that a preprocessing allows.

@@ -91,7 +91,8 @@ func (m *Model) match(f *weights.File) error {
 		delete(left, plain(t.Name))
 		switch {
 		case ok:
-			if t.Shape = append([]int{}, found.Shape...); found.Name != t.Name {
+			t.Shape = append([]int{}, found.Shape...)
+			if found.Name != t.Name {
 				t.From = found.Name
 			}
 		case len(t.Ours) == 0:

@@ -41,7 +41,8 @@ func (n *network) textInput(d *directory, vocabulary, segments int) (padding int
 		file.override(c, lower)
 		t.Subwords, err = file.finish(c, t.MaxLen)
 	}
-	if d.fail(err); err != nil {
+	d.fail(err)
+	if err != nil {
 		c.harmless(slices.Collect(maps.Keys(c.values))...)
 		return 0
 	}

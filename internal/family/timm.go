@@ -33,12 +33,14 @@ func timm(d *directory, n *network) {
 
 	r := timmResNets[c.oneOf("architecture", "", slices.Sorted(maps.Keys(timmResNets))...)]
 	r.depths, r.widths = args.stages("layers", "channels", r.depths, []int{64, 128, 256, 512})
-	if r.stem, r.modules = 64, timmModules; r.bottleneck {
+	r.stem, r.modules = 64, timmModules
+	if r.bottleneck {
 		for i := range r.widths {
 			r.widths[i] *= 4
 		}
 	}
-	if n.residualNetwork(r); n.Head == Classifier {
+	n.residualNetwork(r)
+	if n.Head == Classifier {
 		n.classifier("fc")
 	} else { // so that timm expects no fc in an export
 		n.edits["num_classes"], n.edits["label_names"], n.edits["label_descriptions"] = 0, nil, nil

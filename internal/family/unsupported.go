@@ -27,7 +27,8 @@ func rejectFamily(c *settings) {
 // rejectQuantized reports the weights of bitsandbytes, GPTQ, AWQ, MLX and similar tools.
 func rejectQuantized(c *settings) {
 	for _, key := range []string{"quantization_config", "quantization"} {
-		if c.harmless(key); c.has(key) {
+		c.harmless(key)
+		if c.has(key) {
 			c.dir.fail(fmt.Errorf("%s%s: this is a quantized (4-bit or 8-bit) model, which is not supported: use the model that it was made from, "+
 				"whose name usually lacks a suffix such as -bnb-4bit, -GPTQ, -AWQ or -4bit, for example Qwen/Qwen3-0.6B", c.path, key))
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -51,12 +52,12 @@ func TestImageModelsCanBeFrozenOrAdapted(t *testing.T) {
 		m, err := Open(filepath.Join("testdata", name), Options{})
 		must(t, err)
 		target := nn.Target{Len: 1, Classes: 3}
-		front, rest, err := nn.Split(nn.Spec{Layers: m.Layers, Loss: classLoss, TrainableFrom: OutputLayer}, m.Preprocessing.Input, target)
+		front, rest, err := nn.Split(nn.Spec{Layers: m.Layers, Loss: recipe.Loss(recipe.Classes), TrainableFrom: OutputLayer}, m.Preprocessing.Input, target)
 		if must(t, err); front == nil || len(rest.Tensors()) != 2 {
 			t.Errorf("%s: the features of the frozen backbone can't be cached", name)
 		}
 		lora := &nn.Lora{Rank: 2, Layers: m.LoraLayers, Trainable: m.HeadLayers}
-		net, err := nn.Build(nn.Spec{Layers: m.Layers, Loss: classLoss, Lora: lora, HoldFrozen: true}, m.Preprocessing.Input, target)
+		net, err := nn.Build(nn.Spec{Layers: m.Layers, Loss: recipe.Loss(recipe.Classes), Lora: lora, HoldFrozen: true}, m.Preprocessing.Input, target)
 		must(t, err)
 		others := slices.DeleteFunc(slices.Clone(net.Tensors()), func(t nn.Tensor) bool { return strings.Contains(t.Name, "/lora_") })
 		if len(others) != 2 || len(net.Tensors()) != 2+2*adapters {

@@ -20,7 +20,8 @@ func vit(d *directory, n *network) {
 		epsilon: get(c, "layer_norm_eps", 1e-12), base: n.base("vit."),
 		attentionNorm: "layernorm_before", feedForwardNorm: "layernorm_after", up: "intermediate.dense", down: "output.dense",
 	})
-	if n.add(nn.NewTokenPooling("first")); n.Head == Embedding {
+	n.add(nn.NewTokenPooling("first"))
+	if n.Head == Embedding {
 		n.exportAs("ViTModel")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")
 		return

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // A Mistake is a misclassified sample.
@@ -23,7 +24,7 @@ type Mistake struct {
 // Mistakes predicts all samples with a model that gives one class for each. It returns the n mistakes with the largest Lead, in
 // that order, and the confusion matrix, indexed [true class][predicted class].
 func (e *Evaluation) Mistakes(ctx context.Context, n int) (worst []Mistake, confusion [][]uint64, err error) {
-	model, info, decision := e.Predictor(), e.Data.Info(), e.Task.Decision(0)
+	model, info := e.Predictor(), e.Data.Info()
 	for range info.Classes {
 		confusion = append(confusion, make([]uint64, info.Classes))
 	}
@@ -44,15 +45,15 @@ func (e *Evaluation) Mistakes(ctx context.Context, n int) (worst []Mistake, conf
 			return nil, nil, err
 		}
 		for i, m := range batch {
-			p := out[i*width : (i+1)*width]
-			if m.Predicted = decision.Class(p); width == 1 { // a sigmoid
-				p = []float32{1 - p[0], p[0]}
-			}
-			if m.Predicted >= info.Classes || math.IsNaN(float64(p[m.Predicted])) { // the model may have more units than classes
+			classes := model.Whole().Decode(out[i*width:(i+1)*width], math.MaxInt).Classes
+			m.Predicted, m.Probability = classes[0].Class, classes[0].Probability
+			if m.Predicted >= info.Classes || math.IsNaN(float64(m.Probability)) { // the model may have more units than classes
 				continue
 			}
-			if confusion[m.Class][m.Predicted]++; m.Predicted != m.Class {
-				m.Input, m.Probability, m.Lead = slices.Clone(m.Input), p[m.Predicted], p[m.Predicted]-p[m.Class]
+			confusion[m.Class][m.Predicted]++
+			if rank := slices.IndexFunc(classes, func(c recipe.Choice) bool { return c.Class == m.Class }); rank > 0 {
+				m.Input = slices.Clone(m.Input)
+				m.Lead = m.Probability - classes[rank].Probability
 				worst = append(worst, m)
 			}
 		}

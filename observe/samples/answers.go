@@ -11,7 +11,9 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/train"
 )
 
 // Generating a token reads all weights, so there are few prompts, and answers are cut short.
@@ -22,10 +24,8 @@ const (
 	answerTimeout = 15 * time.Second
 )
 
-// isChats reports whether the samples of a dataset are chats.
-func isChats(info dataset.Info) bool {
-	return info.Padded && info.Sequence && info.Preprocess != nil && info.Preprocess.Windows != nil
-}
+// isChats reports whether the samples of a task are chats.
+func isChats(t *train.Task) bool { return recipe.Of(&t.Job.Maths, t.Train.Info()) == recipe.Chat }
 
 // choosePrompts sets the previews and the prompts of a panel of chats. A prompt is a chat up to its first answer.
 func (p *panel) choosePrompts(ctx context.Context) error {
@@ -78,7 +78,8 @@ func (p *panel) answers(ctx context.Context, m *inference.Predictor) (*observe.P
 			text.WriteString(piece)
 			return true
 		})
-		if cancel(); err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
+		cancel()
+		if err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
 			return nil, err
 		}
 		if !ended {

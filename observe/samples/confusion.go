@@ -34,23 +34,23 @@ func operationsOf(t *train.Task) (n int64) {
 
 // confusion computes the confusion matrix. It returns nil if the model is not a classifier, or is too expensive.
 func (p *panel) confusion(ctx context.Context, m *train.Predictor, outputs []*output) (*observe.Confusion, []string, error) {
-	i := slices.IndexFunc(outputs, func(o *output) bool { return o.classes > 0 })
-	if i < 0 || outputs[i].classes > maxConfused || len(p.counted) == 0 {
+	i := slices.IndexFunc(outputs, func(o *output) bool { return o.Classes() > 0 })
+	if i < 0 || outputs[i].Classes() > maxConfused || len(p.counted) == 0 {
 		return nil, nil, nil
 	}
 	o := outputs[i]
-	c := &observe.Confusion{Part: p.part, Counts: make([][]uint64, o.classes)}
+	c := &observe.Confusion{Part: p.part, Counts: make([][]uint64, o.Classes())}
 	for i := range c.Counts {
-		c.Counts[i] = make([]uint64, o.classes)
+		c.Counts[i] = make([]uint64, o.Classes())
 	}
 	if len(p.counted) < p.data.Len() {
 		c.Of = p.data.Len()
 	}
 	err := p.ask(ctx, m, p.counted, func(_ int, out, y []float32) {
-		c.Counts[o.class(y)][o.choices(out, 1)[0].Class]++
+		c.Counts[o.class(y)][o.Decode(out, 1).Classes[0].Class]++
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	return c, o.classNames(), nil
+	return c, o.classNames(o.Classes()), nil
 }

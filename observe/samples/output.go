@@ -8,23 +8,19 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 )
 
 // output is an output of a model, with its part of the labels.
 type output struct {
-	name    string // of the layer; "" if the model has one output
-	lo, hi  int    // its part of a label
-	classes int    // 0 for regression
-	names   []string
-	tags    bool             // multi-label: its values are independent probabilities
-	text    *dataset.Windows // of a language model, else nil
-
-	values  func(out []float32) []float32             // its part of the model's output, in the original units; may modify out
-	choices func(out []float32, k int) []train.Choice // the most likely classes
-	steps   func(out []float32) []train.Choice        // the most likely class of each time step; nil unless the model labels sequences
-	restore func(y []float32)                         // converts a label to the original units
+	recipe.Output
+	lo, hi  int               // its part of a label
+	names   []string          // of its classes or values
+	text    *dataset.Windows  // of a language model, else nil
+	restore func(y []float32) // converts a label or a prediction to the original units
 }
 
 const (
@@ -36,32 +32,24 @@ const (
 func outputsOf(t *train.Task, p *train.Predictor) (all []*output) {
 	info := t.Train.Info()
 	data := dataset.PreprocessingOf(info)
-	if p.Outputs() == nil {
-		o := &output{hi: info.Target, tags: t.Job.Loss == binary && p.Model.OutputLen() > 1, names: info.ClassNames, choices: p.Choices, steps: p.Steps, restore: data.Restore}
-		o.values = slices.Clone[[]float32]
-		if info.Preprocess != nil {
-			o.text = info.Preprocess.Windows
-		}
-		if parts := info.LabelParts(); len(parts) == info.Target && len(parts) > 1 {
-			o.names = namesOf(parts)
-		}
-		return []*output{o.measured(p.Model.OutputLen())}
-	}
 	at := 0
-	for i, part := range p.Outputs() {
+	for _, part := range (*bridge.Of(p)).All() {
 		l := part.Label
-		o := &output{name: part.Name, lo: at, hi: at + l.Len, names: l.ClassNames, choices: part.Choices, steps: part.Steps}
-		o.values = func(out []float32) []float32 { return slices.Clone(part.Of(out)) }
-		o.restore = func(y []float32) { data.RestoreLabel(l.Name, y) }
+		o := &output{Output: part, lo: at, hi: at + l.Len, names: l.ClassNames, restore: data.Restore}
+		if o.Name != "" {
+			o.restore = func(y []float32) { data.RestoreLabel(l.Name, y) }
+		} else if parts := info.LabelParts(); len(parts) == info.Target && len(parts) > 1 {
+			o.names = namesOf(parts)
+		} else if o.Kind == recipe.Corpus {
+			o.text = info.Preprocess.Windows
+		} else {
+			o.names = o.Head().Names
+		}
 		at += l.Len
-		all = append(all, o.measured(p.Model.OutputLen()))
-		o.tags = t.Job.Outputs[i].Loss == binary && o.classes == 0
+		all = append(all, o)
 	}
 	return all
 }
-
-// binary is the loss of outputs that are independent probabilities.
-const binary = "binary_crossentropy"
 
 func namesOf(parts []dataset.Label) (names []string) {
 	for _, p := range parts {
@@ -70,17 +58,11 @@ func namesOf(parts []dataset.Label) (names []string) {
 	return names
 }
 
-// measured sets the number of classes. width is that of all outputs together.
-func (o *output) measured(width int) *output {
-	o.classes = len(o.choices(make([]float32, width), width+1))
-	return o
-}
-
 // class returns the class of a label, which is an index or a one-hot vector.
 func (o *output) class(y []float32) int {
 	y = y[o.lo:o.hi]
 	if len(y) == 1 {
-		return min(max(0, int(y[0]+0.5)), o.classes-1) // a probability may be given as any number
+		return min(max(0, int(y[0]+0.5)), o.Classes()-1) // a probability may be given as any number
 	}
 	return slices.Index(y, slices.Max(y))
 }
@@ -95,9 +77,9 @@ func (o *output) className(i int) string {
 	return strconv.Itoa(i)
 }
 
-// classNames returns the names of all classes.
-func (o *output) classNames() (all []string) {
-	for i := range o.classes {
+// classNames returns the names of n classes.
+func (o *output) classNames(n int) (all []string) {
+	for i := range n {
 		all = append(all, o.className(i))
 	}
 	return all
@@ -108,14 +90,15 @@ func (o *output) answer(out, y []float32) observe.Answer {
 	if o.text != nil {
 		return next(o.text, out, y)
 	}
-	a := observe.Answer{Name: o.name}
-	if steps := o.steps(out); steps != nil {
-		a.Label, a.Output = o.sequence(y[o.lo:o.hi], steps)
+	a := observe.Answer{Name: o.Name}
+	decoded := o.Decode(out, maxClasses)
+	if decoded.Steps != nil {
+		a.Label, a.Output = o.sequence(y[o.lo:o.hi], decoded.Steps)
 		return a
 	}
-	if o.classes == 0 {
+	if decoded.Classes == nil {
 		y = slices.Clone(y[o.lo:o.hi])
-		values := o.values(out)
+		values := slices.Clone(o.Of(out))
 		o.restore(y)
 		o.restore(values)
 		a.Label, a.Output = o.label(y), o.predicted(values)
@@ -123,10 +106,10 @@ func (o *output) answer(out, y []float32) observe.Answer {
 	}
 	class := o.class(y)
 	a.Label = o.className(class)
-	for _, c := range o.choices(out, maxClasses) {
+	for _, c := range decoded.Classes {
 		a.Output = append(a.Output, observe.Choice{Class: o.className(c.Class), Value: rounded(c.Probability)})
 	}
-	a.Right = new(o.choices(out, 1)[0].Class == class)
+	a.Right = new(decoded.Classes[0].Class == class)
 	return a
 }
 
@@ -134,7 +117,7 @@ func (o *output) answer(out, y []float32) observe.Answer {
 const maxSteps = 24
 
 // sequence returns the true and the predicted classes of the last time steps, with the accuracy over all steps.
-func (o *output) sequence(y []float32, steps []train.Choice) (label string, predicted []observe.Choice) {
+func (o *output) sequence(y []float32, steps []recipe.Choice) (label string, predicted []observe.Choice) {
 	var have, want []string
 	right := 0
 	for i, c := range steps {
@@ -153,9 +136,9 @@ func (o *output) label(y []float32) string {
 	var parts []string
 	for i, v := range y {
 		switch {
-		case o.tags && v > 0.5:
+		case o.Kind == recipe.Labels && v > 0.5:
 			parts = append(parts, o.className(i))
-		case o.tags:
+		case o.Kind == recipe.Labels:
 		case len(y) == 1:
 			return column.Decimal(float64(v))
 		case i < maxNumbers:
@@ -177,7 +160,7 @@ func (o *output) predicted(values []float32) (all []observe.Choice) {
 		}
 		all = append(all, c)
 	}
-	if o.tags {
+	if o.Kind == recipe.Labels {
 		slices.SortStableFunc(all, func(a, b observe.Choice) int { return cmp.Compare(b.Value, a.Value) })
 	}
 	return all[:min(len(all), maxNumbers)]

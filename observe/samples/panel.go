@@ -77,7 +77,7 @@ func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use 
 
 // predictions returns a model's predictions for the shown samples.
 func (p *panel) predictions(ctx context.Context, m *train.Predictor) (*observe.Predictions, error) {
-	if isChats(p.data.Info()) {
+	if isChats(p.task) {
 		return p.answers(ctx, *bridge.Of(m))
 	}
 	outputs := outputsOf(p.task, m)

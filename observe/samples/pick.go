@@ -63,7 +63,7 @@ func candidates(ctx context.Context, data dataset.Dataset, o *output) (all []can
 		if _, err := dataset.ReadContext(ctx, data, i, x, c.y); err != nil {
 			return nil, err
 		}
-		if o.classes > 0 {
+		if o.Classes() > 0 {
 			c.class = o.class(c.y)
 		}
 		all = append(all, c)

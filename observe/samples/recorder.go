@@ -55,7 +55,7 @@ func New(dir string, log *slog.Logger) *Recorder {
 // earlier process has. It stops early when ctx is canceled.
 func (r *Recorder) Begin(ctx context.Context) func(*train.Task) {
 	return func(t *train.Task) {
-		if !isChats(t.Train.Info()) {
+		if !isChats(t) {
 			return
 		}
 		r.turn.Lock()
@@ -129,8 +129,8 @@ func (r *Recorder) Close() {
 // ask returns the results of an epoch. Without the epoch's model, that is at most the confusion matrix of its validation.
 func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, err error) {
 	if e.Confusion != nil {
-		o := output{classes: len(e.Confusion), names: e.Task.ClassNames()}
-		now.Classes, now.Confusion = o.classNames(), &observe.Confusion{Counts: e.Confusion}
+		o := output{names: e.Task.ClassNames()}
+		now.Classes, now.Confusion = o.classNames(len(e.Confusion)), &observe.Confusion{Counts: e.Confusion}
 	}
 	if !e.Last() && !r.predictions.due() {
 		return now, nil
@@ -142,7 +142,7 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 	if err := r.choose(ctx, e.Task, m); err != nil {
 		return now, err
 	}
-	chats := isChats(e.Task.Train.Info())
+	chats := isChats(e.Task)
 	if chats && e.Last() {
 		r.log.Info("generating example answers")
 	}
@@ -150,7 +150,8 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 		now.Samples, err = r.panel.predictions(ctx, m)
 		return err
 	})
-	if err == nil && !chats && now.Confusion == nil && (e.Last() || r.matrices.due()) {
+	lacksMatrix := !chats && now.Confusion == nil
+	if err == nil && lacksMatrix && (e.Last() || r.matrices.due()) {
 		err = r.matrices.take(func() (err error) {
 			now.Confusion, now.Classes, err = r.panel.confusion(ctx, m, outputsOf(e.Task, m))
 			return err
@@ -165,7 +166,7 @@ func (r *Recorder) choose(ctx context.Context, t *train.Task, m *train.Predictor
 		return nil
 	}
 	var first *output
-	if !isChats(t.Train.Info()) {
+	if !isChats(t) {
 		first = outputsOf(t, m)[0]
 	}
 	p, err := newPanel(ctx, t, first)

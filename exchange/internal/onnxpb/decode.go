@@ -63,7 +63,8 @@ func (s *scanner) each(parent field, visit func(field) error) error {
 		}
 		f.hi = f.lo + int64(length)
 		if d := parent.message.Fields().ByNumber(number); d != nil {
-			if f.name = d.Name(); wire == protowire.BytesType {
+			f.name = d.Name()
+			if wire == protowire.BytesType {
 				f.message = d.Message()
 			}
 		}
@@ -182,7 +183,8 @@ func (s *scanner) initializer(tensor field) (t *TensorProto, data *io.SectionRea
 		}
 		return nil
 	})
-	if t = new(TensorProto); err == nil {
+	t = new(TensorProto)
+	if err == nil {
 		err = proto.Unmarshal(description, t)
 	}
 	t.Name = name

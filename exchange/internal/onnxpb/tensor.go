@@ -62,7 +62,8 @@ func (t *TensorProto) Ints(files fs.FS) ([]int64, error) {
 	}
 	out := make([]int64, n)
 	for i := range out {
-		if out[i] = int64(bits(i)); kind == Int32 {
+		out[i] = int64(bits(i))
+		if kind == Int32 {
 			out[i] = int64(int32(bits(i)))
 		}
 	}

@@ -214,29 +214,31 @@ func (r *Fitted) readAsNumber(l *labelColumn) error {
 
 // isRegression reports whether a column is a regression target, judging by the loss and the column's content.
 func (r *Fitted) isRegression(l *labelColumn) (bool, error) {
-	s, loss := &r.surveys[l.at], r.lossFor(l.name)
+	s, wanted := &r.surveys[l.at], r.lossFor(l.name)
 	kind, name := s.Kind(), l.name
 	different := len(l.seen.Names())
 	parts := s.Parts(r.comma[l.at])
+	fewRowsEach := RowsPerClass*different > s.Rows
+	continuous := l.seen.Many || fewRowsEach && different > 2 || different > MaxIntegerClasses && rowsPerDecimal*different > s.Rows
 	switch {
-	case (loss == "number" || loss == "" && len(r.Targets) > 1) && (kind == column.Number || kind == column.Truth):
+	case (wanted == "number" || wanted == "" && len(r.Targets) > 1) && (kind == column.Number || kind == column.Truth):
 		return true, nil
-	case loss == "number" && different > 2:
+	case wanted == "number" && different > 2:
 		return false, fmt.Errorf("target: column %s has %d categories, such as %s, but the loss is a regression loss (for classification, use sparse_categorical_crossentropy)",
 			name, different, r.example(s.Others))
 	case kind == column.Text && 2*different > s.Rows:
 		return false, fmt.Errorf("target: column %s has %d distinct values in %d rows, such as %s, which is free text rather than class labels", name, different, s.Rows, r.example(s.Others))
 	case kind != column.Number:
 		return false, nil
-	case loss == "" && (parts.N > 0 || different > MaxIntegerClasses || RowsPerClass*different > s.Rows):
+	case wanted == "" && (parts.N > 0 || different > MaxIntegerClasses || fewRowsEach):
 		return true, nil
-	case loss == "class" && parts.N > 0 && (l.seen.Many || RowsPerClass*different > s.Rows && different > 2 || different > MaxIntegerClasses && rowsPerDecimal*different > s.Rows):
+	case wanted == "class" && parts.N > 0 && continuous:
 		return false, fmt.Errorf("target: column %s has continuous values such as %s, but the loss is a classification loss (for regression, use mean_squared_error)",
 			name, r.example(parts))
-	case loss == "class" && different > MaxIntegerClasses && RowsPerClass*different > s.Rows && farApart(s.Stats(r.comma[l.at]), different):
+	case wanted == "class" && different > MaxIntegerClasses && fewRowsEach && farApart(s.Stats(r.comma[l.at]), different):
 		return false, fmt.Errorf("target: column %s has %d distinct numeric values, but the loss is a classification loss (for regression, use mean_squared_error; if they are classes, use labels such as c17)",
 			name, different)
-	case loss == "class" && (l.seen.Many || different > MaxIntegerClasses && RowsPerClass*different > s.Rows):
+	case wanted == "class" && (l.seen.Many || different > MaxIntegerClasses && fewRowsEach):
 		r.log.Warn("column %s: %d distinct numeric values are treated as classes; for regression, use the loss mean_squared_error", name, different)
 	}
 	return false, nil

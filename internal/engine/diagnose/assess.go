@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -46,8 +47,9 @@ func Assess(ctx context.Context, s Subject) *report.Assessment {
 }
 
 func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
-	if info := s.Task.Train.Info(); info.Padded && info.Sequence { // any pretrained language model beats the most frequent token
-		return s.assessEnd(ctx, a)
+	outputs := outputsOf(s.Task)
+	if len(outputs) > 0 && outputs[0].Metric == recipe.EndProbability {
+		return s.assessEnd(ctx, outputs[0], a)
 	}
 	train, err := draw(ctx, s.Task, s.Task.Train, maxSamples)
 	held := train
@@ -58,7 +60,7 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 		return err
 	}
 	failed := false
-	for _, o := range outputsOf(s.Task) {
+	for _, o := range outputs {
 		c, warning, err := s.compare(ctx, o, train, held)
 		if err != nil {
 			return err
@@ -78,7 +80,8 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 		if err != nil {
 			return err
 		}
-		a.Warnings, failed = appendText(a.Warnings, warning, gap), failed || !learned
+		a.Warnings = appendText(a.Warnings, warning, gap)
+		failed = failed || !learned
 	}
 	if !failed {
 		return nil
@@ -95,7 +98,7 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 
 // compare compares an output with the better of its baselines on the samples held. warning is empty if the model beats it.
 func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c report.Comparison, warning string, err error) {
-	c = report.Comparison{Metric: o.prefix + o.metric, Split: s.Split, Samples: s.Data.Len(), Rule: o.rule}
+	c = report.Comparison{Metric: o.prefix + o.Metric, Split: s.Split, Samples: s.Data.Len(), Rule: o.Rule}
 	model, known := o.knownError(s.Known)
 	if !known {
 		held = held.first(affordable(s.Task))
@@ -143,7 +146,7 @@ func (s Subject) statisticsGap(ctx context.Context, o output, train *sample) (st
 	}
 	return fmt.Sprintf("the saved model has %s%s %.6g on %d train samples, but %.6g in training mode: the moving statistics of batch "+
 		"normalization differ from the batch statistics (train for more steps, lower momentum, or increase batch.microbatch)",
-		o.prefix, o.metric, o.value(saved), few.N, o.value(training)), nil
+		o.prefix, o.Metric, o.value(saved), few.N, o.value(training)), nil
 }
 
 // guarded calls f, and returns a panic as an error. Custom layers and datasets must not end a run that has succeeded.

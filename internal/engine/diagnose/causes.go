@@ -111,12 +111,12 @@ func unreachableTargets(t *task.Task, s *sample) string {
 		outside := 0
 		for i := range s.N {
 			for _, v := range o.truth(s, i) {
-				if o.kind == numbers && (float64(v) < lo || float64(v) > hi) {
+				if o.Numeric && (float64(v) < lo || float64(v) > hi) {
 					outside++
 				}
 			}
 		}
-		if all := s.N * o.len; 20*outside > all {
+		if all := s.N * o.Label.Len; 20*outside > all {
 			return fmt.Sprintf("the output activation %s can't reach %d %% of the targets: after preprocessing, which may normalize them, "+
 				"they lie outside [%g, %g] (remove the activation from the last layer)", activation, 100*outside/all, lo, hi)
 		}

@@ -46,7 +46,7 @@ const (
 
 // assessEnd measures the mean probability that a chat model gives to the end token after a complete answer. The baseline is the share of
 // that token among the labels. It does nothing with label smoothing, which distorts the loss that it reads.
-func (s Subject) assessEnd(ctx context.Context, a *report.Assessment) error {
+func (s Subject) assessEnd(ctx context.Context, o output, a *report.Assessment) error {
 	text, m := languageOf(s.Task), s.Task.Model
 	if text == nil || s.Task.Objectives()[0].LabelSmoothing > 0 {
 		return nil
@@ -64,7 +64,8 @@ func (s Subject) assessEnd(ctx context.Context, a *report.Assessment) error {
 		if count == 0 || !slices.Contains(ends, int32(y[last])) { // the chat is truncated
 			continue
 		}
-		if w.Forward(s.Params, &nn.Batch{N: 1, X: x, Y: y, IDs: chats.IDs[i : i+1]}, nn.Key{}, false); ctx.Err() != nil {
+		w.Forward(s.Params, &nn.Batch{N: 1, X: x, Y: y, IDs: chats.IDs[i : i+1]}, nn.Key{}, false)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		measured, labels, sum = measured+1, labels+count, sum+math.Exp(-w.Losses()[0])
@@ -75,7 +76,7 @@ func (s Subject) assessEnd(ctx context.Context, a *report.Assessment) error {
 	}
 	p, share := sum/float64(measured), float64(measured)/float64(labels)
 	a.Comparisons = append(a.Comparisons, report.Comparison{
-		Metric: "end_token_probability", Split: s.Split, Samples: measured, Rule: "token frequency",
+		Metric: o.Metric, Split: s.Split, Samples: measured, Rule: o.Rule,
 		Model: report.Number(p), Baseline: report.Number(share), Beats: 1-p < (1-minGain)*(1-share),
 	})
 	if !(p >= minEndProbability) {

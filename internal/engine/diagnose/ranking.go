@@ -17,18 +17,17 @@ const rareClassText = "the model separates the classes (auc %.3[2]g), but its %[
 // hasRareClass reports whether the output predicts one of two classes, of which one has at most a fifth of the samples. c is its
 // comparison with the baseline.
 func (o output) hasRareClass(c report.Comparison) bool {
-	twoClasses := o.kind == binary && o.len == 1 || o.kind >= oneHot && o.hi-o.lo == 2
-	return twoClasses && c.Baseline >= 0.8
+	return o.Classes() == 2 && c.Baseline >= 0.8
 }
 
 // compareRanking compares the ROC AUC of a binary classifier with that of a constant. The model beats it only by more than twice
 // the standard error of a random ranking (Mann-Whitney U test), since a rare class may have very few samples.
 func (s Subject) compareRanking(ctx context.Context, o output, held *sample) (report.Comparison, error) {
 	held = held.first(affordable(s.Task))
-	var scores [2][]float32 // the probabilities of class 1, by true class
+	var scores [2][]float32 // the margins of class 1, by true class
 	err := s.predict(ctx, held, false, func(i int, p []float32) {
 		for _, class := range o.truth(held, i) {
-			scores[int(class)] = append(scores[int(class)], p[o.hi-1])
+			scores[int(class)] = append(scores[int(class)], o.Margin(p))
 		}
 	})
 	negatives, ranked := scores[0], 0.0
@@ -41,7 +40,7 @@ func (s Subject) compareRanking(ctx context.Context, o output, held *sample) (re
 	pairs := float64(len(negatives) * len(scores[1]))
 	auc, standardError := ranked/(2*pairs), math.Sqrt(float64(held.N+1)/(12*pairs))
 	return report.Comparison{
-		Metric: strings.TrimSuffix(o.prefix, "weighted_") + "auc", Split: s.Split, Samples: held.N, Rule: o.rule,
+		Metric: strings.TrimSuffix(o.prefix, "weighted_") + "auc", Split: s.Split, Samples: held.N, Rule: o.Rule,
 		Model: report.Number(auc), Baseline: 0.5, Beats: auc-0.5 > max(2*standardError, minGain/2),
 	}, err
 }

@@ -93,7 +93,7 @@ func sampleFLOPs(t *task.Task) int64 {
 // modelError runs the model on the samples and returns the error of an output.
 func (s Subject) modelError(ctx context.Context, o output, of *sample, training bool) (float64, error) {
 	answers := make([][]float32, of.N)
-	if err := s.predict(ctx, of, training, func(i int, p []float32) { answers[i] = o.answer(p[o.lo:o.hi], o.decision) }); err != nil {
+	if err := s.predict(ctx, of, training, func(i int, p []float32) { answers[i] = o.Predicted(o.Of(p)) }); err != nil {
 		return 0, err
 	}
 	return o.error(of, func(i int) []float32 { return answers[i] }), nil

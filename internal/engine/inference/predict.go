@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -26,8 +27,8 @@ type Predictor struct {
 	params  []float32
 	micro   int
 	target  nn.Target
-	outputs []PredictedOutput // one for each objective of the job
-	spaces  sync.Pool         // workspaces for a full microbatch, reused between calls
+	outputs []recipe.Output // one for each objective of the job
+	spaces  sync.Pool       // workspaces for a full microbatch, reused between calls
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 	window  int              // the tokens of its context
@@ -48,16 +49,14 @@ func Build(snap *checkpoint.Snapshot, input []int, frozen bool) (*Predictor, err
 	if err != nil {
 		return nil, fmt.Errorf("the preprocessing in the checkpoint: %w", err)
 	}
-	info := dataset.Info{Input: input}
-	if pre != nil {
-		info.Inputs, info.Labels, info.ClassNames = pre.Inputs, pre.Labels, pre.ClassNames
-	}
+	info := recipe.Samples(m, pre)
+	info.Input = input
 	spec, err := m.NetworkFor(info)
 	if err != nil {
 		return nil, err
 	}
 	spec.Frozen, spec.HoldFrozen = frozen, frozen
-	labels, err := labelsOf(spec, input, pre != nil && pre.Sequence)
+	labels, err := labelsOf(spec, input, info.Sequence)
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
@@ -67,15 +66,13 @@ func Build(snap *checkpoint.Snapshot, input []int, frozen bool) (*Predictor, err
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
 	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels}
-	if len(m.Outputs) == 0 {
-		info.Labels = []dataset.Label{{Len: labels.Len, Sequence: labels.Sequence, ClassNames: info.ClassNames}}
-	}
-	for i, o := range m.Objectives() {
-		decision, err := o.Decision(info.Labels[i].ClassNames)
-		if err != nil {
+	info.Target = labels.Len
+	p.outputs = recipe.Outputs(m, info, model)
+	for i, objective := range m.Objectives() {
+		o := &p.outputs[i]
+		if o.Decision, err = objective.Decision(o.Label.ClassNames); err != nil {
 			return nil, err
 		}
-		p.addOutput(o, info.Labels[i], decision)
 	}
 	if p.Model, p.params, err = tensors.Load(model, spec, build, snap.Model); err != nil {
 		return nil, fmt.Errorf("samples of shape %v are incompatible with the model in the checkpoint: %w", input, err)
@@ -96,9 +93,7 @@ func (p *Predictor) setLanguage(m *job.Maths, spec nn.Spec, text *dataset.Window
 func OfTask(t *task.Task, params []float32) *Predictor {
 	info := t.Train.Info()
 	p := &Predictor{Model: t.Model, params: params, micro: t.Plan.Micro, target: nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}}
-	for i, o := range t.Objectives() {
-		p.addOutput(o.Output, o.Label, t.Decision(i))
-	}
+	p.outputs = t.Outputs()
 	if pre := info.Preprocess; pre != nil && pre.Windows != nil {
 		spec, _ := t.Job.NetworkFor(info) // the task was built from it
 		p.setLanguage(&t.Job.Maths, spec, pre.Windows)
@@ -124,7 +119,7 @@ func labelsOf(spec nn.Spec, input []int, sequence bool) (nn.Target, error) {
 		return nn.Target{Len: dataset.Info{Input: shape[:last]}.InputLen(), Classes: shape[last], Sequence: true}, nil
 	}
 	width, err := spec.OutputLen(input)
-	if err == nil && spec.Loss == "sparse_categorical_crossentropy" {
+	if err == nil && nn.LossOf(spec.Loss).Labels == nn.ClassLabels {
 		return nn.Target{Len: 1, Classes: width}, nil
 	}
 	return nn.Target{Len: width}, err
@@ -172,22 +167,6 @@ func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error)
 		return nil, err
 	}
 	return y, nil
-}
-
-// Choices is [PredictedOutput.Choices] for a model with a single output. It returns nil for any other model.
-func (p *Predictor) Choices(out []float32, k int) []Choice {
-	if p.Outputs() != nil {
-		return nil
-	}
-	return p.Whole().Choices(out, k)
-}
-
-// Steps is [PredictedOutput.Steps] for a model with a single output. It returns nil for any other model.
-func (p *Predictor) Steps(out []float32) []Choice {
-	if p.Outputs() != nil {
-		return nil
-	}
-	return p.Whole().Steps(out)
 }
 
 // checkPredict returns an error if params or x are invalid for a model.

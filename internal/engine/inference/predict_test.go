@@ -1,40 +1,15 @@
 package inference
 
 import (
-	"math"
 	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
-
-func TestChoices(t *testing.T) {
-	nan := float32(math.NaN())
-	for _, c := range []struct {
-		loss string
-		out  []float32
-		k    int
-		want []Choice
-	}{
-		{"sparse_categorical_crossentropy", []float32{0.2, 0.5, 0.3}, 1, []Choice{{1, 0.5}}},
-		{"sparse_categorical_crossentropy", []float32{0.2, 0.5, 0.3}, 2, []Choice{{1, 0.5}, {2, 0.3}}},
-		{"sparse_categorical_crossentropy", []float32{nan, 0.5, nan}, 1, []Choice{{1, 0.5}}},
-		{"categorical_crossentropy", []float32{0.2, 0.4, 0.4}, 9, []Choice{{1, 0.4}, {2, 0.4}, {0, 0.2}}},
-		{"binary_crossentropy", []float32{0.75}, 1, []Choice{{1, 0.75}}},
-		{"binary_crossentropy", []float32{0.5}, 1, []Choice{{0, 0.5}}},
-		{"binary_crossentropy", []float32{0.25}, 2, []Choice{{0, 0.75}, {1, 0.25}}},
-		{"binary_crossentropy", []float32{0.25, 0.75}, 1, nil},
-		{"mean_squared_error", []float32{3}, 1, nil},
-	} {
-		p := &PredictedOutput{loss: c.loss, hi: len(c.out)}
-		if got := p.Choices(c.out, c.k); !slices.Equal(got, c.want) {
-			t.Errorf("%s, %v: got %v, want %v", c.loss, c.out, got, c.want)
-		}
-	}
-}
 
 func TestTheModelOfATaskLabelsEachTimeStep(t *testing.T) {
 	j, err := job.Parse("job.yaml", []byte("data: mnist\nmodel: [dense: {units: 2, activation: softmax}]\nloss: sparse_categorical_crossentropy"))
@@ -51,7 +26,7 @@ func TestTheModelOfATaskLabelsEachTimeStep(t *testing.T) {
 		t.Fatal(err)
 	}
 	p, out := OfTask(built, nil), []float32{0.25, 0.75, 1, 0}
-	if steps, classes := p.Steps(out), p.Choices(out, 1); !slices.Equal(steps, []Choice{{1, 0.75}, {0, 1}}) || classes != nil {
+	if steps, classes := p.Steps(out), p.Choices(out, 1); !slices.Equal(steps, []recipe.Choice{{Class: 1, Probability: 0.75}, {Class: 0, Probability: 1}}) || classes != nil {
 		t.Errorf("got the steps %v and the classes %v, want the steps 1 and 0 and no classes", steps, classes)
 	}
 }

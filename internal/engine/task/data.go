@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -53,8 +52,8 @@ func targetOf(loss string) string {
 	return "class"
 }
 
-// oneHotLoss is the loss that expects one-hot labels instead of class ids.
-const oneHotLoss = "categorical_crossentropy"
+// takesOneHot reports whether a loss expects one-hot labels instead of class IDs.
+func takesOneHot(loss string) bool { return nn.LossOf(loss).Labels == nn.OneHotLabels }
 
 // labelled returns d with its labels in the form that the job's losses expect. The error is a *job.Error.
 func labelled(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
@@ -62,54 +61,38 @@ func labelled(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 		return labelledOutputs(j, d)
 	}
 	info := d.Info()
-	if j.Loss == oneHotLoss && info.Classes > 0 && info.Target == 1 && !info.Sequence {
+	hasClassID := info.Classes > 0 && info.Target == 1 && !info.Sequence
+	if hasClassID && takesOneHot(j.Loss) {
 		return dataset.OneHot(d), nil
-	}
-	if err := checkRegression(j, j.Loss, info.ClassNames); err != nil && info.Target == 1 {
-		return nil, j.Blame("loss", err)
 	}
 	if len(info.Labels) > 0 {
 		return nil, j.Blame("loss", fmt.Errorf("the dataset has %d targets, both categorical and numeric (use outputs, with one loss per target)", len(info.Labels)))
 	}
-	return d, nil
+	return d, checkLabels(j, info)
 }
 
 // labelledOutputs returns d with a label for each output of the job.
 func labelledOutputs(j *job.Job, d dataset.Dataset) (dataset.Dataset, error) {
 	var wanted []dataset.Wanted
 	for _, o := range j.Outputs {
-		wanted = append(wanted, dataset.Wanted{Label: o.Column(), OneHot: o.Loss == oneHotLoss})
+		wanted = append(wanted, dataset.Wanted{Label: o.Column(), OneHot: takesOneHot(o.Loss)})
 	}
 	d, err := dataset.Relabel(d, wanted)
 	if err != nil {
 		return nil, j.Blame("outputs", err)
 	}
-	table := dataset.Columns{Targets: d.Info().Preprocess.TargetColumns()}
-	for i, l := range d.Info().Labels {
-		loss, at := j.Outputs[i].Loss, fmt.Sprintf("outputs[%d].loss", i)
-		if nn.Regression(loss) && l.Classes > 2 {
-			return nil, j.Blame(at, fmt.Errorf("%s is a regression loss, but %s has %d classes (use sparse_categorical_crossentropy)", loss, l.Name, l.Classes))
-		}
-		if err := checkRegression(j, loss, l.ClassNames); err != nil {
-			return nil, j.Blame(at, err)
-		}
-		if !nn.Regression(loss) && table.PredictsAmount(l.Name) {
-			return nil, j.Blame(at, fmt.Errorf("%s is a classification loss, but %s is numeric (use mean_squared_error, or set target to a categorical column)", loss, l.Name))
-		}
-	}
-	return d, nil
+	return d, checkLabels(j, d.Info())
 }
 
-// checkRegression returns an error if a regression loss would learn class ids that are not the numbers which the classes are named
-// after. Two classes with other names, such as no and yes, are learned as 0 and 1.
-func checkRegression(j *job.Job, loss string, classes []string) error {
-	if !nn.Regression(loss) || numerics.Of(j.Numerics) <= numerics.V3 {
-		return nil
-	}
-	for id, name := range classes {
-		if v, err := strconv.ParseFloat(name, 64); err == nil && v != float64(id) || err != nil && len(classes) > 2 {
-			return fmt.Errorf("%s is a regression loss, but the labels are classes, and the model would predict %d for the class %q "+
-				"(use sparse_categorical_crossentropy; to predict numbers, list the samples with their numbers in a table)", loss, id, name)
+// checkLabels returns a *job.Error if the labels don't suit the task of an output.
+func checkLabels(j *job.Job, info dataset.Info) error {
+	for i, o := range recipe.Outputs(&j.Maths, info, nil) {
+		field := "loss"
+		if o.Name != "" {
+			field = fmt.Sprintf("outputs[%d].loss", i)
+		}
+		if err := o.Kind.Check(o); err != nil {
+			return j.Blame(field, err)
 		}
 	}
 	return nil

@@ -24,7 +24,8 @@ func (t *Task) Positives() (all []Positive) {
 			if m.Averaging == "" || !slices.ContainsFunc(o.Metrics, func(name string) bool { return o.Figure(name) == m.Name }) {
 				continue
 			}
-			if p.Metrics = append(p.Metrics, m.Name); m.Averaging == nn.BinaryAverage {
+			p.Metrics = append(p.Metrics, m.Name)
+			if m.Averaging == nn.BinaryAverage {
 				p.Class = cmp.Or(o.PositiveClass, dataset.Info{ClassNames: o.Label.ClassNames}.ClassName(1))
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -124,8 +125,8 @@ func (t *Task) warnings(train, held []int, forked bool) (all []dataset.Note) {
 	if table := info.Preprocess; table != nil && table.Table != nil && table.Table.PredictsAmounts() && slices.Contains(t.Job.Metrics, "accuracy") {
 		warn("accuracy is a classification metric, but the target is numeric (use metrics: [mean_absolute_error])")
 	}
-	if n := t.Model.OutputLen(); !info.Sequence && t.Job.Loss == "sparse_categorical_crossentropy" && n > info.Classes && info.Classes > 0 {
-		warn("the model predicts %d classes, but the dataset has %d (check units of the last layer)", n, info.Classes)
+	if o := t.Outputs()[0]; o.Kind == recipe.Classes && o.Units > info.Classes && info.Classes > 0 {
+		warn("the model predicts %d classes, but the dataset has %d (check units of the last layer)", o.Units, info.Classes)
 	}
 	if t.Job.Lora != nil && t.Job.Weights == nil && !forked {
 		warn("lora requires pretrained weights: without them, the frozen layers keep their random initialization (set weights: FILE)")

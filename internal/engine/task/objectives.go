@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -36,8 +37,14 @@ func (t *Task) Objectives() (all []Objective) {
 	return all
 }
 
-// Decision returns the rule by which output i predicts classes or labels.
-func (t *Task) Decision(i int) nn.Decision { return t.decisions[i] }
+// Outputs returns the outputs of the model, each with its task and the rule by which it predicts classes or labels.
+func (t *Task) Outputs() []recipe.Output {
+	all := recipe.Outputs(&t.Job.Maths, t.Train.Info(), t.Model)
+	for i := range all {
+		all[i].Decision = t.decisions[i]
+	}
+	return all
+}
 
 // classNames returns the names of the classes, or their IDs if they have none. It returns nil unless a label is a single class.
 func (o *Objective) classNames() (names []string) {

@@ -53,7 +53,7 @@ func (t *Task) splitModel(spec nn.Spec) error {
 // holdsFrozen reports whether frozen tensors after the backbone stay out of the state. Up to numerics version 3, they do so only in a model
 // with adapters.
 func (t *Task) holdsFrozen() bool {
-	if t.Model.HasAdapters() || numerics.Of(t.Job.Numerics) <= numerics.V3 {
+	if t.Model.HasAdapters() || numerics.FrozenTensorsInState.In(t.Job.Numerics) {
 		return t.Model.HasAdapters()
 	}
 	all := t.Model.Tensors()

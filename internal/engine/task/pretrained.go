@@ -16,13 +16,15 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // OpenData opens the dataset of a job, downloading it if necessary. For the loss categorical_crossentropy it converts class ids to
 // one-hot vectors. test is nil if there is no test set. A job that names a published model is expanded in place, unless it has been
 // expanded from a checkpoint. The error is a *job.Error.
 func OpenData(ctx context.Context, j *job.Job, env dataset.Env) (train, test dataset.Dataset, err error) {
-	if j.NeedsExpansion() || j.Pretrained != nil && j.Weights != nil && j.Weights.From != "" && env.Fitted == nil {
+	expandedFromFiles := j.Pretrained != nil && j.Weights != nil && j.Weights.From != ""
+	if j.NeedsExpansion() || expandedFromFiles && env.Fitted == nil {
 		return openPretrained(ctx, j, env)
 	}
 	return openData(ctx, j, env)
@@ -59,10 +61,11 @@ func openPretrained(ctx context.Context, j *job.Job, env dataset.Env) (train, te
 	}
 	unknown := func(class string) bool { return !slices.Contains(published.ClassNames, class) }
 	known := info.ClassNames != nil && !slices.ContainsFunc(info.ClassNames, unknown)
-	if numerics.Of(j.Numerics) > numerics.V4 {
+	if !numerics.ExactClassNames.In(j.Numerics) {
 		known = published.ClassNames != nil && m.KnowsNames(info.ClassNames)
 	}
-	if !known || slices.Equal(info.ClassNames, published.ClassNames) || j.Named().Loss == "binary_crossentropy" {
+	oneUnit := nn.LossOf(j.Named().Loss).Labels == nn.BinaryLabels
+	if !known || oneUnit || slices.Equal(info.ClassNames, published.ClassNames) {
 		return train, test, nil
 	}
 	if err := dataset.Close(train, test); err != nil {
@@ -118,7 +121,7 @@ func (t *Task) readPretrained(path string) (_ []checkpoint.Tensor, notes []datas
 		return nil, nil, err
 	}
 	data := dataset.PreprocessingOf(t.Train.Info())
-	if numerics.Of(t.Job.Numerics) > numerics.V4 {
+	if !numerics.ExactClassNames.In(t.Job.Numerics) {
 		origin.AdoptIDs(t.Model, data)
 	}
 	plan, err := origin.Plan(t.Model, data)

@@ -11,7 +11,7 @@ import (
 const (
 	bottom      = "internal/sys internal/compute internal/format "
 	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
-	belowEngine = middleLayer + "job exchange internal/family tune train/report "
+	belowEngine = middleLayer + "job internal/recipe exchange internal/family tune train/report "
 	belowTrain  = belowEngine + "internal/engine internal/node "
 )
 
@@ -34,8 +34,9 @@ var layers = map[string]string{
 	"internal/data": bottom + "dataset",
 
 	"job":             bottom + "nn optim dataset",
-	"exchange":        bottom + "nn checkpoint dataset job internal/data/hub internal/family",
-	"internal/family": bottom + "nn checkpoint dataset job exchange/weights internal/data",
+	"internal/recipe": bottom + "nn dataset job internal/data",
+	"exchange":        bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/family",
+	"internal/family": bottom + "nn checkpoint dataset job internal/recipe exchange/weights internal/data",
 	"tune":            bottom + "nn job",
 	"gonumblas":       bottom + "allreduce/packing",
 	"examples":        "",
@@ -43,6 +44,7 @@ var layers = map[string]string{
 	"train/report":     bottom + "checkpoint",
 	"internal/engine":  belowEngine,
 	"internal/node":    belowEngine + "internal/engine",
+	"internal/draft":   belowEngine + "internal/engine",
 	"internal/predict": belowEngine + "internal/engine",
 
 	"infer":           belowEngine + "internal/engine internal/predict",
@@ -50,7 +52,7 @@ var layers = map[string]string{
 	"observe":         belowTrain + "train infer",
 	"internal/launch": belowTrain + "train observe",
 	"tune/search":     belowTrain + "train internal/launch",
-	"cmd":             belowTrain + "train infer observe internal/launch internal/predict tune/search examples",
+	"cmd":             belowTrain + "train infer observe internal/launch internal/predict internal/draft tune/search examples",
 
 	// What tests the product. No layer imports these, except the brake.
 	"internal/testutil": belowTrain + "train",

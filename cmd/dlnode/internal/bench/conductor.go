@@ -55,7 +55,8 @@ func Conduct(ctx context.Context, workers []Worker, protection *tls.Config, do f
 	}
 	for i, h := range replies {
 		w := &c.Workers[i]
-		if w.about, w.link = h.about, h.Link; w.Program != workers[0].Program {
+		w.about, w.link = h.about, h.Link
+		if w.Program != workers[0].Program {
 			return fmt.Errorf("%s runs %s, but %s runs %s: all workers must run the same program", workers[0].Name, workers[0].Program, w.Name, w.Program)
 		}
 	}

@@ -51,7 +51,8 @@ func openGroup(s *rpc.Server, o *openRequest, ranks []addresses, config *tls.Con
 func (g *group) do(ctx context.Context, op func(seq uint64) allreduce.Op, give func(ready func(lo, hi int), head func([]byte))) (outcome, error) {
 	g.seq++
 	next := op(g.seq)
-	if g.g.Start(next); next.Open {
+	g.g.Start(next)
+	if next.Open {
 		give(g.g.Ready, g.g.Head)
 	}
 	select {

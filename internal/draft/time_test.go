@@ -1,4 +1,4 @@
-package main
+package draft
 
 import (
 	"context"
@@ -14,11 +14,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
+
+var timer = Timer{Threads: 2, Trial: 10 * time.Millisecond}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 var encoders = map[string]func(io.Writer, image.Image) error{
 	"gif": func(w io.Writer, img image.Image) error { return gif.Encode(w, img, nil) },
@@ -60,7 +69,7 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	if in := data.Info().Input; in[0] != side || data.Len()+test.Len() != 2*each*len(encoders) {
 		t.Fatalf("%d samples of %v to train on, %d to test", data.Len(), in, test.Len())
 	}
-	j, err := job.Parse("job.yaml", []byte(draft.Job(draft.Data{Name: "photos", Spec: g.Spec, Info: data.Info(), Samples: data.Len()})))
+	j, err := job.Parse("job.yaml", []byte(fromScratch(subject{Name: "photos", Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len()}})))
 	check(t, err)
 	j.Epochs = 4
 	task, err := train.NewTask(j, data, test)
@@ -82,9 +91,9 @@ func TestPhotosGetASizeThatSuitsTheMachine(t *testing.T) {
 		t.Fatalf("%d photos found, want %d", g.Photos, 2*len(encoders))
 	}
 	g.Photos = 1e9
-	check(t, fitPhotos(ctx, g))
-	if size := g.Spec.(*dataset.ImageFolder).Size[0]; size != smallestSide {
-		t.Errorf("a thousand million photos are resized to %d pixels, want %d", size, smallestSide)
+	check(t, timer.fitPhotos(ctx, g))
+	if size := g.Spec.(*dataset.ImageFolder).Size[0]; size != smallestPhoto {
+		t.Errorf("a thousand million photos are resized to %d pixels, want %d", size, smallestPhoto)
 	}
 }
 
@@ -93,9 +102,9 @@ func TestTheTimeOfShortStepsIsKnown(t *testing.T) {
 	spec, _ := dataset.NewSpec("csv")
 	table := spec.(*dataset.CSV)
 	table.Path, table.Target = "table.csv", "y"
-	took, err := trainingTime(context.Background(), draft.Data{
-		Name: "table", Spec: table, Samples: 1e8, Info: dataset.Info{Name: "table", Input: []int{3}, Target: 1, Classes: 2},
-	})
+	took, err := timer.trainingTime(context.Background(), subject{Name: "table", Data: recipe.Data{
+		Spec: table, Samples: 1e8, Info: dataset.Info{Name: "table", Input: []int{3}, Target: 1, Classes: 2},
+	}})
 	check(t, err)
 	t.Log(took)
 	if took < time.Hour/2 { // 14 microseconds for each step

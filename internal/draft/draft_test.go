@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -28,12 +29,12 @@ func TestDraftsFitTheirData(t *testing.T) {
 	joined := func(side int) dataset.Info {
 		return dataset.Info{Input: []int{side*side + 5}, Inputs: []dataset.Part{{Name: "a_photo", Shape: []int{side, side, 1}}, {Name: "table", Shape: []int{5}}}, Target: 1}
 	}
-	for name, d := range map[string]Data{
+	for name, d := range map[string]recipe.Data{
 		"photos in a table": {Spec: &named, Info: joined(128), Samples: 300},
 		"images in a table": {Spec: &named, Info: joined(12), Samples: 300},
 		"two classes":       {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 2}, Samples: 100},
 		"three classes":     {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1, Classes: 3}, Samples: 1e6},
-		"regression":        {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1}, Samples: 1, Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}},
+		"regression":        {Spec: table, Info: dataset.Info{Input: []int{7}, Target: 1}, Samples: 1},
 		"small images":      {Spec: folder(9, "gray"), Info: dataset.Info{Input: []int{9, 9}, Target: 1, Classes: 10}, Samples: 6e4},
 		"tiny images":       {Spec: folder(8, "rgb"), Info: dataset.Info{Input: []int{8, 8, 3}, Target: 1, Classes: 10}, Samples: 10},
 		"photos":            {Spec: folder(128, "rgb"), Info: dataset.Info{Input: []int{128, 128, 3}, Target: 1, Classes: 2}, Samples: 300, Held: true},
@@ -44,8 +45,7 @@ func TestDraftsFitTheirData(t *testing.T) {
 		"a few lines":       {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 20, Sequence: true}, Samples: 1},
 		"no class at all":   {Spec: table, Info: dataset.Info{Input: []int{1}, Target: 2}, Samples: 50},
 	} {
-		d.Name, d.File = "a-run", "job.yaml"
-		written := Job(d)
+		written := fromScratch(subject{Data: d, Name: "a-run", File: "job.yaml", Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}})
 		j, err := job.Parse("job.yaml", []byte(written))
 		if err != nil {
 			t.Errorf("%s: %v\n%s", name, err, written)

@@ -1,42 +1,42 @@
-package main
+package draft
 
 import (
 	"context"
 	"errors"
 	"math"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
-// forMachines returns the text of a job for files, with the batch and sync sections for --machines. It builds the model, without weights.
-func (cmd *initCommand) forMachines(ctx context.Context, text string, samples int) (string, error) {
-	if cmd.machines == 1 {
+// measuredForMachines returns the text of a job for files, with the batch and sync sections for the machines. It builds the model,
+// without weights.
+func (r Request) measuredForMachines(ctx context.Context, text string, samples int) (string, error) {
+	if r.Machines == 1 {
 		return text, nil
 	}
 	j, err := job.Parse("the new job", []byte(text))
 	if err != nil {
 		return "", err
 	}
-	train, test, err := task.OpenData(ctx, j, cmd.dataEnv())
+	train, test, err := task.OpenData(ctx, j, r.Env)
 	if err != nil {
-		return "", dataError(ctx, err)
+		return "", err
 	}
-	work := draft.Work{Samples: samples}
+	work := Work{Samples: samples}
 	t, err := task.New(j, train, test)
 	if err == nil {
 		err = measureWork(ctx, t, &work)
 	}
 	if err := errors.Join(err, dataset.Close(train, test)); err != nil {
-		return "", dataError(ctx, err)
+		return "", err
 	}
-	return draft.ForMachines(text, work, cmd.machines)
+	return ForMachines(text, work, r.Machines)
 }
 
 // measureWork sets the costs of a task. If its model skips padding, it counts the tokens of some samples.
-func measureWork(ctx context.Context, t *task.Task, w *draft.Work) error {
+func measureWork(ctx context.Context, t *task.Task, w *Work) error {
 	const counted = 512
 	m := t.Trained
 	w.Params = m.NumParams()
@@ -58,7 +58,8 @@ func measureWork(ctx context.Context, t *task.Task, w *draft.Work) error {
 			return err
 		}
 		tokens := float64(max(1, m.Tokens(x)))
-		sum, squares = sum+tokens, squares+float64(tokens*tokens)
+		sum += tokens
+		squares += float64(tokens * tokens)
 	}
 	mean := sum / float64(n)
 	w.FLOPs *= mean / float64(len(x))

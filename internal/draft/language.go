@@ -4,22 +4,20 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
-// fewWindows is the minimum number of samples for holding out a tenth for validation.
-const fewWindows = 20
-
 // languageJob writes the job for a language model: a small transformer that trains in minutes on a laptop.
-func (b *writer) languageJob(d Data, c *dataset.Corpus) {
+func (b *writer) languageJob(d subject, c *dataset.Corpus) {
 	const width, steps = 64, 100
-	b.header(d, fmt.Sprintf("a character-level language model with a vocabulary of %d characters.", d.Info.Classes),
-		fmt.Sprintf("To generate: dlnode generate runs/%s%s --temperature 0.8", d.Name, promptFor(d.Info)))
+	p := planOf(d.Data)
+	b.header(d, p.Summary, fmt.Sprintf("To generate: dlnode generate runs/%s%s --temperature 0.8", d.Name, promptFor(d.Info)))
 	b.line("data: # for text classification with one folder per class, use text_folder instead")
 	encoding := ""
 	if c.Encoding != "" {
-		encoding = ", encoding: " + Quote(c.Encoding)
+		encoding = ", encoding: " + quote(c.Encoding)
 	}
-	b.line("  corpus: {path: %s%s, sequence_length: %d} # context length in characters", Quote(c.Path), encoding, c.SequenceLength)
+	b.line("  corpus: {path: %s%s, sequence_length: %d} # context length in characters", quote(c.Path), encoding, c.SequenceLength)
 	b.line("\nmodel: # for better results: embedding_dim 128, intermediate_dim 512, and four transformer_decoder layers")
 	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, c.SequenceLength, width)
 	for range 2 {
@@ -28,14 +26,14 @@ func (b *writer) languageJob(d Data, c *dataset.Corpus) {
 	b.line("  - layer_normalization")
 	b.line("  - shared: {layer: embedding, reverse: true} # the output projection is tied to the embedding")
 	b.line("  - activation: softmax")
-	b.line("loss: sparse_categorical_crossentropy # next-character prediction")
-	b.line("metrics: [accuracy, perplexity]\n")
+	b.line("loss: %s # next-character prediction", p.Loss)
+	b.line("metrics: %s\n", list(p.Metrics))
 	b.line("optimizer: {adamw: {learning_rate: 0.003}}")
 	b.line("clip_norm: 1")
 	b.line("batch: {global: 16, microbatch: 4} # enough microbatches for 4 nodes")
 	b.line("epochs: 20")
 	b.line("steps_per_epoch: %d", steps)
-	if d.Samples < fewWindows {
+	if d.Samples < recipe.FewSequences {
 		b.line("# The corpus is too small for a validation split. A few thousand lines are a good start.")
 		return
 	}

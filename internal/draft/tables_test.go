@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -47,7 +48,7 @@ func firstJob(t *testing.T, files map[string]string, target string) (string, *tr
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := Job(Data{Name: "first", Spec: g.Spec, Info: data.Info(), Samples: data.Len(), Counts: counts, Notes: g.Notes})
+	text := fromScratch(subject{Name: "first", Notes: g.Notes, Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len(), Counts: counts}})
 	j, err := job.Parse("job.yaml", []byte(text))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)

@@ -11,7 +11,7 @@ import (
 )
 
 // data writes the data section with the fields that differ from the defaults.
-func (b *writer) data(d Data) {
+func (b *writer) data(d subject) {
 	for _, n := range d.Notes {
 		b.line("# %s.", n)
 	}
@@ -28,11 +28,11 @@ func (b *writer) data(d Data) {
 	b.line("  %s:", d.Spec.Kind())
 	switch s := d.Spec.(type) {
 	case *dataset.ImageFolder:
-		b.line("    path: %s", Quote(s.Path))
+		b.line("    path: %s", quote(s.Path))
 		b.resize(s.Size, s.Color)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.TextFolder:
-		b.line("    path: %s", Quote(s.Path))
+		b.line("    path: %s", quote(s.Path))
 		b.encoding(s.Encoding)
 		b.words("    ", &s.Options)
 		b.parts(s.TestSplit, s.OnBroken)
@@ -42,12 +42,12 @@ func (b *writer) data(d Data) {
 		b.roles(s.RowRoles)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.NPZ:
-		b.line("    path: %s", Quote(s.Path))
-		b.line("    x: %s # the input array", Quote(s.X))
-		b.line("    y: %s # the target array", Quote(s.Y))
+		b.line("    path: %s", quote(s.Path))
+		b.line("    x: %s # the input array", quote(s.X))
+		b.line("    y: %s # the target array", quote(s.Y))
 		if s.XTest != "" {
-			b.line("    x_test: %s # the test set, used by dlnode eval", Quote(s.XTest))
-			b.line("    y_test: %s", Quote(s.YTest))
+			b.line("    x_test: %s # the test set, used by dlnode eval", quote(s.XTest))
+			b.line("    y_test: %s", quote(s.YTest))
 		}
 		if s.Classes > 0 {
 			b.line("    classes: %d", s.Classes)
@@ -56,7 +56,7 @@ func (b *writer) data(d Data) {
 			b.line("    scale: %v # inputs are divided by this value", s.Scale)
 		}
 	case *dataset.Chats:
-		b.line("    path: %s", Quote(s.Path))
+		b.line("    path: %s", quote(s.Path))
 		b.encoding(s.Encoding)
 		b.key("messages", s.Messages, "the list of messages")
 		if s.Prompt != nil {
@@ -69,15 +69,15 @@ func (b *writer) data(d Data) {
 		b.line("    sequence_length: %d # longer chats are truncated", s.SequenceLength)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.Corpus:
-		b.line("    path: %s", Quote(s.Path))
+		b.line("    path: %s", quote(s.Path))
 		b.encoding(s.Encoding)
 		b.key("text", s.Text, "the document")
 		b.line("    sequence_length: %d # context length in tokens", s.SequenceLength)
 		b.parts(0, s.OnBroken)
 	case *dataset.TextCSV:
 		b.rows(&s.Table)
-		b.line("    text: %s # the text column", Quote(s.Text))
-		b.line("    label: %s # the column to predict", Quote(s.Label))
+		b.line("    text: %s # the text column", quote(s.Text))
+		b.line("    label: %s # the column to predict", quote(s.Label))
 		b.words("    ", &s.Options)
 		b.roles(s.RowRoles)
 		b.parts(s.TestSplit, s.OnBroken)
@@ -87,7 +87,7 @@ func (b *writer) data(d Data) {
 // key writes a field that names a key of each record, if it is set.
 func (b *writer) key(field, key, content string) {
 	if key != "" {
-		b.line("    %s: %s # %s", field, Quote(key), content)
+		b.line("    %s: %s # %s", field, quote(key), content)
 	}
 }
 
@@ -96,10 +96,10 @@ func (b *writer) columns(s *dataset.CSV) {
 	if s.Targets != nil {
 		b.line("    targets: %s # the columns to predict", list(s.Targets))
 	} else {
-		b.line("    target: %s # the column to predict", Quote(s.Target))
+		b.line("    target: %s # the column to predict", quote(s.Target))
 	}
 	if len(s.Pictures) > 0 {
-		b.line("    images: %s # the column of images or image file names", Quote(s.Pictures[0]))
+		b.line("    images: %s # the column of images or image file names", quote(s.Pictures[0]))
 		b.resize(s.Size, s.Color)
 	}
 	if len(s.Texts) > 0 {
@@ -123,13 +123,13 @@ func (b *writer) roles(r dataset.RowRoles) {
 	if r.MultiLabel == table.MultiHot {
 		b.line("    multi_label: %s # a row has 1 or 0 for each label", r.MultiLabel)
 	} else if r.MultiLabel != "" {
-		b.line("    multi_label: %s # a row can have several labels, in a list or with this separator", Quote(r.MultiLabel))
+		b.line("    multi_label: %s # a row can have several labels, in a list or with this separator", quote(r.MultiLabel))
 	}
 	if r.SplitByTime != "" {
-		b.line("    split_by_time: %s # remove this to split the rows at random", Quote(r.SplitByTime))
+		b.line("    split_by_time: %s # remove this to split the rows at random", quote(r.SplitByTime))
 	}
 	if r.SplitByGroup != "" {
-		b.line("    split_by_group: %s # remove this if the model will be used for the same IDs", Quote(r.SplitByGroup))
+		b.line("    split_by_group: %s # remove this if the model will be used for the same IDs", quote(r.SplitByGroup))
 	}
 }
 
@@ -144,7 +144,7 @@ func (b *writer) resize(size []int, color string) {
 }
 
 func (b *writer) rows(t *dataset.Table) {
-	b.line("    path: %s", Quote(t.Path))
+	b.line("    path: %s", quote(t.Path))
 	if !t.Header {
 		b.line("    header: false # there is no header row; columns are named 1, 2, 3, …")
 	}
@@ -156,7 +156,7 @@ func (b *writer) rows(t *dataset.Table) {
 
 func (b *writer) encoding(name string) {
 	if name != "" {
-		b.line("    encoding: %s", Quote(name))
+		b.line("    encoding: %s", quote(name))
 	}
 }
 
@@ -187,7 +187,7 @@ func (b *writer) parts(testSplit float64, onBroken string) {
 func list(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
-		quoted[i] = Quote(name)
+		quoted[i] = quote(name)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
@@ -195,8 +195,8 @@ func list(names []string) string {
 // plain matches strings that need no quotes in YAML.
 var plain = regexp.MustCompile(`^[\pL_./][\pL\pN_./-]*( [\pL\pN_./-]+)*$`)
 
-// Quote formats a string as a YAML scalar, with quotes if necessary.
-func Quote(text string) string {
+// quote formats a string as a YAML scalar, with quotes if necessary.
+func quote(text string) string {
 	switch strings.ToLower(text) {
 	case "true", "false", "yes", "no", "on", "off", "null", "none", "y", "n", ".nan", ".inf":
 	default:

@@ -8,10 +8,11 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	table "github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // inputs returns the inputs of the model: the images, then the texts, then the other features.
-func inputs(d Data) []dataset.Part {
+func inputs(d subject) []dataset.Part {
 	if len(d.Info.Inputs) > 0 {
 		return d.Info.Inputs
 	}
@@ -21,7 +22,7 @@ func inputs(d Data) []dataset.Part {
 func isTable(p dataset.Part) bool { return p.Name == table.InputTable }
 
 // hasTable reports whether the samples have features other than images and texts.
-func hasTable(d Data, k kind) bool {
+func hasTable(d subject, k kind) bool {
 	return k == tabular || slices.ContainsFunc(d.Info.Inputs, isTable)
 }
 
@@ -32,7 +33,7 @@ func (n *network) add(format string, args ...any) { *n = append(*n, fmt.Sprintf(
 
 // set adds a field to layer i, which must have its fields in braces.
 func (n network) set(i int, field, value string) {
-	n[i] = strings.Replace(n[i], "}", fmt.Sprintf(", %s: %s}", field, Quote(value)), 1)
+	n[i] = strings.Replace(n[i], "}", fmt.Sprintf(", %s: %s}", field, quote(value)), 1)
 }
 
 // name names the last layer, and returns the name.
@@ -43,7 +44,7 @@ func (n network) name(name string) string {
 
 // features returns the layers before the output: an encoder for each image and text, and for tabular features a "wide and deep"
 // network (Cheng et al. 2016), which can always fall back on a linear model.
-func features(d Data, k kind) (n network) {
+func features(d subject, k kind) (n network) {
 	parts := inputs(d)
 	var vectors []string // names of what is concatenated
 	for i, p := range parts {
@@ -93,59 +94,48 @@ func layerName(name string, i int) string {
 }
 
 // model writes the layers, the loss and the metrics. Targets of different types get an output each.
-func (b *writer) model(d Data, k kind) {
+func (b *writer) model(d subject, k kind) {
 	n := features(d, k)
-	var rest []string
+	rest := &writer{}
 	if len(d.Info.Labels) == 0 {
-		h := headFor(d.Info.Classes, d.Info.Target, d.Info.Preprocess.MultiLabel(), hasTable(d, k))
-		rest = h.rareClasses(d)
-		n, rest = append(n, h.layer), append([]string{"loss: " + h.loss, "metrics: [" + h.metrics + "]"}, rest...)
+		p := planOf(d.Data)
+		n = append(n, outputLayer(p, hasTable(d, k)))
+		rest.objective(p)
 	} else {
 		trunk := n.name("trunk")
-		rest = append(rest, "outputs:")
+		rest.line("outputs:")
 		for i, l := range d.Info.Labels {
-			h := headFor(l.Classes, l.Len, false, hasTable(d, k))
-			n = append(n, h.layer)
+			p := planOf(recipe.Data{Info: dataset.Info{Target: l.Len, Classes: l.Classes}})
+			n = append(n, outputLayer(p, hasTable(d, k)))
 			n.set(len(n)-1, "inputs", trunk)
-			rest = append(rest, fmt.Sprintf("  - {layer: %s, target: %s, loss: %s, metrics: [%s]}", Quote(n.name(layerName(l.Name, i))), Quote(l.Name), h.loss, h.metrics))
+			rest.line("  - {layer: %s, target: %s, loss: %s, metrics: %s}", quote(n.name(layerName(l.Name, i))), quote(l.Name), p.Loss, list(p.Metrics))
 		}
 	}
-	b.line("model:\n  - %s\n%s", strings.Join(n, "\n  - "), strings.Join(rest, "\n"))
+	b.line("model:\n  - %s", strings.Join(n, "\n  - "))
+	b.WriteString(rest.String())
 }
 
-// head is an output layer with its loss and metrics.
-type head struct{ layer, loss, metrics string }
-
-// headFor returns the head for a class or, if classes is 0, for a target of several numbers or labels.
-func headFor(classes, values int, labels, linearPath bool) head {
-	start := ""
-	if linearPath { // random weights on it would take long to unlearn
-		start = ", kernel_initializer: zeros"
+// objective writes the loss and the metrics of a single output.
+func (b *writer) objective(p recipe.Plan) {
+	b.line("loss: %s\nmetrics: %s", p.Loss, list(p.Metrics))
+	if p.Rare != "" {
+		b.line("positive_class: %s # the rare class, to which precision and recall refer", quote(p.Rare))
 	}
-	switch {
-	case labels:
-		return head{fmt.Sprintf("dense: {units: %d, activation: sigmoid%s} # one unit per label", values, start), "binary_crossentropy", "f1_score_micro, f1_score_macro"}
-	case classes == 2:
-		return head{fmt.Sprintf("dense: {units: 1, activation: sigmoid%s}", start), "binary_crossentropy", "accuracy, auc"}
-	case classes > 2:
-		return head{fmt.Sprintf("dense: {units: %d, activation: softmax%s} # one unit per class", classes, start), "sparse_categorical_crossentropy", "accuracy"}
-	}
-	return head{fmt.Sprintf("dense: {units: %d%s}", values, start), "mean_squared_error", "mean_absolute_error, root_mean_squared_error, r2_score"}
 }
 
-// rareClasses adds the metrics that show how well rare classes are predicted, which accuracy hides. It returns the fields that they need.
-func (h *head) rareClasses(d Data) (fields []string) {
-	const imbalance = 3 // ratio of the largest class to the smallest
-	if d.Counts == nil || slices.Max(d.Counts) < imbalance*slices.Min(d.Counts) {
-		return nil
+// outputLayer returns the last layer of a plan. If the features have a linear path to it, random weights would take long to unlearn.
+func outputLayer(p recipe.Plan, linearPath bool) string {
+	layer := fmt.Sprintf("dense: {units: %d", p.Units)
+	if p.Activation != "" {
+		layer += ", activation: " + p.Activation
 	}
-	if len(d.Counts) > 2 {
-		h.metrics += ", f1_score_macro"
-		return nil
+	if linearPath {
+		layer += ", kernel_initializer: zeros"
 	}
-	h.metrics += ", precision, recall, pr_auc"
-	rare := slices.Index(d.Counts, slices.Min(d.Counts))
-	return []string{fmt.Sprintf("positive_class: %s # the rare class, to which precision and recall refer", Quote(d.Info.ClassName(rare)))}
+	if p.UnitPer != "" {
+		return layer + "} # one unit per " + p.UnitPer
+	}
+	return layer + "}"
 }
 
 // imageLayers returns the network for images, without its output layer.

@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// TestSplit returns the field test_split of a dataset of labeled samples, or a variable that is 0 if there is none.
-func TestSplit(spec dataset.Spec) *float64 {
+// testSplit returns the field test_split of a dataset of labeled samples, or a variable that is 0 if there is none.
+func testSplit(spec dataset.Spec) *float64 {
 	switch s := spec.(type) {
 	case *dataset.ImageFolder:
 		return &s.TestSplit
@@ -21,9 +21,9 @@ func TestSplit(spec dataset.Spec) *float64 {
 	return new(float64)
 }
 
-// SplitNotes says what [Job] holds out of a small dataset, if it splits off both a test set and a validation set.
-func SplitNotes(d Data) []string {
-	test := *TestSplit(d.Spec)
+// splitNotes says what fromScratch holds out of a small dataset, if it splits off both a test set and a validation set.
+func splitNotes(d subject) []string {
+	test := *testSplit(d.Spec)
 	if test == 0 || d.Held || d.Samples >= fewSamples {
 		return nil
 	}

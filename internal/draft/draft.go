@@ -1,5 +1,6 @@
-// Package draft writes starter job files for dlnode init: a standard network, loss and split for the dataset, with comments on
-// what to change.
+// Package draft writes starter job files for dlnode init, with comments on what to change. It reads the data, asks package recipe for the
+// task with its loss and its fine-tuning method, and adds what does not depend on the task: the data section, a standard network for the
+// inputs, an estimate of the time, and the batch for several machines.
 package draft
 
 import (
@@ -10,24 +11,21 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/recipe"
 )
 
-// Data describes the dataset that a job is written for.
-type Data struct {
-	Name    string       // of the run
-	File    string       // of the job
-	Spec    dataset.Spec // reads the data
-	Info    dataset.Info
-	Samples int      // number of training and validation samples
-	Counts  []int    // number of these samples in each class; nil if unknown
-	Held    bool     // the dataset has its own validation set
+// subject describes the dataset that a job is written for.
+type subject struct {
+	recipe.Data
+	Name    string   // of the run
+	File    string   // of the job
 	Notes   []string // for the user to check
 	Columns []string // of a table
 	Takes   string   // upper estimate of the training time, such as "3 minutes"; "" if unknown
 }
 
-// Job returns the text of a job file.
-func Job(d Data) string {
+// fromScratch returns the text of a job that trains a randomly initialized network.
+func fromScratch(d subject) string {
 	b := &writer{}
 	if c, ok := d.Spec.(*dataset.Corpus); ok {
 		b.languageJob(d, c)
@@ -111,14 +109,15 @@ const (
 	fewSamples   = 2000 // with fewer samples, a tenth of them gives too noisy a validation loss
 )
 
-func kindOf(d Data) kind {
+func kindOf(d subject) kind {
 	input := inputs(d)[0].Shape // images come first
+	inColor := len(input) == 3 && input[2] == 3
 	switch {
 	case textOptions(d.Spec) != nil && len(input) == 1:
 		return texts
 	case len(input) < 2, len(input) > 3, slices.Min(input[:2]) < smallestSide:
 		return tabular
-	case input[0] > smallSide || input[0] > colourSide && len(input) == 3 && input[2] == 3:
+	case input[0] > smallSide || input[0] > colourSide && inColor:
 		return photos
 	}
 	return digits
@@ -139,16 +138,20 @@ func textOptions(spec dataset.Spec) *text.Options {
 	return nil
 }
 
-func summary(d Data) string {
-	switch {
-	case d.Info.Preprocess.MultiLabel():
-		return fmt.Sprintf("multi-label classification with %d labels and %d training samples.", d.Info.Target, d.Samples)
-	case len(d.Info.Labels) > 0:
-		return fmt.Sprintf("a model with %d outputs and %d training samples.", len(d.Info.Labels), d.Samples)
-	case d.Info.Classes > 0:
-		return fmt.Sprintf("classification with %d classes and %d training samples.", d.Info.Classes, d.Samples)
+// planOf returns the plan for training from scratch.
+func planOf(d recipe.Data) recipe.Plan {
+	p, err := recipe.PlanFor(d, nil)
+	if err != nil {
+		panic("draft: " + err.Error()) // there are no weights to read
 	}
-	return fmt.Sprintf("regression with %d training samples.", d.Samples)
+	return p
+}
+
+func summary(d subject) string {
+	if len(d.Info.Labels) > 0 {
+		return fmt.Sprintf("a model with %d outputs and %d training samples.", len(d.Info.Labels), d.Samples)
+	}
+	return planOf(d.Data).Summary
 }
 
 // batchFor returns a batch size that gives a few dozen steps per epoch, if there are enough samples. Tabular data gets a larger
@@ -173,7 +176,7 @@ type writer struct {
 func (b *writer) line(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 
 // header writes the opening comments and the name. use is the command that uses the trained model.
-func (b *writer) header(d Data, summary, use string) {
+func (b *writer) header(d subject, summary, use string) {
 	b.line("# %s: %s\n# To train:    dlnode train %s", d.Name, summary, d.File)
 	if d.Takes != "" {
 		b.line("#              takes up to %s on the machine where dlnode init ran, if it is otherwise idle", d.Takes)

@@ -6,8 +6,16 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
+
+func tuningJob(t *testing.T, d recipe.Data, m *family.Model) string {
+	t.Helper()
+	p, err := recipe.PlanFor(d, (&baseModel{Model: m}).describe())
+	check(t, err)
+	return fineTuning(subject{Name: "a", Data: d}, "a/b", p)
+}
 
 func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {
 	t.Parallel()
@@ -32,8 +40,8 @@ func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {
 	} {
 		spec := &dataset.TextFolder{Folder: dataset.Folder{Path: "texts", OnBroken: "fail"}}
 		spec.MaxLen = 64
-		d := Data{Name: "a", Spec: spec, Samples: c.samples, Info: dataset.Info{Target: 1, Classes: c.classes, ClassNames: []string{"a", "b"}}}
-		written := FineTuning(d, "a/b", c.model)
+		d := recipe.Data{Spec: spec, Samples: c.samples, Info: dataset.Info{Target: 1, Classes: c.classes, ClassNames: []string{"a", "b"}}}
+		written := tuningJob(t, d, c.model)
 		if _, err := job.Parse("job.yaml", []byte(written)); err != nil {
 			t.Errorf("%v\n%s", err, written)
 		}
@@ -50,7 +58,23 @@ func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {
 func TestTheSplitsOfASmallDatasetAreReported(t *testing.T) {
 	t.Parallel()
 	table := &dataset.CSV{Table: dataset.Table{TestSplit: 0.2}}
-	if notes := SplitNotes(Data{Spec: table, Samples: 120}); len(notes) != 1 || !strings.HasPrefix(notes[0], "36% of the samples") {
+	if notes := splitNotes(subject{Data: recipe.Data{Spec: table, Samples: 120}}); len(notes) != 1 || !strings.HasPrefix(notes[0], "36% of the samples") {
 		t.Errorf("got the notes %q", notes)
+	}
+}
+
+func TestFewChatsGetMoreEpochsAndSmallSplits(t *testing.T) {
+	t.Parallel()
+	const stops = "early_stopping: {monitor: val_loss, patience: 2, restore_best: true}\n"
+	model := &family.Model{Origin: family.Origin{Head: family.Language}}
+	for samples, want := range map[int]string{
+		10:    "2 nodes\nepochs: 10\n# validation: {split: 0.2} # measures the model, which then learns from fewer samples\n",
+		60:    "2 nodes\nepochs: 8\nvalidation: {split: 0.1}\n",
+		1000:  "4 nodes\nepochs: 2\nvalidation: {split: 0.1}\n" + stops,
+		50000: "4 nodes\nepochs: 2\nvalidation: {split: 0.01}\n" + stops,
+	} {
+		if text := tuningJob(t, recipe.Data{Spec: &dataset.Chats{Path: "a"}, Samples: samples}, model); !strings.HasSuffix(text, want) {
+			t.Errorf("got\n%s\nwant it to end with\n%s", text, want)
+		}
 	}
 }

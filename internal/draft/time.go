@@ -1,4 +1,4 @@
-package main
+package draft
 
 import (
 	"context"
@@ -6,38 +6,40 @@ import (
 	"math"
 	"time"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/job"
 )
 
-// measuredFor is the duration of the measurement. Tests shorten it.
-var measuredFor = 300 * time.Millisecond
+// A Timer estimates how long training takes on this machine.
+type Timer struct {
+	Threads int
+	Trial   time.Duration // how long it trains to measure a step
+}
 
 const (
-	undisturbed  = 3 * time.Millisecond // a step this short is rarely preempted, even on a busy system
-	patienceFor  = 15 * time.Minute     // target for the training time of a first job
-	smallestSide = 64                   // pixels, to which photos are resized if more would take too long
-	sideStep     = 32
+	undisturbed   = 3 * time.Millisecond // a step this short is rarely preempted, even on a busy system
+	patienceFor   = 15 * time.Minute     // target for the training time of a first job
+	smallestPhoto = 64                   // pixels, to which photos are resized if more would take too long
+	sideStep      = 32
 )
 
 // timedJob returns the text of a job that says how long training takes on this machine.
-func timedJob(ctx context.Context, d draft.Data) (string, error) {
-	took, err := trainingTime(ctx, d)
+func (m Timer) timedJob(ctx context.Context, d subject) (string, error) {
+	took, err := m.trainingTime(ctx, d)
 	if err != nil {
 		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
 	}
-	d.Takes = roundedUp(took)
-	return draft.Job(d), nil
+	d.Takes = RoundedUp(took)
+	return fromScratch(d), nil
 }
 
 // trainingTime measures a few steps of the job for the data, and returns the time of all epochs on this machine when it is
 // otherwise idle.
-func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
-	j, err := job.Parse("the new job", []byte(draft.Job(d)))
+func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, error) {
+	j, err := job.Parse("the new job", []byte(fromScratch(d)))
 	if err != nil {
 		return 0, err
 	}
@@ -61,23 +63,22 @@ func trainingTime(ctx context.Context, d draft.Data) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	threads := supervise.Processors()
-	r, err := step.NewRecomputer(t, nil, threads)
+	r, err := step.NewRecomputer(t, nil, m.Threads)
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close()
-	took, err := stepTime(ctx, r, threads)
+	took, err := m.stepTime(ctx, r)
 	return time.Duration(steps * float64(took)), err
 }
 
 // stepTime returns the time of a step on an idle machine: that of the fastest step or, for long steps, which are all
 // preempted at times, their mean CPU time per thread.
-func stepTime(ctx context.Context, r *step.Solo, threads int) (time.Duration, error) {
+func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error) {
 	fastest := time.Duration(math.MaxInt64)
 	start, used := time.Now(), cputime.Used()
 	steps := 0
-	for !r.Done() && (steps < 2 || time.Since(start) < measuredFor) {
+	for !r.Done() && (steps < 2 || time.Since(start) < m.Trial) {
 		began := time.Now()
 		change, err := r.Compute(ctx)
 		if err != nil {
@@ -90,7 +91,7 @@ func stepTime(ctx context.Context, r *step.Solo, threads int) (time.Duration, er
 		}
 	}
 	if used = cputime.Used() - used; fastest > undisturbed && used > 0 {
-		fastest = min(fastest, used/time.Duration(steps*threads))
+		fastest = min(fastest, used/time.Duration(steps*m.Threads))
 	}
 	return fastest, nil
 }
@@ -108,7 +109,7 @@ func dummyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
 }
 
 // fitPhotos sets the image size to the largest for which training takes at most patienceFor.
-func fitPhotos(ctx context.Context, g *dataset.Guess) error {
+func (m Timer) fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	var size []int
 	var color string
 	switch s := g.Spec.(type) {
@@ -121,21 +122,21 @@ func fitPhotos(ctx context.Context, g *dataset.Guess) error {
 		return nil
 	}
 	largest := size[0]
-	size[0], size[1] = smallestSide, smallestSide
+	size[0], size[1] = smallestPhoto, smallestPhoto
 	channels := 3
 	if color == "gray" {
 		channels = 1
 	}
 	spec := &dataset.ImageFolder{Folder: dataset.Folder{Path: "photos", OnBroken: "fail"}, Size: size, Color: color}
-	took, err := trainingTime(ctx, draft.Data{
-		Name: "photos", Spec: spec, Samples: g.Photos,
-		Info: dataset.Info{Name: "photos", Input: []int{smallestSide, smallestSide, channels}, Target: 1, Classes: 2},
-	})
+	took, err := m.trainingTime(ctx, subject{Name: "photos", Data: recipe.Data{
+		Spec: spec, Samples: g.Photos,
+		Info: dataset.Info{Name: "photos", Input: []int{smallestPhoto, smallestPhoto, channels}, Target: 1, Classes: 2},
+	}})
 	if err != nil {
 		return err
 	}
-	for side := largest; side > smallestSide; side -= sideStep {
-		if pixels := side * side / (smallestSide * smallestSide); took*time.Duration(pixels) <= patienceFor {
+	for side := largest; side > smallestPhoto; side -= sideStep {
+		if pixels := side * side / (smallestPhoto * smallestPhoto); took*time.Duration(pixels) <= patienceFor {
 			size[0], size[1] = side, side
 			break
 		}
@@ -143,8 +144,8 @@ func fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	return nil
 }
 
-// roundedUp formats a duration, rounded up to minutes or hours.
-func roundedUp(t time.Duration) string {
+// RoundedUp formats a duration, rounded up to minutes or hours.
+func RoundedUp(t time.Duration) string {
 	switch {
 	case t < time.Minute:
 		return "a minute"

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/train"
+)
+
+// warmUp is the time of training after which the estimate of a long run is reliable.
+const warmUp = 5 * time.Second
+
+// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
+// steps left, and the time that it needs when the first steps are done.
+func (n *node) announceNeeds(c *startup.Config) {
+	a := &announcer{node: n, threads: cmp.Or(c.Threads, runtime.GOMAXPROCS(0))}
+	built, line := c.Built, c.Line
+	c.Built = func(t *step.Task) {
+		built(t)
+		a.logMemory(t)
+	}
+	c.Line = func(l train.Line) {
+		if l.Ready != nil && n.listen {
+			a.joinAt = l.Ready.GRPC
+		}
+		if l.Progress != nil {
+			a.progress(l.Progress)
+		}
+		line(l)
+	}
+}
+
+// announcer holds what announceNeeds has yet to log.
+type announcer struct {
+	*node
+	threads   int
+	joinAt    string    // the address to announce; "" once that is done
+	began     time.Time // of the first report of progress
+	first     uint64    // the step in that report
+	estimated bool      // the time has been logged
+}
+
+func (a *announcer) logMemory(t *step.Task) {
+	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(a.threads, 1))/1e9, ui.Plural(a.threads, "thread"))
+	if a.listen {
+		text += fmt.Sprintf("; up to %.1f GB in a cluster", float64(t.Resident(a.threads, manyNodes))/1e9)
+	}
+	a.out.log.Info(text)
+}
+
+func (a *announcer) progress(p *train.Progress) {
+	if a.joinAt != "" && p.Step < p.Steps {
+		a.logHowToJoin(a.out.log, a.joinAt)
+		a.joinAt = ""
+	}
+	trainsAlone := p.Step > a.first && p.Left > 0 && p.World == 1
+	if a.began.IsZero() {
+		a.began, a.first = time.Now(), p.Step
+		a.logStart(p)
+	} else if trainsAlone && !a.estimated {
+		a.logTime(time.Duration(p.Left * float64(time.Second)))
+	}
+}
+
+func (a *announcer) logStart(p *train.Progress) {
+	switch p.Step {
+	case 0:
+	case p.Steps:
+		a.out.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs or early_stopping.patience in %s; "+
+			"to train again, use --dir %s", p.Steps, a.jobFile, shellText([]string{unusedPath(filepath.Clean(a.dir), "")})))
+	default:
+		a.out.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
+	}
+}
+
+// logTime logs the time that is left, unless the run is long and has only just begun.
+func (a *announcer) logTime(left time.Duration) {
+	if time.Since(a.began) < warmUp && left >= 4*warmUp {
+		return
+	}
+	a.estimated = true
+	text := fmt.Sprintf("estimated time: about %s on this machine", draft.RoundedUp(left))
+	if a.job.EarlyStopping != nil {
+		text += ", or less with early stopping"
+	}
+	a.out.log.Info(text)
+}

@@ -1,0 +1,117 @@
+package draft
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/recipe"
+)
+
+// baseModel is a published model in the form in which a job trains it.
+type baseModel struct {
+	*family.Model
+	files      *hub.Model
+	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
+}
+
+// openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
+// first token, which a classifier would read, is a much worse summary of a text.
+func openBase(ctx context.Context, name string, env dataset.Env) (*baseModel, error) {
+	files, err := locate.Model(ctx, name, env)
+	if err != nil {
+		return nil, err
+	}
+	classifier, err := family.Open(files.Dir, family.Options{Head: family.Classifier, Absent: files.Absent})
+	if err != nil {
+		return nil, err
+	}
+	b := &baseModel{Model: classifier, files: files, classifier: classifier}
+	if b.Pooling && b.Outputs == 0 {
+		embedder, unsupported := family.Open(files.Dir, family.Options{Head: family.Embedding, Absent: files.Absent})
+		if unsupported == nil { // else the run says that the pooling is dropped
+			b.Model = embedder
+		}
+	}
+	return b, nil
+}
+
+// name returns the model's name or directory, as a job has it.
+func (b *baseModel) name() string { return filepath.ToSlash(b.files.Name) }
+
+func (b *baseModel) input() recipe.Input {
+	switch {
+	case b.Head == family.Language:
+		return recipe.Language
+	case b.Length == 0:
+		return recipe.Image
+	}
+	return recipe.Text
+}
+
+// describe describes the model without its weights.
+func (b *baseModel) describe() *recipe.Base {
+	return &recipe.Base{
+		Input: b.input(), Length: b.Length, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
+		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model,
+	}
+}
+
+// plan downloads the weights, and returns the plan that fine-tunes the model.
+func (b *baseModel) plan(ctx context.Context, d recipe.Data) (recipe.Plan, error) {
+	weights, err := b.files.Weights(ctx)
+	if err != nil {
+		return recipe.Plan{}, err
+	}
+	base := b.describe()
+	base.Untrained = func(tokens []int32) ([]int, error) { return b.UntrainedTokens(weights, tokens) }
+	return recipe.PlanFor(d, base)
+}
+
+// detect detects the format of files, and selects the form of the model that reads them. It fails if there is none.
+func (b *baseModel) detect(ctx context.Context, path string, r Request) (*dataset.Guess, error) {
+	base := b.describe()
+	r.Hints.Input = base.Hint()
+	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
+	if err != nil {
+		return nil, err
+	}
+	if !recipe.Adapt(g.Spec, base) {
+		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataContents[g.Spec.Kind()], r.From, modelNeeds[base.Input])
+	}
+	if !base.Embeds {
+		b.Model = b.classifier
+	}
+	*testSplit(g.Spec) = 0 // one held-out set is enough for a fixed schedule, and dlnode eval uses the validation set
+	return g, nil
+}
+
+// preprocessing returns the model's preprocessing for detected data. That of images also becomes a part of their spec.
+func (b *baseModel) preprocessing(g *dataset.Guess) (steps *dataset.Preprocessing, err error) {
+	steps = b.Preprocessing
+	if b.input() == recipe.Image {
+		g.Spec, err = dataset.WithImageSteps(g.Spec, *steps.Preprocess.Image)
+	} else if table, ok := g.Spec.(*dataset.CSV); ok {
+		steps, err = steps.OfColumns(table.Texts, table.TextOptions.MaxLen)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return steps.WithoutLabels(), nil
+}
+
+// modelNeeds describes each kind of model and its data.
+var modelNeeds = map[recipe.Input]string{
+	recipe.Image:    "an image model, which needs images in one folder per class, or a table with image paths and one target column",
+	recipe.Text:     "a text encoder, which needs texts in one folder per class, or a table with one or two text columns and one target column",
+	recipe.Language: "a language model, which needs chats or unlabeled text",
+}
+
+// dataContents describes the kinds of data that dataset.GuessSpec detects.
+var dataContents = map[string]string{
+	"image_folder": "images", "corpus": "unlabeled text", "text_folder": "labeled texts", "text_csv": "labeled texts", "csv": "a table", "npz": "arrays",
+}
