@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"context"
-	"errors"
 	"hash"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -100,62 +99,4 @@ func Origins(ctx context.Context, spec Spec, env Env) (names map[uint64]string, 
 		}
 		return nil
 	})
-}
-
-// An encoder fills x and y from the fields of a record. It is called concurrently. An error makes the record invalid, unless it is
-// errLeftOut or a fatalError.
-type encoder func(row int, fields [][]byte, x, y []float32) error
-
-// errLeftOut is returned for a valid record that gives no sample.
-var errLeftOut = errors.New("the record is left out")
-
-// fatalError is the error of a record that on_broken must not skip.
-type fatalError struct{ error }
-
-func (e fatalError) Unwrap() error { return e.error }
-
-// taskBytes is the size of the samples that one task encodes, in bytes.
-const taskBytes = 32 << 10
-
-// write encodes records in sample order, as the training set and, if there is one, the test set. It fails if some are invalid and must
-// not be skipped, or if no valid ones remain in a split.
-func (w *setWriter) write(ctx context.Context, r *source.Records, info Info, encode encoder) error {
-	done, width := 0, info.InputLen()
-	for k, rows := range [][]int{r.Train, r.Test} {
-		if k > 0 && rows == nil {
-			break
-		}
-		p, err := w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
-		if err != nil {
-			return err
-		}
-		err = source.Map(ctx, r, rows, max(1, taskBytes/p.size), func(row int, fields [][]byte) ([]byte, error) {
-			values, record := make([]float32, width+info.Target), make([]byte, p.size)
-			x, y := values[:width], values[width:]
-			if err := encode(row, fields, x, y); err != nil {
-				return nil, err
-			}
-			if err := p.Put(record, x, y); err != nil { // the encoder is at fault, not the record
-				return nil, fatalError{err}
-			}
-			return record, nil
-		}, func(row int, record []byte, err error) error {
-			done++
-			w.progress(done, len(r.Train)+len(r.Test))
-			switch {
-			case err == nil:
-				return p.add(r.ID(row), record)
-			case errors.As(err, new(fatalError)):
-				return err
-			case !errors.Is(err, errLeftOut):
-				r.Failures.Add(err)
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	w.manifest.Skipped, w.manifest.SkippedCount = r.Failures.Listed(), r.Failures.Count
-	return r.Failures.Err(w.least())
 }
