@@ -60,4 +60,10 @@ const (
 	ShortBackbone        Rule = 4 // A frozen backbone ends before the first masked sequence that a layer takes by name.
 	UndealtShards        Rule = 4 // In rounds, shards of texts are not dealt to virtual workers by their tokens.
 	DefaultEvalRanges    Rule = 4 // `eval` does not take the ranges of its sums from the first samples.
+
+	SplitByPosition  Rule = 5 // The split of a record follows from its position in the files, not from its inputs.
+	UntrackedData    Rule = 5 // Checkpoints do not identify the data, and a fork may validate on records that its source was trained on.
+	UnidentifiedBase Rule = 5 // A job records the name of its base, but not its content.
+	PaddedChats      Rule = 5 // Chats are packed, and fingerprinted, with their padding.
+	UnanimousSystem  Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.
 )
