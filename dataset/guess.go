@@ -35,6 +35,7 @@ type Hints struct {
 	Target   string // name of the target array or column, or of several columns separated by commas; guessed if empty
 	Encoding string // of texts and tables that are not Unicode; detected if empty
 	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
+	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
 }
 
 // GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
@@ -47,6 +48,9 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	}
 	if known.Encoding != "" && !setEncoding(g.Spec, known.Encoding) {
 		return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
+	}
+	if _, chats := g.Spec.(*Chats); known.Prompt != "" && !chats {
+		return nil, fmt.Errorf("dataset: prompt: %s is not read as chats for a published language model", path)
 	}
 	return g, nil
 }
@@ -161,7 +165,7 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 	rows := tableDefaults()
 	rows.Path, rows.Encoding = path, known.Encoding
 	if known.Input == languageInput {
-		return guessRecords(ctx, rows, known.Target, env)
+		return guessRecords(ctx, rows, known, env)
 	}
 	var first error
 	for _, delimiter := range []string{rows.Delimiter, reader.Blank} {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -16,7 +17,7 @@ import (
 const languageInput = "language"
 
 // guessRecords returns the guess for the records that a language model is trained on: chats, or else documents.
-func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *Guess, err error) {
+func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Guess, err error) {
 	rows.OnBroken = "skip" // they are reported when the data is opened
 	src, err := rows.records(env)
 	if err != nil {
@@ -27,10 +28,14 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 		return nil, err
 	}
 	g = &Guess{}
-	keys, err := chat.Keys{Completion: answer}.Resolve(header)
+	keys, err := chat.Keys{Prompt: columnList(known.Prompt, header), Completion: known.Target}.Resolve(header)
 	if errors.Is(err, chat.ErrNoChats) {
-		others := chat.Others(header, keys.Completion, keys.System, keys.History, keys.Tools, "split")
+		others := chat.Others(header, append(keys.OfRecord(), "split")...)
 		switch text := chat.TextKey(header); {
+		case known.Prompt != "" && len(others) == 1:
+			keys.Completion = others[0]
+		case known.Prompt != "":
+			return nil, fmt.Errorf("%s: the keys are %s (name that of the answer with --target)", rows.Path, diag.List(header))
 		case text != "" && (keys.Completion == "" || strings.EqualFold(keys.Completion, text)):
 			spec := newCorpus()
 			spec.Path, spec.Text, spec.SequenceLength = rows.Path, text, guessedSequence
@@ -44,7 +49,7 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 		case keys.Completion != "" && len(others) == 1:
 			keys.Prompt = others
 		default:
-			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer", rows.Path, err)
+			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer, and --prompt that of the question", rows.Path, err)
 		}
 		g.Notes = []string{fmt.Sprintf("The prompt is assumed to be in %q, and the answer in %q", keys.Prompt[0], keys.Completion)}
 	} else if err != nil {
@@ -54,6 +59,14 @@ func guessRecords(ctx context.Context, rows Table, answer string, env Env) (g *G
 	spec.Path, spec.ChatKeys = rows.Path, chatKeysOf(keys)
 	g.Spec = spec
 	return g, nil
+}
+
+// columnList splits names at commas, unless it is the name of one column.
+func columnList(names string, header []string) []string {
+	if names != "" && slices.Contains(header, names) {
+		return []string{names}
+	}
+	return mapped(strings.FieldsFunc(names, func(r rune) bool { return r == ',' }), strings.TrimSpace)
 }
 
 // rejectBarePairs fails for preference pairs that have no prompt: neither in a key, nor in lists of messages.

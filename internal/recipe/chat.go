@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -25,7 +26,7 @@ func (chat) adapt(spec dataset.Spec, b *Base) bool {
 	if !ok || b.Input != Language {
 		return false
 	}
-	s.SequenceLength = min(b.Length, chatLength)
+	s.SequenceLength = cmp.Or(b.MaxLength, min(b.Length, chatLength))
 	return true
 }
 

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -26,7 +27,7 @@ func (corpus) adapt(spec dataset.Spec, b *Base) bool {
 	if !ok || b.Input != Language {
 		return false
 	}
-	s.SequenceLength = min(b.Length, textLength)
+	s.SequenceLength = cmp.Or(b.MaxLength, min(b.Length, textLength))
 	return true
 }
 

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -50,7 +51,7 @@ func adaptImages(spec dataset.Spec, b *Base) bool {
 
 func (b *Base) textOptions() text.Options {
 	o := text.Default()
-	o.MaxLen = min(b.Preprocessing.Input[0], textLength)
+	o.MaxLen = cmp.Or(b.MaxLength, min(b.Preprocessing.Input[0], textLength))
 	return o
 }
 

@@ -58,8 +58,8 @@ func Others(header []string, used ...string) []string {
 	return slices.DeleteFunc(slices.Clone(header), func(key string) bool { return harmless.MatchString(key) || first(used, key) != "" })
 }
 
-// ofRecord returns the keys that k names in a record.
-func (k Keys) ofRecord() []string {
+// OfRecord returns the keys that k names in a record.
+func (k Keys) OfRecord() []string {
 	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools}, k.Prompt...), func(key string) bool { return key == "" })
 }
 
@@ -74,14 +74,14 @@ func (k Keys) Within(header []string) Keys {
 
 // Resolve completes k with the usual keys that a header has. It fails if the header lacks a key that k names, or holds no chats.
 func (k Keys) Resolve(header []string) (Keys, error) {
-	for _, key := range k.ofRecord() {
+	for _, key := range k.OfRecord() {
 		if first(header, key) == "" {
 			return k, fmt.Errorf("there is no key %q (expected one of %s)", key, diag.List(header))
 		}
 	}
 	usual := func(key *string, names ...string) {
 		if *key == "" {
-			*key = first(Others(header, append(k.ofRecord(), k.Ignore...)...), names...)
+			*key = first(Others(header, append(k.OfRecord(), k.Ignore...)...), names...)
 		}
 	}
 	usual(&k.System, "system", "system_prompt", "system_message")
