@@ -1,4 +1,4 @@
-package pull
+package swarm
 
 import (
 	"bytes"
@@ -12,14 +12,14 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/node/swarm"
 )
 
 // startBytes is the size of the pieces of start: two for the base, and one for the adapter.
-const startBytes = swarm.PieceBytes + 2*10 + 4*2
+const startBytes = PieceBytes + 2*10 + 4*2
 
 func start(first float32) *checkpoint.Snapshot {
-	s, base := state(0), slices.Repeat([]float32{first, 0.5}, swarm.PieceBytes/4+5)
+	s := &checkpoint.Snapshot{Trajectory: [32]byte{7}, Meta: []byte("{}"), Job: []byte("{}")}
+	base := slices.Repeat([]float32{first, 0.5}, PieceBytes/4+5)
 	s.Model = []checkpoint.Tensor{{Name: "base", Shape: []int{len(base)}, Data: base}, {Name: "adapter", Shape: []int{2}, Data: []float32{0.1, 0}}}
 	s.State = []checkpoint.Tensor{{Name: "zeros", Shape: []int{100}, Data: make([]float32, 100)}}
 	return s
@@ -28,10 +28,10 @@ func start(first float32) *checkpoint.Snapshot {
 type answer func(name string, i int64) ([]byte, error)
 
 // copyStart copies a state from some nodes, and returns the bytes of the pieces that arrived.
-func copyStart(t *testing.T, want *checkpoint.Snapshot, to *swarm.State, cache swarm.Cache, nodes map[string]answer) int64 {
+func copyStart(t *testing.T, want *checkpoint.Snapshot, to *State, cache Cache, nodes map[string]answer) int64 {
 	var received atomic.Int64
-	got, err := to.Copy(t.Context(), swarm.Config{
-		Index: func(context.Context) ([]byte, error) { return to.Answer(swarm.IndexName, 0) },
+	got, err := to.Copy(t.Context(), Config{
+		Index: func(context.Context) ([]byte, error) { return to.Answer(IndexName, 0) },
 		Peers: func() []string { return []string{"a", "b"} },
 		Get: func(_ context.Context, addr, name string, i int64) ([]byte, error) {
 			if nodes[addr] == nil {
@@ -51,9 +51,9 @@ func copyStart(t *testing.T, want *checkpoint.Snapshot, to *swarm.State, cache s
 	return received.Load()
 }
 
-func emptyLike(t *testing.T, s *swarm.State) *swarm.State {
-	index, _ := s.Answer(swarm.IndexName, 0)
-	empty, err := swarm.Empty(index, 1<<30)
+func emptyLike(t *testing.T, s *State) *State {
+	index, _ := s.Answer(IndexName, 0)
+	empty, err := Empty(index, 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,17 +63,17 @@ func emptyLike(t *testing.T, s *swarm.State) *swarm.State {
 func TestANodePassesOnPiecesWhileItCopies(t *testing.T) {
 	t.Parallel()
 	snap := start(1)
-	source := swarm.Of(snap)
+	source := Of(snap)
 	first, passed, done := emptyLike(t, source), make(chan struct{}, 3), make(chan int64)
 	go func() {
-		done <- copyStart(t, snap, first, swarm.Cache{}, map[string]answer{"a": func(name string, i int64) ([]byte, error) {
+		done <- copyStart(t, snap, first, Cache{}, map[string]answer{"a": func(name string, i int64) ([]byte, error) {
 			if i == 2 {
 				<-passed // the last piece waits until another one has been passed on
 			}
 			return source.Answer(name, i)
 		}})
 	}()
-	second := copyStart(t, snap, emptyLike(t, source), swarm.Cache{}, map[string]answer{"b": func(name string, i int64) ([]byte, error) {
+	second := copyStart(t, snap, emptyLike(t, source), Cache{}, map[string]answer{"b": func(name string, i int64) ([]byte, error) {
 		if strings.HasSuffix(name, "/piece") {
 			passed <- struct{}{}
 		}
@@ -87,9 +87,9 @@ func TestANodePassesOnPiecesWhileItCopies(t *testing.T) {
 func TestACorruptPieceIsCopiedAgain(t *testing.T) {
 	t.Parallel()
 	snap := start(1)
-	source := swarm.Of(snap)
+	source := Of(snap)
 	var corrupted atomic.Bool
-	copyStart(t, snap, emptyLike(t, source), swarm.Cache{}, map[string]answer{
+	copyStart(t, snap, emptyLike(t, source), Cache{}, map[string]answer{
 		"a": func(name string, i int64) ([]byte, error) {
 			b, err := source.Answer(name, i)
 			if strings.HasSuffix(name, "/piece") {
@@ -116,8 +116,8 @@ func TestTheCacheKeepsPiecesWithinItsLimit(t *testing.T) {
 		limit, want int64
 	}{{1, startBytes, startBytes}, {1, startBytes, 0}, {2, 100, startBytes - 8}, {1, startBytes, 0}, {2, startBytes, startBytes - 8}, {2, startBytes, 0}} {
 		snap := start(c.first)
-		source := swarm.Of(snap)
-		got := copyStart(t, snap, emptyLike(t, source), swarm.Cache{Dir: dir, Limit: c.limit}, map[string]answer{"a": source.Answer})
+		source := Of(snap)
+		got := copyStart(t, snap, emptyLike(t, source), Cache{Dir: dir, Limit: c.limit}, map[string]answer{"a": source.Answer})
 		if files, err := os.ReadDir(dir); got != c.want || len(files) != 3 {
 			t.Errorf("run %d receives %d bytes and leaves %d files, want %d and 3 (%v)", i, got, len(files), c.want, err)
 		}
@@ -126,9 +126,9 @@ func TestTheCacheKeepsPiecesWithinItsLimit(t *testing.T) {
 
 func TestAnInvalidIndexIsRejected(t *testing.T) {
 	t.Parallel()
-	index, _ := swarm.Of(start(1)).Answer(swarm.IndexName, 0)
+	index, _ := Of(start(1)).Answer(IndexName, 0)
 	for _, c := range [][3]string{{"", "", "memory"}, {`"BF16"`, `"I8"`, "invalid"}, {"[1048586]", "[-1]", "invalid"}, {"[1048586]", "[7]", "invalid"}} {
-		if _, err := swarm.Empty(bytes.Replace(index, []byte(c[0]), []byte(c[1]), 1), 1000); err == nil || !strings.Contains(err.Error(), c[2]) {
+		if _, err := Empty(bytes.Replace(index, []byte(c[0]), []byte(c[1]), 1), 1000); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: got the error %v, want %q", c[1], err, c[2])
 		}
 	}
