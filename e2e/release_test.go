@@ -59,6 +59,27 @@ func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
 	dlnode("launch", "-n", "1", "--dir", "from-packed", "from-packed.yaml")
 }
 
+// testdata/79550cb.tar.gz has a table, and the job and a late checkpoint that this command of that commit wrote for it.
+func TestTrainResumesWhatTheSameCommandOfAReleaseBegan(t *testing.T) {
+	inParallel(t)
+	dir := t.TempDir()
+	output(t, exec.Command("tar", "-xzf", "testdata/79550cb.tar.gz", "-C", dir))
+	cmd := exec.Command(program, "train", "two sums.csv", "--target", "sum", "--target", "difference",
+		"--encoding", "windows-1252", "--machines", "2", "--http", "off")
+	cmd.Dir = filepath.Join(dir, "79550cb")
+	cmd.Env = append(cmd.Environ(), "DLNODE_DATA="+filepath.Join(dir, "cache"))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	const model = "4598aef94dd5e3ceec930eb14331eddd8f7e87bea2b87cf03888bd749d6b5c7b" // of the release's uninterrupted run
+	for _, want := range []string{"using two-sums.yaml", "resuming at step 4800 of 5040", model} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+}
+
 func samePredictions(t *testing.T, got, want string) {
 	t.Helper()
 	type prediction struct {
