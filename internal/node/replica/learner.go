@@ -201,6 +201,18 @@ func (l *learner) addDonors() {
 	}
 }
 
+// updateAddresses follows donors whose address has changed. Their pending requests are sent again, since these could only time out.
+func (l *learner) updateAddresses() {
+	for _, p := range l.node.possibleDonors() {
+		for i := range l.donors {
+			if d := &l.donors[i]; d.Node() == p.Node() && d.Addr != p.Addr {
+				d.Addr = p.Addr
+				l.cancel(func(r request) bool { return r.donor == i })
+			}
+		}
+	}
+}
+
 // Copied returns the fraction of another node's state that has arrived, and whether this node is copying one.
 func (n *Node) Copied() (part float64, copying bool) {
 	if n.learner == nil || len(n.learner.transfers) == 0 || !n.learner.transfers[0].isState {

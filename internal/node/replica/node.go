@@ -141,6 +141,7 @@ func (n *Node) Pong(now time.Time) view.Pong {
 func (n *Node) Up(now time.Time, f view.Fact) {
 	n.views.Up(now, f)
 	if n.learner != nil && n.gen == nil {
+		n.learner.updateAddresses()
 		n.learner.addDonors()
 	}
 	n.drain(now)
