@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -31,6 +32,7 @@ import (
 //	durable     the checkpoint of a graceful exit survives a power loss
 //	copy        a copied state is the one that the view starts from; no node copies a state that it has
 //	join        a joining node that has caught up has the version that its donors reported; no node changes an acknowledged version
+//	log         a donor offers only the log entries of versions that it has committed
 //	peace       without faults, no group breaks before the final state
 //	admission   a joining node that a member cannot call ends no group
 //	left-out    a node that was not asked to leave exits with the final state
@@ -215,6 +217,7 @@ func (k *checks) committed(p *process, c replica.Committed) {
 	if c.Version != p.version+1 {
 		k.fail("regress", "%s commits version %d after %d", p.name(), c.Version, p.version)
 	}
+	p.commits = append(p.commits, c.Version)
 	p.recovered = p.recovered || p.openedAfterRollback
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
 		return
@@ -247,6 +250,15 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	breaksEarly := note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done
 	if k.c.opt.NoFailures && breaksEarly && !overtaken {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
+	}
+}
+
+// offersEntries checks the range of log entries that a donor reports. It has none for the versions that it has copied or skipped.
+func (k *checks) offersEntries(donor *process, answer wire.Piece) {
+	for v := answer.First; v < answer.Newest; v++ {
+		if !slices.Contains(donor.commits, v+1) {
+			k.fail("log", "%s offers the log entries from version %d to %d, but has not committed version %d", donor.name(), answer.First, answer.Newest, v+1)
+		}
 	}
 }
 

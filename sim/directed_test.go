@@ -39,6 +39,7 @@ func mustRun(t testing.TB, o Options, script func(*Cluster)) *Result {
 	o.Trace = true
 	r := runScript(o, script)
 	if r.Failure != nil {
+		exitIfFound(r)
 		t.Fatalf("%v\n%s", r.Failure, tail(r.Trace, *traceLines))
 	}
 	return r

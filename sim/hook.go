@@ -29,7 +29,10 @@ type (
 	// stateServed is a donor's response to that request.
 	stateServed struct{}
 	// pieceServed is a piece of a state or log entries that a donor is about to send.
-	pieceServed struct{ state bool }
+	pieceServed struct {
+		state bool
+		early bool // it is from an attempt that is not committed yet
+	}
 	// reducedTotal is the checksum of an all-reduce's totals before the Host receives it. The hook may change it.
 	reducedTotal struct{ total uint64 }
 )

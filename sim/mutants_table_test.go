@@ -10,6 +10,12 @@ type mutant struct {
 // edit replaces a text that occurs exactly once in the file.
 type edit struct{ old, new string }
 
+// directedTests names the directed schedule for each mutant whose situation the random schedules rarely reach.
+var directedTests = map[string]string{
+	"piece-of-a-repeated-attempt": "TestALearnerDiscardsThePiecesOfAFailedAttempt",
+	"serves-missing-log-entries":  "TestANewMemberDoesNotOfferTheLogEntriesThatItCopied",
+}
+
 // mutants lists the rows of mutants.md, in order.
 var mutants = []mutant{
 	{"skip-generation-check", "cluster/view/member.go", []edit{{
@@ -40,6 +46,9 @@ var mutants = []mutant{
 		`if g.open {`,
 	}}},
 	{"unverified-copy", "internal/node/replica/learner.go", []edit{{
+		`if l.inView && step.FastDigest(t.state, sumsOf(t.head.State)) != n.gen.start.Digest {`,
+		`if l.inView && t.state.Transition != n.gen.start.Transition {`,
+	}, {
 		`if v.Digest != n.gen.start.Digest {`,
 		`if n.state.Transition != n.gen.start.Transition {`,
 	}}},

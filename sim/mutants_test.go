@@ -31,7 +31,8 @@ import (
 //
 //	FOUND seed=<n> checker=<check> <text>
 //
-// The seed that found the mutant last time, from testdata/mutants.txt, is tried before these; -rewrite updates that file.
+// The seed that found the mutant last time, from testdata/mutants.txt, is tried before these; -rewrite updates that file. A mutant of
+// directedTests runs that test instead, which prints the same line.
 //
 // A panic or hang of the test binary does not count: a check must report what is wrong.
 
@@ -116,7 +117,9 @@ func TestMutantsAreFound(t *testing.T) {
 				table += fmt.Sprintf("| `%s` | | | **not found** |\n", m.name)
 				t.Fatal(err)
 			}
-			seeds[m.name] = f.seed
+			if directedTests[m.name] == "" {
+				seeds[m.name] = f.seed
+			}
 			table += fmt.Sprintf("| `%s` | %d | %s | %s |\n", m.name, f.seed, f.checker, strings.ReplaceAll(f.text, "|", `\|`))
 		})
 	}
@@ -182,9 +185,12 @@ func (m mutant) detect(t *testing.T, likely int) (finding, error) {
 	if err != nil {
 		return finding{}, err
 	}
-	f, err := search(t, bin, likely, 1)
+	if test := directedTests[m.name]; test != "" {
+		return search(t, bin, test)
+	}
+	f, err := search(t, bin, "TestSeeds", "-from", strconv.Itoa(likely), "-seeds", "1")
 	if err != nil {
-		f, err = search(t, bin, 0, mutantSeeds)
+		f, err = search(t, bin, "TestSeeds", "-seeds", strconv.Itoa(mutantSeeds))
 	}
 	if err != nil {
 		return finding{}, err
@@ -192,11 +198,11 @@ func (m mutant) detect(t *testing.T, likely int) (finding, error) {
 	return f, f.replays(t, bin)
 }
 
-// search runs n seeds of a simulator until a check fails.
-func search(t *testing.T, bin string, from, n int) (finding, error) {
+// search runs a test of a simulator until a check fails.
+func search(t *testing.T, bin, test string, flags ...string) (finding, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), mutantLimit)
 	defer cancel()
-	c := exec.CommandContext(ctx, bin, "-test.run", "^TestSeeds$", "-test.timeout", "0", "-from", strconv.Itoa(from), "-seeds", strconv.Itoa(n), "-stop")
+	c := exec.CommandContext(ctx, bin, append(flags, "-test.run", "^"+test+"$", "-test.timeout", "0", "-stop")...)
 	c.WaitDelay = time.Second
 	out, ended := c.CombinedOutput()
 	if l := foundLine.FindSubmatch(out); l != nil {
@@ -210,7 +216,7 @@ func search(t *testing.T, bin string, from, n int) (finding, error) {
 	case ended != nil:
 		return finding{}, fmt.Errorf("the simulator exited with %v, but no check failed\n%s", ended, output)
 	}
-	return finding{}, fmt.Errorf("not found in %d seeds\n%s", n, output)
+	return finding{}, fmt.Errorf("not found by %s %s\n%s", test, strings.Join(flags, " "), output)
 }
 
 // replays runs the seed three times and requires identical traces. For a single mutant, it prints the trace.
@@ -235,7 +241,7 @@ func (f finding) replays(t *testing.T, bin string) error {
 	return nil
 }
 
-// build compiles TestSeeds with the bug.
+// build compiles the simulator with the bug.
 func (m mutant) build(t *testing.T) (bin string, err error) {
 	dir := t.TempDir()
 	bin = filepath.Join(dir, "sim.test")
@@ -251,7 +257,7 @@ func (m mutant) build(t *testing.T) (bin string, err error) {
 }
 
 // overlay writes the edited file and the overlay file for the go command. To save compile time, it hides all tests but those of
-// seeds_test.go.
+// seeds_test.go, unless the mutant needs a directed one.
 func (m mutant) overlay(dir string) (path string, err error) {
 	src, err := m.source()
 	if err != nil {
@@ -268,7 +274,7 @@ func (m mutant) overlay(dir string) (path string, err error) {
 	}
 	replace := map[string]string{original: edited}
 	for _, name := range tests {
-		if name != "seeds_test.go" {
+		if name != "seeds_test.go" && directedTests[m.name] == "" {
 			replace[name] = ""
 		}
 	}
@@ -279,5 +285,5 @@ func (m mutant) overlay(dir string) (path string, err error) {
 	return path, errors.Join(os.WriteFile(edited, src, 0o644), os.WriteFile(path, b, 0o644))
 }
 
-// foundLine is the line that TestSeeds prints with -stop.
+// foundLine is the line that exitIfFound prints.
 var foundLine = regexp.MustCompile(`(?m)^FOUND seed=(\d+) checker=(\S+) (.*?)\r?$`)

@@ -72,6 +72,7 @@ type process struct {
 
 	// State of the checks.
 	version             uint64    // of its state, after its last event
+	commits             []uint64  // versions that it has committed as a member
 	generation          uint64    // of the last view that it opened a group of
 	viewName            view.Name // of that view
 	acknowledged        uint64    // the newest generation that it knew after its last event, if it waited for a view to start; else 0
@@ -406,7 +407,10 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 				answer(nil, err)
 				return
 			}
-			if !to.emit(pieceServed{r.State || r.Begin}) {
+			if !r.State {
+				p.c.checks.offersEntries(to, got)
+			}
+			if !to.emit(pieceServed{state: r.State || r.Begin, early: got.Attempt != 0}) {
 				return
 			}
 			takes := p.c.pieceTime(r.State || r.Begin)

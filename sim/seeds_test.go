@@ -126,16 +126,21 @@ func TestSeeds(t *testing.T) {
 	logSummary(t, results, time.Since(start))
 	histories(t, results)
 	for i, r := range failed {
-		if *stop {
-			fmt.Printf("FOUND seed=%d checker=%s %s\n", r.Seed, r.Failure.Check, firstLine(r.Failure.Text))
-			os.Exit(1)
-		}
+		exitIfFound(r)
 		if i == 0 {
 			a := rerunTraced(Draw(r.Seed, ws))
 			t.Errorf("seed %d, %s\nfaults: %s\n%s\nreproduce it with:\n  %s", r.Seed, r.Failure, strings.Join(r.Faults, " "), tail(a.Trace, 60), replay(r.Seed))
 			continue
 		}
 		t.Errorf("seed %d, %s\n  %s", r.Seed, r.Failure, replay(r.Seed))
+	}
+}
+
+// exitIfFound implements -stop for a schedule that has failed. A script whose situation did not arise has found nothing.
+func exitIfFound(r *Result) {
+	if *stop && r.Failure.Check != "script" {
+		fmt.Printf("FOUND seed=%d checker=%s %s\n", r.Seed, r.Failure.Check, firstLine(r.Failure.Text))
+		os.Exit(1)
 	}
 }
 

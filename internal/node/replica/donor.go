@@ -250,7 +250,7 @@ func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, header
 	s.enforceLimit()
 }
 
-// alignTo deletes everything unless the log entries end at this version. They don't after the node itself has copied a state, and a learner
+// alignTo deletes everything unless the log entries end at this version. They don't after the node has applied copied entries, and a learner
 // would mistake the missing entries for steps without a gradient.
 func (s *serving) alignTo(version uint64) {
 	if version != s.first+uint64(len(s.entries)) {
