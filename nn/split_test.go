@@ -148,3 +148,17 @@ func TestAFrozenEncoderIsComputedOnce(t *testing.T) {
 		t.Errorf("output %v, want %v", got, want)
 	}
 }
+
+func TestABackboneMayTakeMaskedSequencesByNameSinceNumerics5(t *testing.T) {
+	words, encoder := NewTokenAndPositionEmbedding(20, 12, 16), NewTransformerEncoder(64, 2)
+	words.Name, words.MaskZero = "words", true
+	encoder.Inputs = "words"
+	layers := []LayerSpec{words, encoder, &GlobalAveragePooling1D{}, NewDense(2, "linear")}
+	freeze(layers[:2])
+	for version, want := range map[int]bool{4: false, 5: true} {
+		front, _, err := Split(Spec{Layers: layers, Loss: meanSquared, Numerics: version}, []int{12}, Target{Len: 2})
+		if got := front != nil; got != want || err != nil {
+			t.Errorf("numerics %d: has a backbone: %v, %v; want %v", version, got, err, want)
+		}
+	}
+}

@@ -130,3 +130,17 @@ func TestTheBackboneReadsTheCurrentDatasetOfTheTask(t *testing.T) {
 		t.Errorf("no sample was read from the replaced dataset (%v)", err)
 	}
 }
+
+func TestFrozenTensorsAfterTheBackboneLeaveTheStateSinceNumerics4(t *testing.T) {
+	frozen := nn.NewDense(3, "softmax")
+	frozen.Trainable = false
+	for version, want := range map[int]int{3: 0, 4: 8*3 + 3} {
+		task := changedTask(t, testjobs.Stopping, func(j *job.Job) {
+			j.Numerics = version
+			j.Model = []job.Section{nn.NewDense(8, "relu"), frozen}
+		})
+		if got := task.Model.NumParams() - len(task.Start().params); got != want {
+			t.Errorf("numerics %d: the state omits %d parameters, want %d", version, got, want)
+		}
+	}
+}

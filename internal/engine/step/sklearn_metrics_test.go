@@ -213,6 +213,27 @@ func TestEpochMeansIgnoreSkippedSteps(t *testing.T) {
 	}
 }
 
+func TestEpochMeansOfNumerics3CountSkippedSteps(t *testing.T) {
+	task := must(simTask(t).WithNumerics(numerics.V3))(t)
+	s := task.Start()
+	s.Samples, s.Running[0] = 4, 6 // two samples with a loss of 3, and two that were skipped
+	if loss := EpochMeans(task, s)[0]; loss != 1.5 {
+		t.Errorf("the loss is %v, want 1.5", loss)
+	}
+}
+
+func TestHeadersAreSparseSinceNumerics4(t *testing.T) {
+	c := sklearnCase{Name: "bins", Loss: "binary_crossentropy", Units: 1, X: []float32{-1, 1}, Y: []float32{0, 1}}
+	c.Values = map[string]report.Number{"auc": 1}
+	for version, want := range map[int]bool{3: false, 4: true} {
+		task := must(c.task(t).WithNumerics(version))(t)
+		header := EncodeHeader(task, &Attempt{Kind: Finish}, Contribution{}, Checksums{}, 0, 0, 0)
+		if sparse := len(header) < task.headerLen(Finish); sparse != want {
+			t.Errorf("numerics %d: the header has %d of %d bytes, want fewer: %v", version, len(header), task.headerLen(Finish), want)
+		}
+	}
+}
+
 func TestMetricsOfSequencesAreMeansOverTokens(t *testing.T) {
 	j := must(job.Parse("job.yaml", []byte(`
 data: mnist

@@ -49,3 +49,15 @@ func TestATrialThatDoesNotFitFailsButAKilledOneIsTriedAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestATrialHasTheScoreOfItsSavedModelSinceNumerics4(t *testing.T) {
+	history := []train.Epoch{{Train: []train.Number{3}}, {Train: []train.Number{2}}, {Train: []train.Number{1}}}
+	for version, want := range map[int]float64{3: 1, 4: 2} {
+		r := newTrial(&Tuner{cfg: Config{Search: &tune.Search{Objective: tune.Objective{Name: "loss"}}}}, tune.Work{})
+		r.job = &job.Job{Maths: job.Maths{Numerics: version}}
+		got := r.result(fleet.Outcome{Finished: true, Result: train.Result{Scalars: []string{"loss"}, History: history, SavedEpoch: 2}})
+		if got.Score != want {
+			t.Errorf("numerics %d: the score is %v, want %v", version, got.Score, want)
+		}
+	}
+}

@@ -191,3 +191,16 @@ func TestAJobThatDoesNotFitItsPublishedModelIsRejected(t *testing.T) {
 		w.wantError(want, nil, labeled("other"), pretrained, classLoss)
 	}
 }
+
+func TestADirectoryNamedLikeAHubModelIsMarkedAsLocalSinceNumerics5(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	w.must(os.CopyFS(w.at("owner/name"), os.DirFS(w.at("model"))))
+	for version, want := range map[string]bool{"numerics: 4": false, "numerics: 5": true} {
+		task := w.task(nil, labeled("known"), "pretrained: ./owner/name", classLoss, version)
+		origin, err := family.OriginOf(&task.Job.Maths)
+		w.must(err)
+		if origin.Local != want {
+			t.Errorf("%s: local is %v, want %v", version, origin.Local, want)
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-var plantTraps = flag.Bool("traps", false, "introduce each bug of docs/design/numerics.md and check that its test fails; takes minutes")
+var plantTraps = flag.Bool("traps", false, "introduce each bug of docs/design/numerics.md, flip each rule, and check that its test fails; takes minutes")
 
 // trap is a numerical bug that changes the bits: the edit that introduces it, and the test that must fail then. The edit is
 // an overlay of the go command, so no file of the tree changes.
@@ -101,6 +101,25 @@ func (p trap) runTest(t *testing.T) (out string, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	overlay := writeOverlay(t, file, src)
+	args := []string{"test", "-count=1", "-run", "^" + p.test + "$", p.pkg}
+	if p.pkg == "./allreduce/exact" {
+		args = append(args, "-rapid.nofailfile") // the failure is no bug of the tree
+	}
+	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Dir = root
+	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay)
+	b, err := cmd.CombinedOutput()
+	return string(b), err
+}
+
+// writeOverlay returns the path of an overlay for the go command that replaces the text of one file.
+func writeOverlay(t *testing.T, file, src string) string {
+	t.Helper()
+	file, err := filepath.Abs(file)
+	if err != nil {
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
 	edited, overlay := filepath.Join(dir, "edited.go"), filepath.Join(dir, "overlay.json")
 	text, err := json.Marshal(map[string]map[string]string{"Replace": {file: edited}})
@@ -111,13 +130,5 @@ func (p trap) runTest(t *testing.T) (out string, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"test", "-count=1", "-run", "^" + p.test + "$", p.pkg}
-	if p.pkg == "./allreduce/exact" {
-		args = append(args, "-rapid.nofailfile") // the failure is no bug of the tree
-	}
-	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay)
-	b, err := cmd.CombinedOutput()
-	return string(b), err
+	return overlay
 }
