@@ -19,7 +19,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},
 	{"job", "LeadingZeros", "OctalNumbers"},
-	{"job", "Sync", "NoSync"},
+	{"job", "Sync|VirtualWorkers", "NoSync"},
 	{"optim", "TenSteps", "EpsilonAfterRoot"},
 	{"nn", "OutputsOfPadding", "RepeatAtPadding"},
 	{"nn", "WinogradLayers", "DirectConvolution"},
