@@ -70,7 +70,7 @@ func (c *chatWriter) prepare(keys chat.Keys, unchecked bool) (err error) {
 func (c *chatWriter) writeAll(ctx context.Context) error {
 	n := c.text.Length
 	c.facts = make([]chatFacts, c.rows.Len())
-	if err := c.w.write(ctx, c.rows, Info{
+	if err := c.w.writeChats(ctx, c.rows, Info{
 		Name: "chats", Input: []int{n}, Target: n, Sequence: true, Padded: true, Classes: c.text.classes(), Preprocess: &Preprocess{Windows: c.text},
 	}, c.encode); err != nil {
 		return err
@@ -79,36 +79,37 @@ func (c *chatWriter) writeAll(ctx context.Context) error {
 }
 
 // encode tokenizes a row.
-func (c *chatWriter) encode(row int, fields [][]byte, x, y []float32) error {
+func (c *chatWriter) encode(row int, fields [][]byte) (x, y []float32, err error) {
 	var ids []int32
 	var answers []chat.Span
 	parsed, err := c.read(fields)
 	if err == nil {
-		ids, answers, err = c.encoder.Encode(parsed, len(x))
+		ids, answers, err = c.encoder.Encode(parsed, c.text.Length)
 	}
 	if errors.Is(err, chat.ErrLimit) { // which may depend on the machine
-		return fatalError{err}
+		return nil, nil, fatalError{err}
 	} else if err := cmp.Or(err, c.text.CheckTokens(ids)); err != nil {
-		return err
+		return nil, nil, err
 	}
+	x, y = c.w.newChat(len(ids), c.text.Length)
 	f := &c.facts[row]
 	*f = chatFacts{tokens: len(ids), labels: chat.Fill(x, y, ids, answers), system: unique.Make(parsed.System()), remarks: parsed.Remarks, unused: parsed.Unused}
 	if len(answers) == 0 {
-		return errLeftOut
+		return nil, nil, errLeftOut
 	}
 	warn := func(format string, args ...any) {
 		f.remarks = append(f.remarks, diag.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
 	}
 	switch f.end = answers[len(answers)-1].Hi; {
 	case f.labels == 0:
-		warn("that are skipped because no answer starts within %d tokens (sequence_length)", len(x))
-		return errLeftOut
-	case f.end > len(x):
-		warn("that are truncated to %d tokens (sequence_length)", len(x))
+		warn("that are skipped because no answer starts within %d tokens (sequence_length)", c.text.Length)
+		return nil, nil, errLeftOut
+	case f.end > c.text.Length:
+		warn("that are truncated to %d tokens (sequence_length)", c.text.Length)
 	case !slices.Contains(c.text.Ends(), ids[f.end-1]):
 		warn("whose answers lack an end token, so that generation will not stop (set eos_token_id in generation_config.json)")
 	}
-	return nil
+	return x, y, nil
 }
 
 // summarize weighs the samples that were written, and reports on the chats.

@@ -108,6 +108,9 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 			p.Weigh(from.Weights)
 			record := make([]byte, p.size)
 			for i, id := range from.IDs {
+				if d, ok := all[k].(*packed); ok {
+					record = record[:d.r.PayloadLen(i)]
+				}
 				if err = from.Payload(i, record); err == nil {
 					err = p.add(id, record)
 				}

@@ -45,6 +45,9 @@ func (d *packed) readMeta() error {
 	if have := d.r.RecordLen() - 8; have != n {
 		return fmt.Errorf("records have %d bytes besides the id, want %d for input %v and target %d", have, n, info.Input, info.Target)
 	}
+	if d.r.Index().Lengths != nil && d.Encoding != inChats {
+		return fmt.Errorf("records vary in length, want a fixed length for the encoding %s", d.Encoding)
+	}
 	if err := info.checkSteps(info.Preprocess); err != nil {
 		return err
 	}
@@ -98,12 +101,20 @@ func (d *packed) readContext(ctx context.Context, i int, x, y []float32) (uint64
 	if err != nil {
 		return 0, err
 	}
-	getFloats(y, payload)
-	d.values(payload[4*len(y):], x)
-	if err := d.checkSample(x, y); err != nil {
+	if err := d.decode(x, y, payload); err != nil {
 		return 0, fmt.Errorf("%s: record %d: %w", d.at, i, err)
 	}
 	return d.r.ID(i), nil
+}
+
+// decode fills x and y from the payload of a record, and validates them.
+func (d *packed) decode(x, y []float32, payload []byte) error {
+	if d.Encoding == inChats {
+		return readChat(x, y, payload, d.packMeta.Info.Classes)
+	}
+	getFloats(y, payload)
+	d.values(payload[4*len(y):], x)
+	return d.checkSample(x, y)
 }
 
 // checkSample validates a sample against Info. A checksum only shows that the record is unchanged since it was written.
@@ -160,21 +171,23 @@ func (d *packed) fingerprint() ([sha256.Size]byte, error) {
 	if d.Text != nil {
 		fmt.Fprintf(f, "text of %d tokens, %d for validation\n", d.Text.Tokens, d.Text.Held)
 	}
-	var label [1]byte
+	var prefix [binary.MaxVarintLen32]byte
 	err := d.r.Each(context.Background(), 0, d.r.Index().Records, func(i int, payload []byte) error {
 		if d.Text != nil {
 			f.raw(payload)
 			return nil
 		}
-		y, x := payload[:4*info.Target], payload[4*info.Target:]
-		if d.Encoding == inBytes && classed {
-			class := math.Float32frombits(binary.LittleEndian.Uint32(y))
+		switch target := 4 * info.Target; {
+		case d.Encoding == inChats:
+			f.record(d.ID(i), binary.AppendUvarint(prefix[:0], uint64(len(payload))), payload)
+		case d.Encoding == inBytes && classed:
+			class := math.Float32frombits(binary.LittleEndian.Uint32(payload))
 			if !isClass(class, info.Classes) {
 				return fmt.Errorf("record %d: class id is %v, want an integer from 0 to %d", i, class, info.Classes-1)
 			}
-			f.record(d.ID(i), append(label[:0], byte(class)), x)
-		} else {
-			f.record(d.ID(i), x, y)
+			f.record(d.ID(i), append(prefix[:0], byte(class)), payload[target:])
+		default:
+			f.record(d.ID(i), payload[target:], payload[:target])
 		}
 		if d.Weights() {
 			f.floats(d.r.Weights()[i : i+1])

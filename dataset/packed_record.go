@@ -5,21 +5,22 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
-// encoding is how x is stored in a record. y precedes it, as float32.
+// encoding is how x is stored in a record. y precedes it, as float32, except in inChats.
 type encoding string
 
-// size returns the size of one value in bytes.
+// size returns the size of one value in bytes, or its maximum.
 func (e encoding) size() (int, error) {
 	switch e {
 	case inBytes, inTokens8:
 		return 1, nil
 	case inTokens16:
 		return 2, nil
-	case inFloats, inTokens, inParts:
+	case inFloats, inTokens, inParts, inChats:
 		return 4, nil
 	}
 	return 0, fmt.Errorf("encoding is %q, want %s, %s or %s", e, inBytes, inFloats, inTokens)
@@ -30,6 +31,7 @@ const (
 	inFloats encoding = "float32"
 	inTokens encoding = "int32"              // integers below 2^24
 	inParts  encoding = "uint8/255, float32" // a table's images as inBytes, then its other features as inFloats
+	inChats  encoding = "varint"             // x and y together, in a record of varying length; see chatRecord
 
 	// Token IDs of a corpus; see stream. Larger vocabularies use inTokens.
 	inTokens8  encoding = "uint8"
@@ -59,11 +61,17 @@ type packMeta struct {
 	Text     *stream  `json:"text,omitempty"` // layout of a corpus; nil if each record is a sample
 }
 
-// payload returns the length of one record in bytes, without its ID.
+// payload returns the length of one record in bytes, without its ID, or the maximum if the lengths vary.
 func (m packMeta) payload() (int, error) {
 	size, err := m.Encoding.size()
 	if err := cmp.Or(m.Info.validate(), err); err != nil {
 		return 0, err
+	}
+	if m.Encoding == inChats {
+		if m.Text != nil || !m.Info.Sequence || !m.Info.Padded || !slices.Equal(m.Info.Input, []int{m.Info.Target}) || m.Info.Target > maxSequence {
+			return 0, fmt.Errorf("encoding is %s, but the samples are not chats", m.Encoding)
+		}
+		return size * m.Info.Target, nil
 	}
 	if m.Text != nil {
 		return recordTokens * size, nil

@@ -84,7 +84,8 @@ func everyEncoding(t *testing.T) map[string]Dataset {
 	spec := newIMDb()
 	spec.Path = writeTree(t, reviews())
 	words, _ := opened(t, spec, Env{CacheDir: t.TempDir()})
-	return map[string]Dataset{"images": images, "words": words, "floats": letters(t), "idx": tinyImages()}
+	chats, _ := opened(t, chatsOf(t, chatLines(21), 64), Env{CacheDir: t.TempDir()})
+	return map[string]Dataset{"images": images, "chats": chats, "words": words, "floats": letters(t), "idx": tinyImages()}
 }
 
 // given is a spec of data that are there.

@@ -162,7 +162,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 type part struct {
 	packMeta
 	w      *pack.Writer
-	size   int    // bytes per record, without the ID
+	size   int    // bytes per record, without the ID; the maximum if they vary
 	n      int    // records added
 	counts []int  // records per class; empty without class IDs
 	record []byte // the last record of addBytes or addFloats, reused
@@ -171,6 +171,9 @@ type part struct {
 // count counts a record and its class.
 func (p *part) count(record []byte) {
 	p.n++
+	if len(p.counts) == 0 {
+		return
+	}
 	if class := math.Float32frombits(binary.LittleEndian.Uint32(record)); isClass(class, len(p.counts)) {
 		p.counts[int(class)]++
 	}
@@ -180,6 +183,15 @@ func (p *part) count(record []byte) {
 func (p *part) add(id uint64, record []byte) error {
 	p.count(record)
 	return p.w.Add(id, record)
+}
+
+// encode returns the record of a sample. It is safe for concurrent use.
+func (p *part) encode(x, y []float32) ([]byte, error) {
+	if p.Encoding == inChats {
+		return chatRecord(x, y), p.Info.checkTarget(y)
+	}
+	record := make([]byte, p.size)
+	return record, p.Put(record, x, y)
 }
 
 // addBytes appends a sample whose x is already in the encoding inBytes.
@@ -227,7 +239,7 @@ func createPart(dir string, meta packMeta) (*part, error) {
 	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
 	}
-	w, err := pack.Create(dir, pack.Layout{Payload: n})
+	w, err := pack.Create(dir, pack.Layout{Payload: n, Varying: meta.Encoding == inChats})
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,9 @@ import (
 // errLeftOut or a fatalError.
 type encoder func(row int, fields [][]byte, x, y []float32) error
 
+// A sampler is like an encoder, but allocates x and y, so that it can omit their padding.
+type sampler func(row int, fields [][]byte) (x, y []float32, err error)
+
 // errLeftOut is returned for a valid record that gives no sample.
 var errLeftOut = errors.New("the record is left out")
 
@@ -19,28 +22,44 @@ type fatalError struct{ error }
 
 func (e fatalError) Unwrap() error { return e.error }
 
-// taskBytes is the size of the samples that one task encodes, in bytes.
-const taskBytes = 32 << 10
+const (
+	taskBytes = 32 << 10 // size of the samples that one task encodes
+	taskChats = 16       // their number if the size is not known in advance
+)
 
 // write encodes records in sample order, as the training set and, if there is one, the test set. It fails if some are invalid and must
 // not be skipped, or if no valid ones remain in a split.
 func (w *setWriter) write(ctx context.Context, r *source.Records, info Info, encode encoder) error {
-	done, width := 0, info.InputLen()
+	meta, width := packMeta{Encoding: encodingOf(info.Preprocess), Info: info}, info.InputLen()
+	return w.writeAs(ctx, r, meta, func(row int, fields [][]byte) (x, y []float32, err error) {
+		values := make([]float32, width+info.Target)
+		x, y = values[:width], values[width:]
+		return x, y, encode(row, fields, x, y)
+	})
+}
+
+// writeAs is like write, with a given encoding.
+func (w *setWriter) writeAs(ctx context.Context, r *source.Records, meta packMeta, encode sampler) error {
+	done := 0
 	for k, rows := range [][]int{r.Train, r.Test} {
 		if k > 0 && rows == nil {
 			break
 		}
-		p, err := w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
+		p, err := w.part(meta)
 		if err != nil {
 			return err
 		}
-		err = source.Map(ctx, r, rows, max(1, taskBytes/p.size), func(row int, fields [][]byte) ([]byte, error) {
-			values, record := make([]float32, width+info.Target), make([]byte, p.size)
-			x, y := values[:width], values[width:]
-			if err := encode(row, fields, x, y); err != nil {
+		perTask := max(1, taskBytes/p.size)
+		if p.Encoding == inChats {
+			perTask = taskChats
+		}
+		err = source.Map(ctx, r, rows, perTask, func(row int, fields [][]byte) ([]byte, error) {
+			x, y, err := encode(row, fields)
+			if err != nil {
 				return nil, err
 			}
-			if err := p.Put(record, x, y); err != nil { // the encoder is at fault, not the record
+			record, err := p.encode(x, y)
+			if err != nil { // the encoder is at fault, not the record
 				return nil, fatalError{err}
 			}
 			return record, nil

@@ -42,7 +42,7 @@ const (
 
 // openBlockCache opens or creates the file, for as many blocks as fit into limit bytes.
 func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
-	s := &blockCache{index: x, size: entryHead + int64(x.blockBytes(0)), where: make([]atomic.Uint64, len(x.Blocks))}
+	s := &blockCache{index: x, size: entryHead + int64(x.longestBlock()), where: make([]atomic.Uint64, len(x.Blocks))}
 	n := int(min(limit/s.size, int64(len(x.Blocks)), maxEntries))
 	if n < 1 {
 		return nil, fmt.Errorf("%s: a cache limit of %d bytes is smaller than one block (%d bytes)", path, limit, s.size)
@@ -96,12 +96,12 @@ func placeOf(entry uint64) int64 { return int64(uint32(entry)) - 1 }
 
 // offset returns the offset of record i in the file.
 func (s *blockCache) offset(entry uint64, i int) int64 {
-	return placeOf(entry)*s.size + entryHead + int64(i%s.index.PerBlock)*int64(s.index.Record)
+	return placeOf(entry)*s.size + entryHead + s.index.inBlock(i)
 }
 
 func (s *blockCache) prefetch(i int) {
 	if at := s.where[i/s.index.PerBlock].Load(); at&verified != 0 {
-		willNeed(s.file, s.offset(at, i), int64(s.index.Record))
+		willNeed(s.file, s.offset(at, i), s.index.span(i, 1))
 	}
 }
 

@@ -1,9 +1,10 @@
 // Package pack is the low-level on-disk format of packed datasets behind package dataset; most users don't need it. A pack holds
-// fixed-size records in a few large files, which are read in place. Checksums cover every byte.
+// records in a few large files, which are read in place. Checksums cover every byte.
 //
 //	DIR/index.json   record size and count, the SHA-256 of every block
 //	DIR/ids          the ids of the records, 8 bytes each; only if they are not consecutive
 //	DIR/weights      the weights of the records, a float32 each; only if there are any
+//	DIR/lengths      the lengths of their payloads, a uint32 each; only if they may vary
 //	DIR/00000.shard  a header, then the records
 //	DIR/00001.shard  …
 //
@@ -12,7 +13,7 @@
 //
 //	offset  0  "dlnode pack 1\n", two zero bytes
 //	offset 16  number of the shard, uint32
-//	offset 20  length of a record, uint32
+//	offset 20  length of a record, or its maximum, uint32
 //	offset 24  number of its first record, uint64
 //	offset 32  number of its records, uint64
 //	offset 40  zeros
@@ -27,6 +28,7 @@ package pack
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -35,6 +37,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sort"
 )
 
 // The file names of a pack, apart from the shards.
@@ -42,6 +45,7 @@ const (
 	IndexName   = "index.json"
 	IDsName     = "ids"
 	WeightsName = "weights"
+	LengthsName = "lengths"
 )
 
 const (
@@ -49,6 +53,7 @@ const (
 	headerSize = 64
 	idSize     = 8
 	weightSize = 4
+	lengthSize = 4
 
 	// Limits on the values in an index, so that a corrupt one cannot cause huge allocations.
 	maxIndexBytes = 256 << 20
@@ -87,15 +92,18 @@ func (s Sum) check(text []byte) error {
 // Index describes a pack.
 type Index struct {
 	Version  int             `json:"version"`           // of the format: 1
-	Record   int             `json:"record"`            // length of a record with its id, in bytes
+	Record   int             `json:"record"`            // length of a record with its id, in bytes; the maximum if Lengths is set
 	Records  int             `json:"records"`           // at least 1
 	PerBlock int             `json:"records_per_block"` // at least 1
 	PerShard int             `json:"records_per_shard"` // a multiple of PerBlock
 	FirstID  uint64          `json:"first_id"`          // the id of record 0; record i has FirstID+i
 	IDs      *Sum            `json:"ids,omitempty"`     // checksum of the ids file; if set, FirstID is unused
 	Weights  *Sum            `json:"weights,omitempty"` // checksum of the weights file; nil if there are no weights
+	Lengths  *Sum            `json:"lengths,omitempty"` // checksum of the lengths file; nil if the length is fixed
 	Blocks   []Sum           `json:"blocks"`            // checksum of each block
 	Meta     json.RawMessage `json:"meta"`              // the writer's description of the payloads
+
+	starts []int64 // total length of the records before each one, and of all; nil if the length is fixed
 }
 
 // decodeIndex decodes and checks an index.
@@ -135,6 +143,30 @@ func (x *Index) validate() error {
 	)
 }
 
+// setLengths locates the records by the content of the lengths file.
+func (x *Index) setLengths(file []byte) error {
+	x.starts = make([]int64, x.Records+1)
+	for i := range x.Records {
+		n := int64(binary.LittleEndian.Uint32(file[lengthSize*i:]))
+		if n > int64(x.Record-idSize) {
+			return fmt.Errorf("record %d: the payload has %d bytes, want at most %d", i, n, x.Record-idSize)
+		}
+		x.starts[i+1] = x.starts[i] + idSize + n
+	}
+	return nil
+}
+
+// span returns the total length of n records, starting at record first.
+func (x *Index) span(first, n int) int64 {
+	if x.starts == nil {
+		return int64(n) * int64(x.Record)
+	}
+	return x.starts[first+n] - x.starts[first]
+}
+
+// inBlock returns the offset of record i in its block.
+func (x *Index) inBlock(i int) int64 { return x.span(i-i%x.PerBlock, i%x.PerBlock) }
+
 // shards returns how many shards there are.
 func (x *Index) shards() int { return (x.Records-1)/x.PerShard + 1 }
 
@@ -143,7 +175,7 @@ func (x *Index) shardRecords(s int) int { return min(x.PerShard, x.Records-s*x.P
 
 // shardBytes returns the length of the file of shard s.
 func (x *Index) shardBytes(s int) int64 {
-	return headerSize + int64(x.shardRecords(s))*int64(x.Record)
+	return headerSize + x.span(s*x.PerShard, x.shardRecords(s))
 }
 
 // blockRecords returns the number of records in block b.
@@ -151,7 +183,7 @@ func (x *Index) blockRecords(b int) int { return min(x.PerBlock, x.Records-b*x.P
 
 // place returns the shard and the offset of record i.
 func (x *Index) place(i int) (shard int, offset int64) {
-	return i / x.PerShard, headerSize + int64(i%x.PerShard)*int64(x.Record)
+	return i / x.PerShard, headerSize + x.span(i-i%x.PerShard, i%x.PerShard)
 }
 
 // header returns the header of shard s.
@@ -165,7 +197,15 @@ func (x *Index) header(s int) []byte {
 }
 
 // blockBytes returns the length of block b.
-func (x *Index) blockBytes(b int) int { return x.blockRecords(b) * x.Record }
+func (x *Index) blockBytes(b int) int { return int(x.span(b*x.PerBlock, x.blockRecords(b))) }
+
+// longestBlock returns the maximum length of the blocks.
+func (x *Index) longestBlock() (n int) {
+	for b := range x.Blocks {
+		n = max(n, x.blockBytes(b))
+	}
+	return n
+}
 
 // blockEnd returns the first block after b that is not in b's shard.
 func (x *Index) blockEnd(b int) int {
@@ -179,11 +219,15 @@ func (x *Index) run(name string, off int64, length int) (lo, hi int, err error) 
 	if _, err := fmt.Sscanf(name, "%d.shard", &s); err != nil || s < 0 || s >= x.shards() || name != shardName(s) {
 		return 0, 0, fmt.Errorf("%s: not a file of this pack: %w", name, fs.ErrNotExist)
 	}
-	size := int64(x.PerBlock) * int64(x.Record)
-	if off < headerSize || (off-headerSize)%size != 0 || off >= x.shardBytes(s) {
+	first := s * (x.PerShard / x.PerBlock)
+	before, found := sort.Find(x.blockEnd(first)-first, func(k int) int {
+		_, at := x.place((first + k) * x.PerBlock)
+		return cmp.Compare(off, at)
+	})
+	if !found {
 		return 0, 0, fmt.Errorf("%s: offset %d: not at a block boundary", name, off)
 	}
-	lo = s*(x.PerShard/x.PerBlock) + int((off-headerSize)/size)
+	lo = first + before
 	for hi = lo; hi < x.blockEnd(lo) && x.blockBytes(hi) <= length; hi++ {
 		length -= x.blockBytes(hi)
 	}

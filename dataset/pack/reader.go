@@ -54,11 +54,15 @@ func Open(dir string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	err = r.readColumns(func(name string, _ Sum, limit int64) ([]byte, error) {
+		return readFile(filepath.Join(dir, name), limit)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("pack: %w", err)
+	}
 	files := newShards(r)
 	r.store = files
-	if err := errors.Join(files.open(os.O_RDONLY, checkShard), r.readColumns(func(name string, _ Sum, limit int64) ([]byte, error) {
-		return readFile(filepath.Join(dir, name), limit)
-	})); err != nil {
+	if err := files.open(os.O_RDONLY, checkShard); err != nil {
 		return nil, errors.Join(fmt.Errorf("pack: %w", err), r.Close())
 	}
 	return r, nil
@@ -69,7 +73,7 @@ func newReader(dir string, text []byte) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pack: %s: %w", filepath.Join(dir, IndexName), err)
 	}
-	return &Reader{index: x, sum: sha256.Sum256(text), dir: dir, blocks: newBuffers(x.blockBytes(0))}, nil // no other block is longer
+	return &Reader{index: x, sum: sha256.Sum256(text), dir: dir}, nil
 }
 
 // newBuffers returns a pool of *[]byte of the given length.
@@ -77,7 +81,7 @@ func newBuffers(size int) *sync.Pool {
 	return &sync.Pool{New: func() any { return new(make([]byte, size)) }}
 }
 
-// readColumns reads the files of ids and weights, if there are any.
+// readColumns reads the files of lengths, ids and weights, if there are any. Blocks can be located only afterwards.
 func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]byte, error)) error {
 	n := r.index.Records
 	column := func(name string, want *Sum, size int) ([]byte, error) {
@@ -97,6 +101,16 @@ func (r *Reader) readColumns(read func(name string, want Sum, limit int64) ([]by
 		}
 		return text, nil
 	}
+	lengths, err := column(LengthsName, r.index.Lengths, lengthSize)
+	if err != nil {
+		return err
+	}
+	if lengths != nil {
+		if err := r.index.setLengths(lengths); err != nil {
+			return fmt.Errorf("%s: %w", filepath.Join(r.dir, LengthsName), err)
+		}
+	}
+	r.blocks = newBuffers(r.index.longestBlock())
 	ids, err := column(IDsName, r.index.IDs, idSize)
 	if err != nil {
 		return err
@@ -139,8 +153,11 @@ func (r *Reader) ID(i int) uint64 {
 // Weights returns the record weights, or nil if there are none. The caller must not modify them.
 func (r *Reader) Weights() []float32 { return r.weights }
 
-// RecordLen returns the length of a record with its id, in bytes.
+// RecordLen returns the length of a record with its id, in bytes, or the maximum if the lengths vary.
 func (r *Reader) RecordLen() int { return r.index.Record }
+
+// PayloadLen returns the length of record i without its id, in bytes.
+func (r *Reader) PayloadLen(i int) int { return int(r.index.span(i, 1)) - idSize }
 
 // Prefetch asks the operating system to start loading record i, which will be read soon. Disks are faster with several requests
 // in flight.
@@ -157,6 +174,7 @@ func (r *Reader) ReadContext(ctx context.Context, i int, rec []byte) (payload []
 	if i < 0 || i >= r.index.Records || len(rec) != r.index.Record {
 		panic(fmt.Sprintf("pack: record %d of %d into %d bytes, want %d", i, r.index.Records, len(rec), r.index.Record))
 	}
+	rec = rec[:r.index.span(i, 1)]
 	here, err := r.store.record(i, rec)
 	if !here && err == nil {
 		err = r.readUnverified(ctx, i, rec)
@@ -196,7 +214,7 @@ func (r *Reader) copyRecord(ctx context.Context, b, i int, rec []byte) error {
 	if err := r.load(ctx, b, block); err != nil {
 		return err
 	}
-	copy(rec, block[(i-b*r.index.PerBlock)*r.index.Record:])
+	copy(rec, block[r.index.inBlock(i):])
 	return nil
 }
 
@@ -227,8 +245,8 @@ func (e *corruptError) Error() string {
 // Verify checks every block. If progress is not nil, it is called after each block with the verified and the total number of
 // bytes.
 func (r *Reader) Verify(ctx context.Context, progress func(done, total int64)) error {
-	block := make([]byte, r.index.blockBytes(0))
-	total := int64(r.index.Records) * int64(r.index.Record)
+	block := make([]byte, r.index.longestBlock())
+	total := r.index.span(0, r.index.Records)
 	var done int64
 	for b := range r.index.Blocks {
 		if err := ctx.Err(); err != nil {
@@ -281,7 +299,7 @@ func (r *Reader) Each(ctx context.Context, lo, hi int, use func(i int, payload [
 		part := (*next.buf)[:x.blockBytes(b)]
 		begin := b * x.PerBlock
 		for i := max(lo, begin); i < min(hi, begin+x.blockRecords(b)); i++ {
-			rec := part[(i-begin)*x.Record:][:x.Record]
+			rec := part[x.span(begin, i-begin):][:x.span(i, 1)]
 			if err := r.checkID(i, rec); err != nil {
 				return err
 			}

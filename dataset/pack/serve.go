@@ -15,7 +15,7 @@ func (r *Reader) String() string { return r.dir }
 // Whole implements Source.
 func (r *Reader) Whole(_ context.Context, name string, limit int64, check func([]byte) error) ([]byte, error) {
 	switch {
-	case name == IndexName, name == IDsName && r.ids != nil, name == WeightsName && r.weights != nil:
+	case name == IndexName, name == IDsName && r.ids != nil, name == WeightsName && r.weights != nil, name == LengthsName && r.index.Lengths != nil:
 		text, err := readFile(filepath.Join(r.dir, name), limit)
 		if err == nil {
 			err = check(text)

@@ -121,7 +121,7 @@ func (s *shards) keep(b int, block []byte) error {
 }
 
 func (s *shards) prefetch(i int) {
-	first, length := i, int64(s.index.Record)
+	first, length := i, s.index.span(i, 1)
 	if b := i / s.index.PerBlock; !s.checked(b) { // the whole block will be read
 		first, length = b*s.index.PerBlock, int64(s.index.blockBytes(b))
 	}

@@ -78,12 +78,15 @@ func OpenFrom(ctx context.Context, src Source, want Sum, keep Keep) (*Reader, er
 	if err != nil {
 		return nil, err
 	}
-	r.from = &origin{src: src, warn: keep.Warn, runs: newBuffers(max(runBytes, r.index.blockBytes(0)))}
-	r.from.life, r.from.stop = context.WithCancel(context.WithoutCancel(ctx))
 	err = r.readColumns(func(name string, want Sum, limit int64) ([]byte, error) {
 		return cachedFile(ctx, src, keep.Dir, name, want, limit)
 	})
-	if err = errors.Join(err, r.makeStore(keep)); err != nil {
+	if err != nil {
+		return nil, fmt.Errorf("pack: %w", err)
+	}
+	r.from = &origin{src: src, warn: keep.Warn, runs: newBuffers(max(runBytes, r.index.longestBlock()))}
+	r.from.life, r.from.stop = context.WithCancel(context.WithoutCancel(ctx))
+	if err := r.makeStore(keep); err != nil {
 		return nil, errors.Join(fmt.Errorf("pack: %w", err), r.Close())
 	}
 	return r, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io/fs"
 )
@@ -29,6 +30,9 @@ type Records struct {
 
 // NewVirtual returns a Virtual pack. It generates each record once to compute the checksums.
 func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
+	if l.Varying {
+		return nil, errors.New("the records of a virtual pack must have a fixed length")
+	}
 	x, err := l.index()
 	if err != nil {
 		return nil, err
@@ -49,7 +53,7 @@ func NewVirtual(ctx context.Context, l Layout, from Records) (*Virtual, error) {
 		}
 		x.Blocks[b] = sha256.Sum256(part)
 	}
-	c := columns{from.IDs, from.Weights}
+	c := columns{ids: from.IDs, weights: from.Weights}
 	if v.files, err = c.encode(&x, from.Meta); err != nil {
 		return nil, err
 	}

@@ -23,7 +23,11 @@ type Layout struct {
 	Payload    int   // length of a record without its id, at least 1
 	BlockBytes int   // approximate block size; 0 means 64 KiB
 	ShardBytes int64 // approximate shard size; 0 means 1 GiB
+	Varying    bool  // payloads may be shorter than Payload
 }
+
+// assumedRecord is the length in bytes from which the number of records per block and shard is derived if their lengths vary.
+const assumedRecord = 1 << 10
 
 // blockDefault is small, since reading one record downloads and verifies its whole block. Adjacent blocks are downloaded
 // together; see runBytes.
@@ -36,16 +40,21 @@ func (l Layout) index() (Index, error) {
 	}
 	block, shard := cmp.Or(l.BlockBytes, blockDefault), cmp.Or(l.ShardBytes, 1<<30)
 	x := Index{Version: version, Record: idSize + l.Payload}
-	x.PerBlock = max(1, block/x.Record)
-	x.PerShard = x.PerBlock * int(max(1, shard/(int64(x.PerBlock)*int64(x.Record))))
+	record := x.Record
+	if l.Varying {
+		record = min(record, assumedRecord)
+	}
+	x.PerBlock = max(1, min(block/record, maxBlock/x.Record))
+	x.PerShard = x.PerBlock * int(max(1, shard/(int64(x.PerBlock)*int64(record))))
 	return x, nil
 }
 
 // Writer writes a pack, record by record. The pack is complete when Finish has written the
 // index.
 type Writer struct {
-	dir   string
-	index Index
+	dir     string
+	index   Index
+	varying bool // as in Layout
 	columns
 	block []byte   // the records of the current block
 	shard *os.File // the one being written; nil before the first record
@@ -58,13 +67,13 @@ func Create(dir string, l Layout) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pack %s: %w", dir, err)
 	}
-	return &Writer{dir: dir, index: x, buf: bufio.NewWriterSize(nil, 256<<10)}, nil
+	return &Writer{dir: dir, index: x, varying: l.Varying, buf: bufio.NewWriterSize(nil, 256<<10)}, nil
 }
 
 // Add appends a record. Ids must be distinct. The payload is copied.
 func (w *Writer) Add(id uint64, payload []byte) error {
 	x := &w.index
-	if len(payload) != x.Record-idSize {
+	if spare := x.Record - idSize - len(payload); spare < 0 || spare > 0 && !w.varying {
 		panic(fmt.Sprintf("pack: a payload of %d bytes, want %d", len(payload), x.Record-idSize))
 	}
 	if err := w.nextShard(); err != nil {
@@ -72,6 +81,9 @@ func (w *Writer) Add(id uint64, payload []byte) error {
 	}
 	w.block = append(binary.LittleEndian.AppendUint64(w.block, id), payload...)
 	w.ids = append(w.ids, id)
+	if w.varying {
+		w.lengths = binary.LittleEndian.AppendUint32(w.lengths, uint32(len(payload)))
+	}
 	x.Records++
 	if x.Records%x.PerBlock == 0 {
 		return w.endBlock()
@@ -79,7 +91,8 @@ func (w *Writer) Add(id uint64, payload []byte) error {
 	return nil
 }
 
-// AddAll appends one record per id; payloads holds their concatenated payloads. It builds several blocks concurrently.
+// AddAll appends one record per id; payloads holds their concatenated payloads, each of the full length. It builds several blocks
+// concurrently.
 func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 	x := &w.index
 	size := x.Record - idSize
@@ -95,6 +108,9 @@ func (w *Writer) AddAll(ids []uint64, payloads []byte) error {
 		}
 		ids, payloads = ids[n:], payloads[n*size:]
 		return nil
+	}
+	if w.varying {
+		return add(len(ids))
 	}
 	if partial := x.Records % x.PerBlock; partial > 0 {
 		if err := add(min(len(ids), x.PerBlock-partial)); err != nil {
@@ -189,7 +205,7 @@ func (w *Writer) Finish(meta []byte) (Sum, error) {
 	}
 	small, invalid := w.encode(x, meta)
 	err = errors.Join(err, w.endShard(), invalid)
-	for _, name := range []string{IDsName, WeightsName, IndexName} { // the index completes the pack
+	for _, name := range []string{IDsName, WeightsName, LengthsName, IndexName} { // the index completes the pack
 		if err == nil && small[name] != nil {
 			err = files.Replace(filepath.Join(w.dir, name), small[name])
 		}
@@ -207,6 +223,7 @@ func (w *Writer) Weigh(weights []float32) { w.weights = weights }
 type columns struct {
 	ids     []uint64
 	weights []float32 // nil: none
+	lengths []byte    // content of their file; nil if the length is fixed
 }
 
 // encode adds the columns and meta to the index, and returns the files other than the shards by name, with nil for one that is not
@@ -235,11 +252,14 @@ func (c *columns) encode(x *Index, meta []byte) (map[string][]byte, error) {
 		weights = floats.Values{Float32: c.weights}.Bytes()
 		x.Weights = new(Sum(sha256.Sum256(weights)))
 	}
+	if c.lengths != nil {
+		x.Lengths = new(Sum(sha256.Sum256(c.lengths)))
+	}
 	text, err := json.Marshal(x)
 	if len(text) >= maxIndexBytes {
 		err = fmt.Errorf("the index has %d bytes (the limit is %d; use larger blocks)", len(text), maxIndexBytes)
 	}
-	return map[string][]byte{IndexName: append(text, '\n'), IDsName: ids, WeightsName: weights}, err
+	return map[string][]byte{IndexName: append(text, '\n'), IDsName: ids, WeightsName: weights, LengthsName: c.lengths}, err
 }
 
 // repeated returns an id that occurs twice.
