@@ -40,6 +40,7 @@ type ChatKeys struct {
 	Messages       string    `yaml:"messages,later,omitempty" json:"messages,omitempty"`               // key of the list of messages
 	Prompt         *[]string `yaml:"prompt,later,omitempty" json:"prompt,omitempty"`                   // keys of the user's message, whose texts are joined with an empty line
 	Completion     string    `yaml:"completion,later,omitempty" json:"completion,omitempty"`           // key of the answer; it replaces the last answer of the messages
+	Reasoning      string    `yaml:"reasoning,later,omitempty" json:"reasoning,omitempty"`             // key of the reasoning, which precedes the last answer in a think block
 	System         string    `yaml:"system,later,omitempty" json:"system,omitempty"`                   // key of the system prompt
 	History        string    `yaml:"history,later,omitempty" json:"history,omitempty"`                 // key of earlier turns, as pairs of a question and its answer
 	Tools          string    `yaml:"tools,later,omitempty" json:"tools,omitempty"`                     // key of the definitions of tools
@@ -55,7 +56,7 @@ func (k ChatKeys) unset() bool { return k == ChatKeys{} }
 func (k ChatKeys) mapping() chat.Keys {
 	list := func(p *[]string) []string { return *cmp.Or(p, new([]string)) }
 	return chat.Keys{
-		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools,
+		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools, Reasoning: k.Reasoning,
 		Role: k.Role, Content: k.Content, UserRoles: list(k.UserRoles), AssistantRoles: list(k.AssistantRoles), Ignore: list(k.Ignore),
 	}
 }
@@ -71,7 +72,7 @@ func chatKeysOf(k chat.Keys) ChatKeys {
 		k.Completion = ""
 	}
 	return ChatKeys{
-		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools,
+		Messages: k.Messages, Prompt: list(k.Prompt), Completion: k.Completion, System: k.System, History: k.History, Tools: k.Tools, Reasoning: k.Reasoning,
 		Role: k.Role, Content: k.Content, UserRoles: list(k.UserRoles), AssistantRoles: list(k.AssistantRoles), Ignore: list(k.Ignore),
 	}
 }

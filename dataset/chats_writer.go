@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unique"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -58,6 +59,9 @@ func (c *chatWriter) prepare(keys chat.Keys, unchecked bool) (err error) {
 	}
 	c.read = func(fields [][]byte) (*chat.Chat, error) {
 		parsed, err := c.keys.Read(header, fields)
+		if err == nil && !numerics.UnlimitedMessages.In(c.w.numerics) {
+			err = parsed.CheckSize()
+		}
 		if err == nil {
 			err = c.encoder.Check(parsed, tokens)
 		}
@@ -92,6 +96,7 @@ func (c *chatWriter) encode(row int, fields [][]byte) (x, y []float32, err error
 		return nil, nil, err
 	}
 	x, y = c.w.newChat(len(ids), c.text.Length)
+	c.encoder.CheckVocabulary(parsed, ids)
 	f := &c.facts[row]
 	*f = chatFacts{tokens: len(ids), labels: chat.Fill(x, y, ids, answers), system: unique.Make(parsed.System()), remarks: parsed.Remarks, unused: parsed.Unused}
 	if len(answers) == 0 {
@@ -168,17 +173,25 @@ func (c *chatWriter) remarks(rows []int) (log diag.Log) {
 	return log
 }
 
-// sharedSystem returns the system prompt of the training samples, or "" if they differ in it.
+// sharedSystem returns the system prompt of at least nine tenths of the training samples, or "". It warns of the exceptions.
 func (c *chatWriter) sharedSystem() string {
-	prompts := map[unique.Handle[string]]bool{}
-	shared := ""
-	for _, row := range c.rows.Train {
-		if f := c.facts[row]; f.labels > 0 {
-			prompts[f.system], shared = true, f.system.Value()
+	rows := slices.DeleteFunc(slices.Clone(c.rows.Train), func(row int) bool { return c.facts[row].labels == 0 })
+	counts, usual := map[unique.Handle[string]]int{}, unique.Make("")
+	for _, row := range rows {
+		prompt := c.facts[row].system
+		counts[prompt]++
+		if counts[prompt] > counts[usual] {
+			usual = prompt
 		}
 	}
-	if len(prompts) > 1 {
+	switch n := counts[usual]; {
+	case n == len(rows):
+		return usual.Value()
+	case 10*n < 9*len(rows), usual.Value() == "", numerics.UnanimousSystem.In(c.w.numerics):
 		return ""
 	}
-	return shared
+	other := slices.Min(slices.DeleteFunc(slices.Clone(rows), func(row int) bool { return c.facts[row].system == usual }))
+	c.w.Warn("%d of %d chats have the system prompt %q, which becomes the model's default; the others differ, such as %s with %q",
+		counts[usual], len(rows), diag.Short(usual.Value()), c.rows.Origin(other), diag.Short(c.facts[other].system.Value()))
+	return usual.Value()
 }

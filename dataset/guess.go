@@ -26,8 +26,11 @@ type Guess struct {
 	// Photos is the number of images, if they are large enough to be downscaled, and 0 otherwise. Spec then has a default size; a
 	// smaller one trains faster, and a larger one may be more accurate.
 	Photos int
+	// ChatLengths holds the numbers of tokens in a sample of the chats, in ascending order. It requires [Hints.Model].
+	ChatLengths []int
 
-	losses map[string]string // Env.Targets of a job for the data, as far as the targets would otherwise be read differently
+	records int               // of chats or documents, valid or not
+	losses  map[string]string // Env.Targets of a job for the data, as far as the targets would otherwise be read differently
 }
 
 // Hints tell [GuessSpec] what is already known about the data.
@@ -36,6 +39,8 @@ type Hints struct {
 	Encoding string // of texts and tables that are not Unicode; detected if empty
 	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
 	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
+
+	Model *Windows // the preprocessing of a published language model, or nil
 }
 
 // GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
@@ -260,16 +265,31 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 	}
 	was := *split
 	*split = 0
-	if train, test, again := Open(ctx, g.Spec, env); again == nil {
-		return train, test, nil
+	if was > 0 {
+		if train, test, again := Open(ctx, g.Spec, env); again == nil {
+			return train, test, nil
+		}
 	}
 	*broken = "skip"
-	for _, *split = range []float64{was, 0} {
+	for _, *split = range slices.Compact([]float64{was, 0}) {
 		if train, test, again := Open(ctx, g.Spec, env); again == nil {
 			return train, test, nil
 		}
 	}
 	return nil, nil, err
+}
+
+// LeftOut returns the number of records that gave no sample in the results of [Guess.Open], and the number of all records.
+func (g *Guess) LeftOut(train, test Dataset) (n, total int) {
+	samples := train.Len()
+	if test != nil {
+		samples += test.Len()
+	}
+	if _, chats := g.Spec.(*Chats); chats { // a valid chat may lack an answer to train on
+		return g.records - samples, g.records
+	}
+	n = manifestOf(train).SkippedCount
+	return n, cmp.Or(g.records, samples+n)
 }
 
 // guessNPZ returns the guess for an .npz file or a directory of .npy files.

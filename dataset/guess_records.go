@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/split"
 )
 
 // languageInput is the [Hints.Input] of a language model.
@@ -23,22 +24,39 @@ func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Gue
 	if err != nil {
 		return nil, err
 	}
-	var header []string
-	if err := src.With(ctx, func(r *source.Records) error { header = r.Header; return rejectBarePairs(r, rows.Path) }); err != nil {
-		return nil, err
-	}
-	g = &Guess{}
+	err = src.With(ctx, func(r *source.Records) error {
+		if err := rejectBarePairs(r, rows.Path); err != nil {
+			return err
+		}
+		if g, err = guessKeys(r.Header, rows.Path, known); err != nil {
+			return err
+		}
+		g.records = r.Failures.Total
+		if spec, ok := g.Spec.(*Chats); ok && known.Model != nil {
+			g.ChatLengths, err = measureChats(ctx, r, spec.mapping(), known.Model)
+		}
+		return err
+	})
+	return g, err
+}
+
+// guessKeys returns the guess for records with a header.
+func guessKeys(header []string, path string, known Hints) (*Guess, error) {
+	g := &Guess{}
 	keys, err := chat.Keys{Prompt: columnList(known.Prompt, header), Completion: known.Target}.Resolve(header)
+	if m := known.Model; m != nil && m.Model != nil && strings.Contains(m.Model.Template, "</think>") {
+		keys.Reasoning = chat.ReasoningKey(chat.Others(header, keys.OfRecord()...))
+	}
 	if errors.Is(err, chat.ErrNoChats) {
 		others := chat.Others(header, append(keys.OfRecord(), "split")...)
 		switch text := chat.TextKey(header); {
 		case known.Prompt != "" && len(others) == 1:
 			keys.Completion = others[0]
 		case known.Prompt != "":
-			return nil, fmt.Errorf("%s: the keys are %s (name that of the answer with --target)", rows.Path, diag.List(header))
+			return nil, fmt.Errorf("%s: the keys are %s (name that of the answer with --target)", path, diag.List(header))
 		case text != "" && (keys.Completion == "" || strings.EqualFold(keys.Completion, text)):
 			spec := newCorpus()
-			spec.Path, spec.Text, spec.SequenceLength = rows.Path, text, guessedSequence
+			spec.Path, spec.Text, spec.SequenceLength = path, text, guessedSequence
 			return &Guess{Spec: spec}, nil
 		case slices.Contains(header, "source") && slices.Contains(header, "target") && (keys.Completion == "" || keys.Completion == "target"):
 			keys.Prompt, keys.Completion = []string{"source"}, "target"
@@ -49,16 +67,59 @@ func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Gue
 		case keys.Completion != "" && len(others) == 1:
 			keys.Prompt = others
 		default:
-			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer, and --prompt that of the question", rows.Path, err)
+			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer, and --prompt that of the question", path, err)
 		}
 		g.Notes = []string{fmt.Sprintf("The prompt is assumed to be in %q, and the answer in %q", keys.Prompt[0], keys.Completion)}
 	} else if err != nil {
-		return nil, fmt.Errorf("%s: %w", rows.Path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if key := chat.ReasoningKey(chat.Others(header, keys.OfRecord()...)); key != "" && keys.Reasoning == "" {
+		g.Notes = append(g.Notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add reasoning: %s to the job's chats", key))
 	}
 	spec := newChats()
-	spec.Path, spec.ChatKeys = rows.Path, chatKeysOf(keys)
+	spec.Path, spec.ChatKeys = path, chatKeysOf(keys)
 	g.Spec = spec
 	return g, nil
+}
+
+// The size of the sample whose lengths are measured.
+const (
+	maxMeasuredChats = 1000
+	minMeasuredChats = 100
+	measuredTokens   = 2 << 20 // with this many, minMeasuredChats are enough
+)
+
+// measureChats returns the sorted lengths of a fixed random sample of the chats. Invalid ones are reported when the data is opened.
+func measureChats(ctx context.Context, r *source.Records, keys chat.Keys, model *Windows) (lengths []int, err error) {
+	encoder, err := model.chatEncoder()
+	if err != nil {
+		return nil, err
+	}
+	if keys, err = keys.Resolve(r.Header); err != nil {
+		return nil, err
+	}
+	tokens := 0
+	rows := split.Permutation(1, 0, r.Len())[:min(r.Len(), maxMeasuredChats)]
+	err = r.Each(ctx, rows, func(row int, fields [][]byte) error {
+		if tokens > measuredTokens && len(lengths) >= minMeasuredChats {
+			return nil
+		}
+		c, invalid := keys.Read(r.Header, fields)
+		if invalid != nil || c.CheckSize() != nil {
+			return nil
+		}
+		n, invalid := encoder.Length(c)
+		if errors.Is(invalid, chat.ErrLimit) {
+			return r.Errorf(row, "%w", invalid)
+		}
+		if invalid == nil && n > 0 {
+			lengths = append(lengths, n)
+			tokens += n
+		}
+		return nil
+	})
+	slices.Sort(lengths)
+	return lengths, err
 }
 
 // columnList splits names at commas, unless it is the name of one column.

@@ -22,7 +22,7 @@ type LanguageSettings struct {
 	EndIDs     []int32           `json:"end_ids,omitempty"`    // the tokens that end a generated text
 	Generation map[string]any    `json:"generation,omitempty"` // the contents of generation_config.json
 
-	// System is the system prompt that all training chats share. It is empty if they have none or several, and before numerics version 5.
+	// System is the system prompt that nearly all training chats share. It is empty if there is none, and before numerics version 5.
 	// Chats without a system prompt get it, also from the template of an export.
 	System string `json:"system,omitempty"`
 
@@ -160,12 +160,20 @@ func (w *Windows) Ends() []int32 {
 }
 
 // Ask returns the tokens from which the model generates its answer. messages is a JSON list of objects with a role and a content.
-func (w *Windows) Ask(messages []byte) ([]int32, error) {
-	text, err := w.Render(messages, true)
+// Special tokens in a content are read as text, except in the assistant's messages.
+func (w *Windows) Ask(messages []byte) ([]int32, error) { return w.AskWith(messages, ChatOptions{}) }
+
+// ChatOptions are what a chat template gets besides the messages. Tools holds the definitions of tools in JSON, and NoThinking sets
+// enable_thinking to false.
+type ChatOptions = chat.Options
+
+// AskWith is like [Windows.Ask] with options. It fails for one that the template does not use.
+func (w *Windows) AskWith(messages []byte, o ChatOptions) ([]int32, error) {
+	e, err := w.chatEncoder()
 	if err != nil {
 		return nil, err
 	}
-	return w.Tokenizer.Encode(nil, text, w.Model == nil || w.Model.Template == ""), nil // a template writes the special tokens itself
+	return e.Prompt(messages, o)
 }
 
 // Render returns the text of a chat, as apply_chat_template does. messages is as in [Windows.Ask]. If prompt is set, the text ends with

@@ -28,6 +28,7 @@ const (
 	UnknownWords   = column.UnknownWords
 	AmbiguousValue = column.AmbiguousValue
 	MissingValue   = column.MissingValue
+	SpecialToken   = column.SpecialToken
 )
 
 // RowEncoder fills x, of length [Preprocessing.InputLen], from the fields of a table row. It calls warn, unless that is nil, for each
@@ -40,11 +41,14 @@ func (m *Preprocessing) RowEncoder(header []string, imageDir string) (RowEncoder
 	return rowEncoder(m.Preprocess.Table, header, imageDir)
 }
 
-// RowEncoder is like [Preprocessing.RowEncoder], but adapts to the table's decimal separator. The arguments are those of
+// RowEncoder is like [Preprocessing.RowEncoder], but adapts to the table's decimal separator and date order. The arguments are those of
 // [Rows.Encoder].
 func (r *Rows) RowEncoder(ctx context.Context, m *Preprocessing, decimal, remedy string) (encode RowEncoder, err error) {
 	steps, t := *m.Preprocess.Table, tabular.Table{Records: source.Of(r.t)}
 	if steps.Columns, err = t.AdaptDecimals(ctx, t.Train, steps.Columns, decimal, remedy); err != nil {
+		return nil, err
+	}
+	if steps.Columns, err = t.AdaptDates(ctx, t.Train, steps.Columns); err != nil {
 		return nil, err
 	}
 	return rowEncoder(&steps, r.Header, r.Directory)
@@ -96,7 +100,7 @@ func (m *Preprocessing) Row(field func(column string) string, x []float32) error
 	return checkFinite("input", x)
 }
 
-// EncodeText is like [Preprocessing.Text], and calls warn, unless that is nil, if s is truncated or has no word of the vocabulary.
+// EncodeText is like [Preprocessing.Text], and calls warn, unless that is nil, if the model does not read s as it is.
 func (m *Preprocessing) EncodeText(s string, x []float32, warn func(Warning)) {
 	tabular.EncodeText(m.Preprocess.Text, "", s, x, warn)
 }

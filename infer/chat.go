@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"io"
 	"iter"
+
+	"github.com/dlnode/dlnode/dataset"
 )
 
 // Message is one turn of a chat.
@@ -17,7 +19,8 @@ type Message struct {
 // a single message from the user, and continues it as plain text. The answer ends at the end of the model's turn, or after s.MaxTokens
 // tokens. If ctx is done first, Chat returns the text so far with the error.
 //
-// If all training chats had the same system prompt, it is added to a chat that does not start with one.
+// If nearly all training chats had the same system prompt, it is added to a chat that does not start with one. Special tokens in a
+// message are read as text, unless it is the assistant's. To offer tools or to switch thinking off, use [Model.With].
 func (m *Model) Chat(ctx context.Context, messages []Message, s Sampling) (string, error) {
 	return m.answering(messages).text(ctx, s)
 }
@@ -45,6 +48,6 @@ func (m *Model) answering(messages []Message) request {
 		return request{invalid: err}
 	}
 	text, _ := json.Marshal(messages) // can't fail for strings
-	ids, err := w.Ask(text)
+	ids, err := w.AskWith(text, dataset.ChatOptions{Tools: m.options.Tools, NoThinking: m.options.NoThinking})
 	return request{m, ids, err}
 }

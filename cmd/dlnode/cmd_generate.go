@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -20,6 +22,8 @@ import (
 type generateCommand struct {
 	*Main
 	prompt, chat, system, format string
+	tools                        string
+	noThinking                   bool
 	sampling                     infer.Sampling
 	threads                      int
 	given                        func(flag string) bool
@@ -41,7 +45,9 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	cmd.given = fl.Changed
 	fl.StringVar(&cmd.prompt, "prompt", "", "`text` to continue, or - for standard input (default: a newline)")
 	fl.StringVar(&cmd.chat, "chat", "", "`message` to answer, or - for standard input")
-	fl.StringVar(&cmd.system, "system", "", "system `prompt` for --chat (default: the one that all training chats shared, or else that of the chat template)")
+	fl.StringVar(&cmd.system, "system", "", "system `prompt` for --chat (default: the one that nearly all training chats shared, or else that of the chat template)")
+	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for --chat")
+	fl.BoolVar(&cmd.noThinking, "no-thinking", false, "answer --chat without reasoning first, if the chat template has enable_thinking")
 	fl.Float64Var(&cmd.sampling.Temperature, "temperature", 1, "sampling temperature: 0 always picks the most probable token, 1 samples from the unmodified distribution")
 	fl.IntVar(&cmd.sampling.TopK, "top-k", 0, "sample from this `number` of most probable tokens; 0 is all")
 	fl.Float64Var(&cmd.sampling.TopP, "top-p", 1, "sample from the most probable tokens that reach this cumulative `probability`")
@@ -66,6 +72,8 @@ func (cmd *generateCommand) check() error {
 		return usage("--chat and --prompt cannot be combined")
 	case cmd.given("system") && !cmd.given("chat"):
 		return usage("--system requires --chat")
+	case (cmd.tools != "" || cmd.noThinking) && !cmd.given("chat"):
+		return usage("--tools and --no-thinking require --chat")
 	}
 	return nil
 }
@@ -86,6 +94,25 @@ func (cmd *generateCommand) useDefaults(model infer.Sampling) {
 	if !cmd.given("max-tokens") {
 		s.MaxTokens = cmp.Or(model.MaxTokens, s.MaxTokens)
 	}
+}
+
+// open opens a model with the options of --chat.
+func (cmd *generateCommand) open(ctx context.Context, name string) (*infer.Model, error) {
+	options := infer.Options{NoThinking: cmd.noThinking}
+	if cmd.tools != "" {
+		file, err := os.ReadFile(cmd.tools)
+		if err == nil {
+			options.Tools, err = dataset.DecodeText(file, "")
+		}
+		if err != nil {
+			return nil, usage("--tools: %w", err)
+		}
+	}
+	model, err := cmd.openModel(ctx, name)
+	if err != nil || options == (infer.Options{}) {
+		return model, err
+	}
+	return model.With(options)
 }
 
 // messages returns the chat of --chat.
@@ -125,7 +152,7 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	model, err := cmd.openModel(ctx, args[0])
+	model, err := cmd.open(ctx, args[0])
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,8 @@ type initCommand struct {
 	encoding string
 	machines int
 
-	name string // of the job; "" is that of the data
+	name     string // of the job; "" is that of the data
+	override string // as in draft.Request
 }
 
 func newInitCommand(m *Main) *cobra.Command {
@@ -175,10 +176,11 @@ var measuredFor = 300 * time.Millisecond
 func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Env: cmd.dataEnv(),
-		Hints:  dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding},
-		Timer:  draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
-		Notify: func(text string) { cmd.stdout.lines("note: " + text) },
-		Opened: func(train dataset.Dataset) { printReading(cmd.stdout, train) },
+		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding},
+		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
+		Override: cmd.override,
+		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
+		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },
 	}
 	if cmd.output == "-" { // the output is only the job
 		r.File = "job.yaml"

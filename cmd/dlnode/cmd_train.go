@@ -183,6 +183,8 @@ func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
+	in.override = shellText(slices.Concat([]string{"dlnode", "init", data}, in.flags(), []string{"--output", in.output})) +
+		" && " + shellText([]string{"dlnode", "train", in.output})
 	text, err := in.job(ctx, data)
 	if ctx.Err() != nil {
 		return errInterrupted

@@ -65,13 +65,16 @@ func (r *Reading) Number(field []byte) (v float64, missing bool, err error) {
 		}
 		return 0, false, nil
 	case r.Date != "":
-		order := DayFirst
+		order, first := DayFirst, "day"
 		if r.Months {
-			order = MonthFirst
+			order, first = MonthFirst, "month"
 		}
 		t, read, ok := ParseDate(b, order)
-		if !ok || read != AnyOrder && read != order {
-			return 0, false, fmt.Errorf("%q is not a date%s", Short(b), map[bool]string{true: " with the month first"}[ok && r.Months])
+		if !ok {
+			return 0, false, fmt.Errorf("%q is not a date", Short(b))
+		}
+		if read != AnyOrder && read != order {
+			return 0, false, fmt.Errorf("%q is not a date with the %s first", Short(b), first)
 		}
 		return partOf(t, r.Date), false, nil
 	}

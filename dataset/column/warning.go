@@ -10,9 +10,10 @@ const (
 	UnseenCategory WarningKind = iota // no training row had the category
 	OutOfRange                        // the number is far outside the range of the training rows
 	TruncatedText                     // the text is longer than the model's sequences
-	UnknownWords                      // no word of the text is in the vocabulary
+	UnknownWords                      // no word of the text is in the vocabulary, or a large part of it becomes unknown tokens
 	AmbiguousValue                    // the training rows did not show the decimal separator or the order of day and month
 	MissingValue                      // the field is missing and was imputed, although training imputed nothing in its column
+	SpecialToken                      // the text spells a special token of the tokenizer
 )
 
 // Warning describes a field that was encoded, but for which the model's prediction may be wrong.

@@ -114,7 +114,10 @@ func (f format) plain(b []byte) (field []byte, end int) {
 	return field, end
 }
 
-var errUnclosed = errors.New("the opening quote is never closed")
+var (
+	errUnclosed  = errors.New("the opening quote is never closed")
+	errLongField = fmt.Errorf("it does not end within the limit of %d MiB per row", MaxRow>>20)
+)
 
 // quoted returns the content of the quoted field at the start of b, and the offset of the separator or line ending after it.
 func (f format) quoted(b []byte) (field []byte, end int, err error) {
@@ -123,6 +126,9 @@ func (f format) quoted(b []byte) (field []byte, end int, err error) {
 	at := 1
 	for {
 		i := bytes.IndexByte(b[at:], f.quote)
+		if len(b) == MaxRow && (i < 0 || at+i+1 == len(b)) {
+			return nil, 0, errLongField
+		}
 		if i < 0 {
 			return nil, 0, errUnclosed
 		}

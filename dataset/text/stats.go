@@ -13,6 +13,22 @@ type Stats struct {
 	Words   int // in all texts
 	Once    int // words that occur once
 	Dense   int // characters of scripts written without spaces
+
+	Unknown Tally // texts of which a subword tokenizer turns a large part into the unknown token
+	Special Tally // texts that spell one of its special tokens; the example starts there
+}
+
+// Tally counts texts, and keeps the first as an example.
+type Tally struct {
+	N       int
+	Example string
+}
+
+func (t *Tally) add(text string) {
+	if t.N == 0 {
+		t.Example = text
+	}
+	t.N++
 }
 
 func (s *Stats) add(text string, length, most int) {

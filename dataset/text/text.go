@@ -178,8 +178,15 @@ func NewCounter(o Options) *Counter { return &Counter{options: o, words: map[str
 
 // Add counts the words of a text.
 func (c *Counter) Add(text string) {
-	if c.options.Subwords != nil {
-		c.stats.add(text, c.options.Subwords.RowLength(text), c.options.MaxLen)
+	if tok := c.options.Subwords; tok != nil {
+		ids := tok.Encode(nil, text, true)
+		c.stats.add(text, len(ids), c.options.MaxLen)
+		if tok.LargelyUnknown(text, ids) {
+			c.stats.Unknown.add(text)
+		}
+		if _, at := tok.FindSpecial(text); at >= 0 {
+			c.stats.Special.add(text[at:])
+		}
 		return
 	}
 	length := 0
@@ -326,7 +333,7 @@ func (t *Tokenizer) fit(ids, row []int32) {
 // Decode returns the words of a row, without padding.
 func (t *Tokenizer) Decode(row []int32) string {
 	if t.Subwords != nil {
-		return t.Subwords.Decode(row)
+		return t.Subwords.DecodeWithUnknown(row)
 	}
 	var words []string
 	for _, id := range row {

@@ -64,6 +64,8 @@ func (l *mergeList) UnmarshalJSON(raw []byte) error {
 
 func (m *bytePair) words() vocabulary { return m.Vocab }
 
+func (m *bytePair) unknownID() int32 { return m.unknown }
+
 func (m *bytePair) check() (err error) {
 	if m.Dropout != nil && *m.Dropout != 0 {
 		return errors.New("dropout: not supported, since it makes tokenization nondeterministic (set it to null)")

@@ -132,7 +132,7 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 		return err
 	}
 	t.file.AddedTokens = added
-	var raw, normalized []*addedToken
+	var raw, normalized, special []*addedToken
 	for _, a := range added {
 		for int(a.ID) >= len(t.tokens) {
 			t.tokens = append(t.tokens, "")
@@ -140,6 +140,7 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 		t.tokens[a.ID] = a.Content
 		if a.Special {
 			t.special[a.ID] = true
+			special = append(special, a)
 		}
 		if a.Normalized {
 			normalized = append(normalized, a)
@@ -155,6 +156,7 @@ func (t *Tokenizer) addTokens(v vocabulary) error {
 			}
 		}
 	}
+	t.spelled = newAddedTokens(special, func(a *addedToken) string { return a.Content })
 	t.raw = newAddedTokens(raw, func(a *addedToken) string { return a.Content })
 	t.normalized = newAddedTokens(normalized, func(a *addedToken) string {
 		if t.file.Normalizer == nil {

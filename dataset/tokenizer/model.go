@@ -12,6 +12,8 @@ type model interface {
 	encode(s *scratch, dst []int32, piece []byte) []int32
 	// words returns the ids of the tokens.
 	words() vocabulary
+	// unknownID returns the id of the unknown token, or -1.
+	unknownID() int32
 	kindName() string
 }
 
@@ -123,6 +125,8 @@ func (m *wordLevel) check() (err error) {
 }
 
 func (m *wordLevel) words() vocabulary { return m.Vocab }
+
+func (m *wordLevel) unknownID() int32 { return m.unknown }
 
 func (m *wordLevel) encode(_ *scratch, dst []int32, piece []byte) []int32 {
 	id, known := m.Vocab[string(piece)]

@@ -44,6 +44,14 @@ func newScratch(t *Tokenizer) *scratch {
 	return s
 }
 
+// encodeText implements [Tokenizer.Encode].
+func (s *scratch) encodeText(dst []int32, text string, special bool) []int32 {
+	if !special {
+		return s.encode(dst, text)
+	}
+	return append(s.encode(append(dst, s.t.before...), text), s.t.after...)
+}
+
 func (s *scratch) encode(dst []int32, text string) []int32 {
 	s.dst = dst
 	if utf8.ValidString(text) {

@@ -22,6 +22,7 @@ type Tokenizer struct {
 	ids    map[string]int32 // of each token
 
 	raw, normalized *addedTokens // found before and after the normalizer
+	spelled         *addedTokens // the special ones, before the normalizer
 	special         map[int32]bool
 	changed         map[int32]string // added tokens that the normalizer changes, as decoders get them
 	stages          []preTokenizer
@@ -35,15 +36,9 @@ type Tokenizer struct {
 // Encode appends the ids of a text to dst. If special is set, it adds the special tokens that the model expects around a text. It
 // does not truncate or pad: see [Tokenizer.Row].
 func (t *Tokenizer) Encode(dst []int32, text string, special bool) []int32 {
-	if special {
-		dst = append(dst, t.before...)
-	}
 	s := t.scratch.Get().(*scratch)
-	dst = s.encode(dst, text)
+	dst = s.encodeText(dst, text, special)
 	t.scratch.Put(s)
-	if special {
-		dst = append(dst, t.after...)
-	}
 	return dst
 }
 

@@ -61,6 +61,8 @@ func (m *unigram) check() error {
 
 func (m *unigram) words() vocabulary { return m.ids }
 
+func (m *unigram) unknownID() int32 { return *m.Unknown }
+
 // prefixes calls f for each token that a text begins with, the shortest first.
 func (m *unigram) prefixes(text []byte, f func(id int32, length int)) {
 	in := m.sorted[m.first[text[0]]:m.first[int(text[0])+1]]

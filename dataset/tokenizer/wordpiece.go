@@ -30,6 +30,8 @@ func (m *wordPiece) check() (err error) {
 
 func (m *wordPiece) words() vocabulary { return m.Vocab }
 
+func (m *wordPiece) unknownID() int32 { return m.unknown }
+
 func (m *wordPiece) encode(s *scratch, dst []int32, word []byte) []int32 {
 	if len(word) > m.MaxWord && utf8.RuneCount(word) > m.MaxWord {
 		return append(dst, m.unknown)

@@ -17,6 +17,7 @@ type baseModel struct {
 	*family.Model
 	files      *hub.Model
 	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
+	advice     string        // on the length of the detected chats; may be empty
 }
 
 // openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
@@ -75,11 +76,13 @@ func (b *baseModel) plan(ctx context.Context, d recipe.Data) (recipe.Plan, error
 // detect detects the format of files, and selects the form of the model that reads them. It fails if there is none.
 func (b *baseModel) detect(ctx context.Context, path string, r Request) (*dataset.Guess, error) {
 	base := b.describe()
-	r.Hints.Input = base.Hint()
+	r.Hints.Input, r.Hints.Model = base.Hint(), b.Preprocessing.Preprocess.Windows
 	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
 	if err != nil {
 		return nil, err
 	}
+	base.ChatLengths = g.ChatLengths
+	b.advice = base.LengthAdvice()
 	if !recipe.Adapt(g.Spec, base) {
 		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataContents[g.Spec.Kind()], r.From, modelNeeds[base.Input])
 	}

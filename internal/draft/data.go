@@ -63,6 +63,7 @@ func (b *writer) data(d subject) {
 			b.line("    prompt: %s # the user's message", list(*s.Prompt))
 		}
 		b.key("completion", s.Completion, "the answer to learn")
+		b.key("reasoning", s.Reasoning, "learned before the answer")
 		b.key("system", s.System, "the system prompt")
 		b.key("history", s.History, "earlier turns")
 		b.key("tools", s.Tools, "the definitions of tools")

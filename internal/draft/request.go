@@ -19,6 +19,8 @@ type Request struct {
 	Env      dataset.Env
 	Timer    Timer
 
+	// Override, if set, rejects a job that would leave out much of the data. It is the command that trains such a job anyway.
+	Override string
 	// Notify receives the assumptions that the user should check.
 	Notify func(text string)
 	// Opened is called with the training set when it has been read.
@@ -88,7 +90,10 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	d, err := r.read(ctx, guess, env)
 	if err != nil {
-		return "", err
+		return "", withAdvice(err, base.advice)
+	}
+	if base.advice != "" {
+		r.Notify(base.advice)
 	}
 	p, err := base.plan(ctx, d.Data)
 	if err != nil {
@@ -112,7 +117,7 @@ func (r Request) read(ctx context.Context, guess *dataset.Guess, env dataset.Env
 	r.addNotes(&d, guess.Notes...)
 	r.Opened(train)
 	d.Counts, err = dataset.ClassCounts(train)
-	return d, errors.Join(err, dataset.Close(train, test))
+	return d, errors.Join(err, r.checkLeftOut(guess, train, test), dataset.Close(train, test))
 }
 
 func (r Request) subject(d recipe.Data) subject { return subject{Data: d, Name: r.Name, File: r.File} }

@@ -12,9 +12,6 @@ import (
 // chat is language modeling on conversations, of which only the answers have labels.
 type chat struct{ corpus }
 
-// chatLength is the number of tokens of a chat in a first job, unless the model accepts fewer.
-const chatLength = 1024
-
 func (chat) String() string { return "a chat model" }
 
 func (chat) Usage() Usage { return Usage{"chat with it", "generate %s --chat 'Hello'"} }
@@ -26,7 +23,7 @@ func (chat) adapt(spec dataset.Spec, b *Base) bool {
 	if !ok || b.Input != Language {
 		return false
 	}
-	s.SequenceLength = cmp.Or(b.MaxLength, min(b.Length, chatLength))
+	s.SequenceLength = cmp.Or(b.MaxLength, b.chatLength())
 	return true
 }
 

@@ -54,6 +54,18 @@ const (
 	enoughToHold  = 200 // validation samples; more would take time, and not change the result
 )
 
+// heldFraction returns the validation split: a tenth, or the fraction with two significant digits that gives about enoughToHold samples.
+func heldFraction(samples int) float64 {
+	if samples <= 10*enoughToHold {
+		return 0.1
+	}
+	scale := 1.0
+	for scale*enoughToHold < 10*float64(samples) {
+		scale *= 10
+	}
+	return math.Floor(scale*enoughToHold/float64(samples)) / scale
+}
+
 // languageTuning returns the plan that fine-tunes a language model with LoRA.
 func languageTuning(k Kind, d Data, command string) Plan {
 	m := Method{
@@ -61,7 +73,7 @@ func languageTuning(k Kind, d Data, command string) Plan {
 		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  layers: [query, key, value, attention_output, feedforward_*]",
 	}
 	if d.Samples == 0 || d.Samples >= FewSequences || d.Held {
-		m.Validation = min(0.1, math.Ceil(100*enoughToHold/float64(d.Samples))/100)
+		m.Validation = heldFraction(d.Samples)
 	}
 	m.StopsEarly = d.Held || float64(d.Samples)*m.Validation >= enoughToStop
 	if d.Samples > 0 {

@@ -52,8 +52,9 @@ const (
 // Base describes a published model.
 type Base struct {
 	Input         Input
-	Length        int // maximum number of tokens
-	MaxLength     int // the number of tokens per sample that the user asks for; 0 leaves it to the task
+	Length        int   // maximum number of tokens
+	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
+	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing
 	Pooling       bool // it was published with the pooling of sentence-transformers
 	Embeds        bool // the job's head reads these sentence embeddings

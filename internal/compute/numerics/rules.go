@@ -61,9 +61,11 @@ const (
 	UndealtShards        Rule = 4 // In rounds, shards of texts are not dealt to virtual workers by their tokens.
 	DefaultEvalRanges    Rule = 4 // `eval` does not take the ranges of its sums from the first samples.
 
-	SplitByPosition  Rule = 5 // The split of a record follows from its position in the files, not from its inputs.
-	UntrackedData    Rule = 5 // Checkpoints do not identify the data, and a fork may validate on records that its source was trained on.
-	UnidentifiedBase Rule = 5 // A job records the name of its base, but not its content.
-	PaddedChats      Rule = 5 // Chats are packed, and fingerprinted, with their padding.
-	UnanimousSystem  Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.
+	SplitByPosition    Rule = 5 // The split of a record follows from its position in the files, not from its inputs.
+	UntrackedData      Rule = 5 // Checkpoints do not identify the data, and a fork may validate on records that its source was trained on.
+	UnidentifiedBase   Rule = 5 // A job records the name of its base, but not its content.
+	PaddedChats        Rule = 5 // Chats are packed, and fingerprinted, with their padding.
+	UnanimousSystem    Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.
+	UnlimitedMessages  Rule = 5 // A chat may have any number of messages.
+	InheritedDateOrder Rule = 5 // A fork or an evaluation reads dates in the order of the model's training set, whatever its own rows show.
 )

@@ -17,6 +17,7 @@ type Chat struct {
 	messages []value.Value // maps with the keys role and content, and any others
 	answers  int           // the assistant's messages from this index on are answers to train on
 	tools    value.Value   // a list, or none
+	thinking *bool         // the template's enable_thinking; nil leaves it undefined
 	order    keyOrder
 	muted    map[int]bool // answers that are only context, by index
 
@@ -96,6 +97,22 @@ func (c *Chat) content(i int) string { return c.messages[i].GetAttr("content").S
 // isAnswer reports whether message i is one to train on. A greeting at the start of a chat answers nothing.
 func (c *Chat) isAnswer(i int) bool {
 	return i >= max(1, c.answers) && c.role(i) == assistant && !c.muted[i]
+}
+
+// isEmpty reports whether message i has neither a text nor tool calls.
+func (c *Chat) isEmpty(i int) bool {
+	return strings.TrimSpace(c.content(i)) == "" && !c.messages[i].GetAttr("tool_calls").IsTrue()
+}
+
+// maxMessages limits a chat for training. Finding its answers takes a time that is quadratic in their number.
+const maxMessages = 1000
+
+// CheckSize returns an error if the chat has too many messages to train on.
+func (c *Chat) CheckSize() error {
+	if len(c.messages) > maxMessages {
+		return fmt.Errorf("the chat has %d messages, the limit is %d (split it into several chats)", len(c.messages), maxMessages)
+	}
+	return nil
 }
 
 // System returns the system prompt, or "" if there is none.

@@ -17,14 +17,14 @@ type piece struct {
 	answer int // the message that is pointless without it, or -1
 }
 
-// Check adds remarks on what the text of a chat lacks or repeats, and on messages that contain one of the template's tokens. It mutes
+// Check adds remarks on what the text of a chat lacks or repeats, and on messages that contain special tokens. It mutes
 // answers that are empty, or whose text or tool calls the template drops, since a model would learn to say nothing.
 //
 // Templates trim and escape texts, and a text may occur in another. So Check renders the chat with a marker in each piece, and counts
 // the markers.
 func (e Encoder) Check(c *Chat, tokens []string) error {
 	for i := range c.messages {
-		if c.isAnswer(i) && strings.TrimSpace(c.content(i)) == "" && !c.messages[i].GetAttr("tool_calls").IsTrue() {
+		if c.isAnswer(i) && c.isEmpty(i) {
 			c.muted[i] = true
 			c.remark(true, "with empty answers, which are not trained on")
 		}
@@ -33,6 +33,8 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 		}
 		if at := slices.IndexFunc(tokens, func(token string) bool { return strings.Contains(c.content(i), token) }); at >= 0 {
 			c.remark(true, "whose texts already contain %s, which dlnode adds (remove such tokens from the data)", tokens[at])
+		} else if token, at := e.Tokenizer.FindSpecial(c.content(i)); at >= 0 {
+			c.remark(true, "whose texts contain the special token %s, which the model does not read as text", token)
 		}
 	}
 	probe, pieces := c.marked()
@@ -52,6 +54,15 @@ func (e Encoder) Check(c *Chat, tokens []string) error {
 		}
 	}
 	return nil
+}
+
+// CheckVocabulary adds a remark if a message largely becomes unknown tokens. ids are the tokens of the chat.
+func (e Encoder) CheckVocabulary(c *Chat, ids []int32) {
+	for i := range c.messages {
+		if e.Tokenizer.LargelyUnknown(c.content(i), ids) {
+			c.remark(true, "with messages that largely become unknown tokens (use a model for their language)")
+		}
+	}
 }
 
 // marked returns a copy of a chat in which piece n has marker(n).

@@ -27,6 +27,12 @@ func (e Encoder) Text(c *Chat, prompt bool) (string, error) {
 	return e.text(c, len(c.messages), prompt)
 }
 
+// Length returns the number of tokens of a chat.
+func (e Encoder) Length(c *Chat) (int, error) {
+	text, err := e.Text(c, false)
+	return len(e.tokens(text)), err
+}
+
 // Markup returns the special tokens that are added to a question and its answer, in ascending order. There are none if the template
 // rejects so simple a chat.
 func (e Encoder) Markup() (added []int32) {

@@ -15,7 +15,7 @@ type Keys struct {
 	Messages                           string
 	Prompt                             []string
 	Completion, System, History, Tools string
-	Role, Content                      string
+	Reasoning, Role, Content           string
 	UserRoles, AssistantRoles, Ignore  []string
 
 	// UsualCompletion is set if Resolve chose Completion. It then never replaces the last answer of the messages, as a named one does.
@@ -28,6 +28,7 @@ var (
 	promptKeys     = []string{"instruction", "prompt", "question", "query", "problem", "user", "human", "input"}
 	supplementKeys = []string{"input", "context"} // of an instruction or a question
 	completionKeys = []string{"completion", "output", "response", "answer", "solution", "assistant"}
+	reasoningKeys  = []string{"reasoning", "reasoning_content", "thinking", "thought", "rationale", "cot", "complex_cot", "chain_of_thought"}
 	textKeys       = []string{"text", "content", "document", "body"}
 )
 
@@ -53,6 +54,9 @@ func first(header []string, names ...string) string {
 // TextKey returns the usual key of a document's text in a header, or "".
 func TextKey(header []string) string { return first(header, textKeys...) }
 
+// ReasoningKey returns the usual key of an answer's reasoning in a header, or "".
+func ReasoningKey(header []string) string { return first(header, reasoningKeys...) }
+
 // Others returns the keys of a header that are neither harmless nor among used.
 func Others(header []string, used ...string) []string {
 	return slices.DeleteFunc(slices.Clone(header), func(key string) bool { return harmless.MatchString(key) || first(used, key) != "" })
@@ -60,12 +64,12 @@ func Others(header []string, used ...string) []string {
 
 // OfRecord returns the keys that k names in a record.
 func (k Keys) OfRecord() []string {
-	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools}, k.Prompt...), func(key string) bool { return key == "" })
+	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools, k.Reasoning}, k.Prompt...), func(key string) bool { return key == "" })
 }
 
 // Within returns k without the keys that a header lacks, so that it applies to other files.
 func (k Keys) Within(header []string) Keys {
-	for _, key := range []*string{&k.Messages, &k.Completion, &k.System, &k.History, &k.Tools} {
+	for _, key := range []*string{&k.Messages, &k.Completion, &k.System, &k.History, &k.Tools, &k.Reasoning} {
 		*key = first(header, *key)
 	}
 	k.Prompt = slices.DeleteFunc(slices.Clone(k.Prompt), func(key string) bool { return first(header, key) == "" })

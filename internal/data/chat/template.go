@@ -97,6 +97,9 @@ func (t *Template) Render(c *Chat, n int, prompt bool) (string, error) {
 	given := keywords{
 		"messages": value.FromSlice(c.messages[:n:n]), "tools": c.tools, "documents": value.None(), "add_generation_prompt": value.FromBool(prompt),
 	}
+	if c.thinking != nil {
+		given["enable_thinking"] = value.FromBool(*c.thinking)
+	}
 	if !t.Approximate {
 		given["strftime_now"] = value.FromCallable(fixedClock{})
 	}

@@ -52,7 +52,7 @@ func (c *Encoder) features(fields [][]byte, x []float32, warn func(column.Warnin
 	texts := c.places[len(c.Columns)+len(c.Pictures):]
 	for k, name := range Sequences(c.Transform) {
 		if c.Tokenizer.Joins(len(texts)) {
-			encodePair(c.Tokenizer, name, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
+			encodePair(c.Tokenizer, c.Texts, string(fields[texts[0]]), string(fields[texts[1]]), x[:c.Tokenizer.MaxLen], warnOfText)
 		} else {
 			EncodeText(c.Tokenizer, name, string(fields[texts[k]]), x[:c.Tokenizer.MaxLen], warnOfText)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 )
@@ -91,7 +92,7 @@ func (r *Fitted) adoptFeatures(uses []use) error {
 	return nil
 }
 
-// adaptGiven adapts the given features and targets to the decimal separators of the table.
+// adaptGiven adapts the given features and targets to the decimal separators and date orders of the table.
 func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
 	var columns []Column
 	for _, t := range r.Given.Targets {
@@ -105,6 +106,9 @@ func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
 		remedy = "specify it with --on 'csv: {path: FILE, target: NAME, decimal: comma}', or decimal: point"
 	}
 	r.adapted, err = r.AdaptDecimals(ctx, r.Train, columns, r.Decimal, remedy)
+	if err == nil && r.DateOrder == "auto" && !numerics.InheritedDateOrder.In(r.Numerics) {
+		r.adapted, err = r.AdaptDates(ctx, r.Train, r.adapted)
+	}
 	return err
 }
 

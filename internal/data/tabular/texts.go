@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
@@ -29,7 +30,7 @@ func (r *Fitted) fitTokenizer(ctx context.Context, rows []int) (*text.Tokenizer,
 	return counter.Tokenizer()
 }
 
-// EncodeText fills x with the token IDs of s. If s is truncated or has no known word, it calls warn, unless that is nil. name is the
+// EncodeText fills x with the token IDs of s. If the model does not read s as it is, it calls warn, unless that is nil. name is the
 // text's column, if it has one; there, a text may be empty.
 func EncodeText(t *text.Tokenizer, name, s string, x []float32, warn func(column.Warning)) {
 	ids := make([]int32, len(x))
@@ -37,19 +38,33 @@ func EncodeText(t *text.Tokenizer, name, s string, x []float32, warn func(column
 	for i, id := range ids {
 		x[i] = float32(id)
 	}
-	var doubt *column.Warning
-	switch padding := int32(t.PaddingID()); {
-	case warn == nil || name != "" && s == "":
-		return
-	case !t.Knows(ids):
-		doubt = warning(column.UnknownWords, "all words are out of vocabulary")
-	case ids[0] != padding && ids[len(ids)-1] != padding && t.Length(s) > t.MaxLen:
-		doubt = warning(column.TruncatedText, "the text is truncated to %d tokens (maxlen)", t.MaxLen)
-	default:
+	if warn == nil || name != "" && s == "" {
 		return
 	}
-	doubt.Column, doubt.Value = name, diag.Short(s)
-	warn(*doubt)
+	if !t.Knows(ids) {
+		warn(textWarning(column.UnknownWords, name, s, "all words are out of vocabulary"))
+		return
+	}
+	if padding := int32(t.PaddingID()); ids[0] != padding && ids[len(ids)-1] != padding && t.Length(s) > t.MaxLen {
+		warn(textWarning(column.TruncatedText, name, s, "the text is truncated to %d tokens (maxlen)", t.MaxLen))
+	}
+	if t.Subwords != nil {
+		checkSubwords(t, name, s, ids, warn)
+	}
+}
+
+// checkSubwords warns if a text, whose tokens are among ids, becomes unknown or special tokens.
+func checkSubwords(t *text.Tokenizer, name, s string, ids []int32, warn func(column.Warning)) {
+	if t.Subwords.LargelyUnknown(s, ids) {
+		warn(textWarning(column.UnknownWords, name, s, "the text %q largely becomes unknown tokens", diag.Short(s)))
+	}
+	if token, at := t.Subwords.FindSpecial(s); at >= 0 {
+		warn(textWarning(column.SpecialToken, name, s, "the text contains the special token %s, which the model does not read as text", token))
+	}
+}
+
+func textWarning(kind column.WarningKind, name, s, format string, args ...any) column.Warning {
+	return column.Warning{Kind: kind, Column: name, Value: diag.Short(s), Text: fmt.Sprintf(format, args...)}
 }
 
 // TokenIDs converts the values of x back to token IDs.
@@ -61,15 +76,22 @@ func TokenIDs(x []float32) []int32 {
 	return ids
 }
 
-// encodePair is like EncodeText for two texts that form one sequence. name is the column of the first.
-func encodePair(t *text.Tokenizer, name, first, second string, x []float32, warn func(column.Warning)) {
+// encodePair is like EncodeText for two texts that form one sequence. names are their columns.
+func encodePair(t *text.Tokenizer, names []string, first, second string, x []float32, warn func(column.Warning)) {
 	ids := make([]int32, len(x))
-	if t.EncodePair(first, second, ids) && warn != nil {
-		doubt := warning(column.TruncatedText, "the pair of texts is truncated to %d tokens (maxlen)", t.MaxLen)
-		doubt.Column, doubt.Value = name, diag.Short(first)
-		warn(*doubt)
-	}
+	truncated := t.EncodePair(first, second, ids)
 	for i, id := range ids {
 		x[i] = float32(id)
+		if id >= t.Pair.Offset {
+			ids[i] -= t.Pair.Offset
+		}
 	}
+	if warn == nil {
+		return
+	}
+	if truncated {
+		warn(textWarning(column.TruncatedText, names[0], first, "the pair of texts is truncated to %d tokens (maxlen)", t.MaxLen))
+	}
+	checkSubwords(t, names[0], first, ids, warn)
+	checkSubwords(t, names[1], second, ids, warn)
 }

@@ -16,6 +16,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/arrays", "SquareLabelsAreOneHot"},
 	{"dataset", "Transcripts/old_numerics", "ArrayClasses AssumedDateOrder SeenLabelSpellings BareCorpusTokenizer"},
 	{"dataset", "Transcripts/old_numerics", "UncheckedChats ApproximateTemplates SameRecordKeys RecordsAsText NoDefaultEndToken DistantTestCut"},
+	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
+	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},
 	{"job", "LeadingZeros", "OctalNumbers"},

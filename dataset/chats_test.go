@@ -1,0 +1,54 @@
+package dataset
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	reader "github.com/dlnode/dlnode/dataset/table"
+)
+
+// skippingChats opens JSON Lines for chatModel, and skips invalid records.
+func skippingChats(t *testing.T, lines string, version int) Dataset {
+	c := newChats()
+	c.Path = filepath.Join(writeTree(t, map[string][]byte{"chats.jsonl": []byte(lines)}), "chats.jsonl")
+	c.Tokenizer, c.SequenceLength, c.OnBroken = chatModel, 64, "skip"
+	d, _ := opened(t, c, Env{CacheDir: t.TempDir(), Numerics: version})
+	return d
+}
+
+func chatWithSystem(prompt string) string {
+	return `{"system": "` + prompt + `", "prompt": "a", "completion": "b"}` + "\n"
+}
+
+func TestTheSystemPromptOfNearlyAllChatsIsKept(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		others, version int
+		want            string
+		warns           bool
+	}{{0, 0, "brief", false}, {1, 0, "brief", true}, {2, 0, "", false}, {1, 5, "", false}} {
+		d := skippingChats(t, strings.Repeat(chatWithSystem("brief"), 9)+strings.Repeat(chatWithSystem("brief "), c.others), c.version)
+		got, notes := d.Info().Preprocess.Windows.Model.System, fmt.Sprint(Notes(d))
+		if got != c.want || strings.Contains(notes, `chats.jsonl:10 with "brief "`) != c.warns {
+			t.Errorf("%+v: got %q and %s", c, got, notes)
+		}
+	}
+}
+
+func TestHugeChatsAreRejectedByTheirLimit(t *testing.T) {
+	t.Parallel()
+	turns := `{"history": [` + strings.Repeat(`["a", "b"], `, 499) + `["a", "b"]], "prompt": "a", "completion": "b"}`
+	for want, line := range map[string]string{
+		"1002 messages, the limit is 1000": turns,
+		"limit of 16 MiB per row":          chatWithSystem(strings.Repeat("a", reader.MaxRow)),
+	} {
+		if got := SkippedText(skippingChats(t, chatWithSystem("a")+line, 0)); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := SkippedText(skippingChats(t, chatWithSystem("a")+turns, 5)); got != "" {
+		t.Errorf("numerics version 5: %s", got)
+	}
+}
