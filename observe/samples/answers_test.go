@@ -2,6 +2,7 @@ package samples
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -31,8 +32,13 @@ batch: {global: 2, microbatch: 1}
 steps_per_epoch: 30
 epochs: 2`, tokenizer))
 	log := &testlog.Text{}
+	dir = filepath.Join(dir, "run")
 	r := New(dir, log.Logger())
 	r.Begin(t.Context())(task)
+	r.before.Wait()
+	if err := os.Mkdir(dir, 0o755); err != nil { // a node creates its directory after its task
+		t.Fatal(err)
+	}
 	if _, err := train.FitStates(t.Context(), task, 1, r.Watch(t.Context())); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
@@ -214,7 +215,12 @@ func (r *Recorder) add(epoch int, now Results) {
 	r.unsaved = true
 }
 
+// save writes any unsaved results. The answers before training may be complete before the node has created its directory, and then wait
+// for the next call.
 func (r *Recorder) save() {
+	if !files.Exists(filepath.Dir(r.path)) {
+		return
+	}
 	r.mu.Lock()
 	results, unsaved := r.results, r.unsaved
 	r.unsaved = false
