@@ -17,12 +17,18 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
+// cacheLayout is part of the cache key. It changes when the entries of earlier releases lack something.
+const cacheLayout = 2
+
 // decodeOnce opens the packed form of a dataset in the cache. The cache key is derived from the digest of the source files and the
-// fields of the spec. On a cache miss, decode writes the dataset.
-func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setWriter) error) (train, test Dataset, err error) {
+// fields of the spec. On a cache miss, decode writes the dataset, which replaces those of other versions of the files.
+func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versions, decode func(*setWriter) error) (train, test Dataset, err error) {
 	fields, err := json.Marshal(spec)
 	if err != nil {
 		return nil, nil, err
@@ -41,7 +47,8 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 		env.log().Warn("cannot remove the temporary files of a killed process", "error", err)
 	}
 	dirOf := func(fitted *Preprocessing) string {
-		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d\n%s\n%s%s\n%x", numerics.Decoder(env.Numerics), spec.Kind(), fields, fitted.Encode(), sources))
+		key := sha256.Sum256(fmt.Appendf(nil, "dlnode decoded %d.%d\n%s\n%s%s\n%x",
+			cacheLayout, numerics.Decoder(env.Numerics), spec.Kind(), fields, fitted.Encode(), sources))
 		return filepath.Join(decoded, spec.Kind()+"-"+hex.EncodeToString(key[:12]))
 	}
 	dir := dirOf(env.Fitted)
@@ -51,7 +58,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 	if train, test, err = openSet(dir); err == nil || unreadable(err) {
 		return train, test, err
 	}
-	if _, there := os.Lstat(dir); there == nil {
+	if _, there := os.Lstat(dir); there == nil && !errors.Is(err, files.ErrLocked) {
 		env.log().Warn("a cached dataset is corrupt; decoding it again", "error", err)
 		if err := os.RemoveAll(dir); err != nil {
 			return nil, nil, err
@@ -59,12 +66,24 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, decode func(*setW
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
-		return decode(w)
+		if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o644); err != nil {
+			env.log().Debug("cannot mark the cache directory", "error", err) // it may belong to another user
+		}
+		if err := decode(w); err != nil {
+			return err
+		}
+		return jsonfile.WriteIndented(filepath.Join(w.dir, versionsName), read, " ")
 	})
 	if err != nil && !errors.Is(err, fs.ErrExist) { // another process has decoded it in the meantime
 		return nil, nil, err
 	}
-	return openSet(dir)
+	if train, test, err = openSet(dir); err != nil {
+		return nil, nil, err
+	}
+	if err := removeOutdated(decoded, read); err != nil {
+		env.log().Warn("cannot remove outdated data from the cache", "error", err)
+	}
+	return train, test, nil
 }
 
 // followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.

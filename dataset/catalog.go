@@ -193,7 +193,7 @@ func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha
 		if len(r.Classes) != len(e.ClassNames) {
 			return fmt.Errorf("%s: expected %d classes, found %d: %q", path, len(e.ClassNames), len(r.Classes), r.Classes)
 		}
-		sum, err = src.Digest(ctx)
+		sum, err = src.Source.Digest(ctx)
 		return err
 	})
 	return sum, err

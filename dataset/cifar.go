@@ -106,11 +106,12 @@ func (c cifar) decode(ctx context.Context, env Env, path string) (train, test Da
 		return nil, nil, err
 	}
 	defer src.Close() // only read from
-	digest, err := src.Digest(ctx)
+	read := source.Versions{}
+	digest, err := src.Digest(ctx, read)
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeOnce(env, c.spec, digest, func(w *setWriter) error {
+	return decodeOnce(env, c.spec, digest, read, func(w *setWriter) error {
 		return src.WithFiles(ctx, func(files *archive.Files) error { return c.fill(ctx, w, files) })
 	})
 }

@@ -117,7 +117,7 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 	if model.Model != nil {
 		fmt.Fprint(h, *model.Model, c.EndToken)
 	}
-	return decodeOnce(env, spec, [sha256.Size]byte(h.Sum(nil)), func(w *setWriter) error {
+	return decodeOnce(env, spec, [sha256.Size]byte(h.Sum(nil)), documents.read, func(w *setWriter) error {
 		f := &corpus.Encoder{Path: c.Path, TestSplit: c.TestSplit, Encoding: c.Encoding, Tokenizer: tok, Numerics: w.numerics, Log: w.Log}
 		err := documents.With(ctx, w, f, func(key string) error {
 			return c.write(ctx, w, f, &Windows{Length: c.SequenceLength, EndToken: c.EndToken, Model: model.Model, TextKey: key})

@@ -19,18 +19,19 @@ type documents struct {
 	files []*source.Texts // those at Path and at Test
 	table *source.Table
 	key   string // Corpus.Text
+	read  source.Versions
 }
 
 // documents opens the texts and adds their digest to h.
 func (c *Corpus) documents(ctx context.Context, env Env, h hash.Hash) (d *documents, err error) {
-	d = &documents{key: c.Text}
+	d = &documents{key: c.Text, read: source.Versions{}}
 	if c.Text != "" || source.HasRecords(c.Path) && !numerics.RecordsAsText.In(env.Numerics) {
 		t := tableDefaults()
 		t.Path, t.Test, t.Encoding, t.OnBroken = c.Path, c.Test, c.Encoding, c.OnBroken
 		if d.table, err = t.records(env); err != nil {
 			return nil, err
 		}
-		digest, err := d.table.Digest(ctx)
+		digest, err := d.table.Digest(ctx, d.read)
 		h.Write(digest[:])
 		return d, err
 	}
@@ -39,11 +40,11 @@ func (c *Corpus) documents(ctx context.Context, env Env, h hash.Hash) (d *docume
 		if path == "" || err != nil {
 			continue
 		}
-		l, failed := source.OpenTexts(env.at(path), tmp)
+		l, failed := source.OpenTexts(env.at(path), tmp, env.Numerics)
 		if failed != nil {
 			return nil, errors.Join(failed, d.Close())
 		}
-		digest, failed := l.Digest(ctx)
+		digest, failed := l.Digest(ctx, d.read)
 		d.files, err = append(d.files, l), failed
 		h.Write(digest[:])
 	}

@@ -56,11 +56,12 @@ func (z *NPZ) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	digest, err := source.Digest(ctx, env.at(z.Path))
+	read := source.Versions{}
+	digest, err := read.Digest(ctx, env.at(z.Path))
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeOnce(env, z, digest, func(w *setWriter) error {
+	return decodeOnce(env, z, digest, read, func(w *setWriter) error {
 		unused := slices.DeleteFunc(names, func(name string) bool { return slices.Contains([]string{z.X, z.Y, z.XTest, z.YTest}, name) })
 		if len(unused) > 0 { // they may be the test set
 			w.Note("unused arrays: %s (to use a test set, set x_test and y_test)", diag.List(unused))

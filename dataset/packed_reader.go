@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -30,6 +31,7 @@ type packed struct {
 	counts   []int     // samples per class; nil if unknown
 	manifest *manifest // the manifest, for a training set; nil for a test set
 	remote   bool      // samples are downloaded on demand
+	inUse    io.Closer // see markInUse; nil if remote
 }
 
 // readMeta decodes and validates the metadata of the pack.
@@ -154,7 +156,12 @@ func (d *packed) values(b []byte, x []float32) {
 func (d *packed) Fingerprint() [sha256.Size]byte { return d.digest }
 
 // Close closes the files of the pack.
-func (d *packed) Close() error { return d.r.Close() }
+func (d *packed) Close() error {
+	if d.inUse == nil {
+		return d.r.Close()
+	}
+	return errors.Join(d.r.Close(), d.inUse.Close())
+}
 
 // fingerprint hashes every record. The same content has the same fingerprint in memory and in IDX files.
 func (d *packed) fingerprint() ([sha256.Size]byte, error) {
@@ -242,11 +249,20 @@ func (s *manifest) open(part func(name string, want manifestPart) (*packed, erro
 
 // openPart opens the pack in a directory.
 func openPart(dir string, want manifestPart) (*packed, error) {
+	inUse, err := markInUse(filepath.Dir(dir))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
 	r, err := pack.Open(dir)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, inUse.Close())
 	}
-	return checkPart(r, dir, want)
+	d, err := checkPart(r, dir, want)
+	if err != nil {
+		return nil, errors.Join(err, inUse.Close())
+	}
+	d.inUse = inUse
+	return d, nil
 }
 
 // checkPart returns the dataset of a pack if the pack has the expected digest.

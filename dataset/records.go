@@ -65,11 +65,12 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 	if more != nil {
 		table.Extra = func(h hash.Hash) error { return more(table, h) }
 	}
-	digest, err := src.Digest(ctx)
+	read := source.Versions{}
+	digest, err := src.Digest(ctx, read)
 	if err != nil {
 		return nil, nil, err
 	}
-	return decodeOnce(env, spec, digest, func(w *setWriter) error {
+	return decodeOnce(env, spec, digest, read, func(w *setWriter) error {
 		if table != nil && !numerics.PlainTables.In(w.numerics) {
 			if err := table.CheckMemory(memlimit.Bytes()); err != nil {
 				return err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -280,5 +281,5 @@ func drawImages(path string, d dataset.Dataset, augmenting *job.Job, n int) erro
 	if err := png.Encode(&file, img); err != nil {
 		return err
 	}
-	return writeInPlace(path, file.Bytes())
+	return writeInPlace(path, artifact.MarkPNG(file.Bytes()))
 }

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 const (
@@ -28,10 +30,20 @@ type Source struct {
 	// Tidy excludes system files (see [LeftBehind]), and makes the digest of a directory depend on its empty directories and its
 	// links. Set it before the first call.
 	Tidy bool
+	// Exclude, if set, selects what the list and the digest of a directory omit. Set it before the first call.
+	Exclude Filter
 
 	path string
 	dir  bool
 	file *os.File // the archive
+}
+
+// Filter selects directories and files by their slash-separated names. It must be safe for concurrent use.
+type Filter interface {
+	// Dir reports whether a directory is selected, with all that it contains.
+	Dir(name string) bool
+	// File reports whether a file of the given size in bytes is selected.
+	File(name string, size int64) bool
 }
 
 // Open opens the directory or archive at path.
@@ -102,7 +114,7 @@ type Member struct {
 // process exits.
 func (s *Source) List(ctx context.Context, tmp string) (*Files, error) {
 	if s.dir {
-		return s.listDir()
+		return s.listDir(ctx)
 	}
 	format, err := s.format()
 	if err != nil {
@@ -209,7 +221,7 @@ func (f *Files) sort() error {
 
 // listDir walks a directory. It follows links to files, but not those to directories, which may
 // form a cycle.
-func (s *Source) listDir() (*Files, error) {
+func (s *Source) listDir(ctx context.Context) (*Files, error) {
 	files := &Files{Path: s.path, dir: true, skipSystem: s.Tidy}
 	root, err := filepath.EvalSymlinks(s.path)
 	if err != nil {
@@ -229,6 +241,8 @@ func (s *Source) listDir() (*Files, error) {
 			return fs.SkipDir
 		case hidden(name): // such as the dangling link that an editor uses as a lock
 			return nil
+		case d.IsDir() && s.Exclude != nil && s.Exclude.Dir(name):
+			return fs.SkipDir
 		case d.IsDir():
 			return files.add(name, kindDir, 0, 0)
 		}
@@ -243,10 +257,26 @@ func (s *Source) listDir() (*Files, error) {
 		}
 		return files.add(name, kindFile, info.Size(), 0)
 	})
+	if err == nil && s.Exclude != nil {
+		files.Members, err = without(ctx, files.Members, s.Exclude)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path, err)
 	}
 	return files, files.sort()
+}
+
+// without returns the members that a filter does not select. It works concurrently, since the filter may read the files.
+func without(ctx context.Context, all []Member, f Filter) ([]Member, error) {
+	const perTask = 256
+	kept := make([]Member, 0, len(all))
+	err := parallel.Chunks(ctx, all, perTask, func(some []Member) ([]Member, error) {
+		return slices.DeleteFunc(some, func(m Member) bool { return f.File(m.Name, m.Size) }), nil
+	}, func(some []Member) error {
+		kept = append(kept, some...)
+		return nil
+	})
+	return kept, err
 }
 
 func (s *Source) listZip() (*Files, error) {

@@ -32,7 +32,7 @@ func digestFile(ctx context.Context, f *os.File, name string, size int64) (sum [
 }
 
 func (s *Source) digestDir(ctx context.Context) (sum [sha256.Size]byte, err error) {
-	files, err := s.listDir()
+	files, err := s.listDir(ctx)
 	if err != nil {
 		return sum, err
 	}

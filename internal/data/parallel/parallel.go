@@ -61,7 +61,7 @@ func Ordered[T any](ctx context.Context, n int, produce func(i int) (T, error), 
 }
 
 // Chunks splits rows into chunks of the given size. It calls produce for them concurrently, and use for each result in order.
-func Chunks[T any](ctx context.Context, rows []int, size int, produce func(rows []int) (T, error), use func(T) error) error {
+func Chunks[E, T any](ctx context.Context, rows []E, size int, produce func(rows []E) (T, error), use func(T) error) error {
 	n := (len(rows) + size - 1) / size
 	return Ordered(ctx, n, func(i int) (T, error) {
 		return produce(rows[i*size : min(len(rows), (i+1)*size)])

@@ -3,6 +3,7 @@ package source
 import (
 	"archive/zip"
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -24,6 +26,9 @@ import (
 type Files struct {
 	Train, Validation, Test []string
 	Unused                  []string // files that are not named after a split, although the training files are
+
+	replaced []string          // test files in whose place a job has another test set
+	listing  [sha256.Size]byte // digest of the names of all files that were found; zero for a single file
 }
 
 // FindFiles returns the files of the table at path. They are all training files, unless their names or those of their directories
@@ -41,13 +46,20 @@ func FindFiles(path string) (Files, error) {
 		s := split.OfPath(name)
 		by[s] = append(by[s], filepath.Join(root, filepath.FromSlash(name)))
 	}
+	f := Files{listing: digestNames(names)}
 	switch {
 	case len(by) == 1:
-		return Files{Train: by[split.OfPath(names[0])]}, nil
+		f.Train = by[split.OfPath(names[0])]
 	case by[split.Train] == nil:
-		return Files{Train: by[split.None], Validation: by[split.Validation], Test: by[split.Test]}, nil
+		f.Train, f.Validation, f.Test = by[split.None], by[split.Validation], by[split.Test]
+	default:
+		f.Train, f.Validation, f.Test, f.Unused = by[split.Train], by[split.Validation], by[split.Test], by[split.None]
 	}
-	return Files{by[split.Train], by[split.Validation], by[split.Test], by[split.None]}, nil
+	return f, nil
+}
+
+func digestNames(names []string) [sha256.Size]byte {
+	return sha256.Sum256(fmt.Appendf(nil, "%q", names))
 }
 
 // All returns the files of all splits.
@@ -101,8 +113,9 @@ func listTables(path string) (root string, names []string, err error) {
 // count as tables only if there are no others.
 func matchTables(tree fs.FS, pattern string) (names []string, err error) {
 	matches, err := fs.Glob(tree, pattern)
+	artifacts := artifact.In(tree)
 	var json []string
-	for _, match := range matches {
+	for _, match := range artifacts.Without(matches) {
 		err = errors.Join(err, fs.WalkDir(tree, match, func(name string, d fs.DirEntry, err error) error {
 			if err != nil {
 				return err
@@ -110,9 +123,9 @@ func matchTables(tree fs.FS, pattern string) (names []string, err error) {
 			// Spark and Excel begin the names of their own files with _ and ~$.
 			ignored := name != pattern && (archive.LeftBehind(d.Name()) || strings.HasPrefix(d.Name(), "_") || strings.HasPrefix(d.Name(), "~$"))
 			switch {
-			case ignored && d.IsDir():
+			case d.IsDir() && (ignored || artifacts.Is(name)):
 				return fs.SkipDir
-			case ignored || d.IsDir():
+			case ignored || d.IsDir() || HasRecords(name) && artifacts.Is(name):
 			case name == match || IsTable(name):
 				names = append(names, name)
 			case extension(name) == ".json":

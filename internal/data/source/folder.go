@@ -19,6 +19,9 @@ import (
 type Archive struct {
 	*archive.Source
 	TempDir string
+
+	path    string
+	version int // of the numerics
 }
 
 // OpenArchive opens a directory or an archive by the rules of a numerics version. It rejects any other file by its first bytes.
@@ -28,10 +31,11 @@ func OpenArchive(path, tmp string, version int) (*Archive, error) {
 		return nil, err
 	}
 	src.Tidy = !numerics.PlainFolders.In(version)
+	src.Exclude = artifactsIn(path, version)
 	if err := src.Check(); err != nil {
 		return nil, errors.Join(err, src.Close())
 	}
-	return &Archive{src, tmp}, nil
+	return &Archive{src, tmp, path, numerics.Of(version)}, nil
 }
 
 // WithFiles calls use with the files of the archive.
@@ -43,14 +47,10 @@ func (a *Archive) WithFiles(ctx context.Context, use func(*archive.Files) error)
 	return errors.Join(use(files), files.Close())
 }
 
-// Digest returns the hash of a file or directory that cache keys are derived from.
-func Digest(ctx context.Context, path string) (sum [sha256.Size]byte, err error) {
-	src, err := archive.Open(path)
-	if err != nil {
-		return sum, err
-	}
-	sum, err = src.Digest(ctx)
-	return sum, errors.Join(err, src.Close())
+// Digest implements [Source].
+func (a *Archive) Digest(ctx context.Context, read Versions) ([sha256.Size]byte, error) {
+	sum, err := a.Source.Digest(ctx)
+	return sum, errors.Join(err, read.add(fmt.Sprintf("files (numerics %d) in", a.version), a.path, sum))
 }
 
 // Folder is the [Source] of the files in class folders. Each file is a record.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/folder"
 )
 
@@ -79,10 +80,12 @@ func TableIn(dir string) (name string) {
 	if err != nil {
 		return "" // not a directory, or the reader will report the error
 	}
+	artifacts := artifact.In(os.DirFS(dir))
 	tables, folders := 0, 0
 	for _, e := range entries {
 		switch {
 		case strings.HasPrefix(e.Name(), "."):
+		case (e.IsDir() || IsTable(e.Name())) && artifacts.Is(e.Name()):
 		case e.IsDir():
 			folders++
 		case IsTable(e.Name()):

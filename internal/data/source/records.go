@@ -26,8 +26,9 @@ import (
 
 // Source is a set of files that hold records.
 type Source interface {
-	// Digest returns a hash of the files, from which cache keys are derived. It fails early for files of another kind.
-	Digest(ctx context.Context) ([sha256.Size]byte, error)
+	// Digest returns a hash of the files, from which cache keys are derived, and adds their versions to read. It fails early for
+	// files of another kind.
+	Digest(ctx context.Context, read Versions) ([sha256.Size]byte, error)
 	// With reads the files and calls use with their records, which are valid only during the call.
 	With(ctx context.Context, use func(*Records) error) error
 	// Close releases the files.

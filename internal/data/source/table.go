@@ -44,7 +44,7 @@ func (s *Table) files() (Files, error) {
 		return f, fmt.Errorf("%s has validation and test files, but no training files (set path to one file, or to a pattern such as test-*)", s.Path)
 	}
 	if s.Test != "" || s.TestSplit > 0 {
-		f.Unused, f.Test = append(f.Unused, f.Test...), nil
+		f.replaced, f.Test = f.Test, nil
 	}
 	if s.Test != "" {
 		other, err := FindFiles(s.Test)
@@ -53,16 +53,17 @@ func (s *Table) files() (Files, error) {
 				f.Test = paths
 			}
 		}
-		f.Unused = slices.DeleteFunc(f.Unused, func(path string) bool { return slices.Contains(f.Test, path) })
+		used := func(path string) bool { return slices.Contains(f.Test, path) }
+		f.Unused, f.replaced = slices.DeleteFunc(f.Unused, used), slices.DeleteFunc(f.replaced, used)
 		return f, err
 	}
 	return f, nil
 }
 
 // Digest implements [Source].
-func (s *Table) Digest(ctx context.Context) ([sha256.Size]byte, error) {
+func (s *Table) Digest(ctx context.Context, read Versions) ([sha256.Size]byte, error) {
 	h := sha256.New()
-	err := s.hash(ctx, h)
+	err := s.hash(ctx, h, read)
 	if err == nil && s.Extra != nil {
 		err = s.Extra(h)
 	}
@@ -70,10 +71,16 @@ func (s *Table) Digest(ctx context.Context) ([sha256.Size]byte, error) {
 }
 
 // hash adds the contents of the files to h. It fails early for a file that is not a table or has too many rows.
-func (s *Table) hash(ctx context.Context, h hash.Hash) error {
+func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 	f, err := s.files()
 	if err != nil {
 		return err
+	}
+	if err := read.add("tables at", s.Path, f.listing); err != nil {
+		return err
+	}
+	if f.Unused != nil || f.replaced != nil { // the notes name them
+		h.Write(f.listing[:])
 	}
 	hashed := map[string]bool{}
 	for _, path := range f.All() {
@@ -94,7 +101,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash) error {
 				return fmt.Errorf("%s: %w", path, err)
 			}
 		}
-		digest, err := Digest(ctx, path)
+		digest, err := read.Digest(ctx, path)
 		if err != nil {
 			return err
 		}
@@ -253,17 +260,17 @@ func (g *openTable) add(f *tableFile) error {
 
 // noteFiles reports which files were chosen for each split.
 func (g *openTable) noteFiles(s *Table, f Files) {
-	if !g.several && f.Unused == nil {
+	if !g.several && f.Unused == nil && f.replaced == nil {
 		return
 	}
-	for i, paths := range [][]string{f.Train, f.Validation, f.Test, f.Unused} {
-		var names []string
-		for _, path := range paths {
-			names = append(names, g.shortName(path))
+	for i, paths := range [][]string{f.Train, f.Validation, f.Test, f.replaced} {
+		if len(paths) > 0 {
+			g.Notes.Note("%s files: %s", []string{"training", "validation", "test", "unused"}[i], g.shortNames(paths))
 		}
-		if names != nil {
-			g.Notes.Note("%s files: %s", []string{"training", "validation", "test", "unused"}[i], diag.List(names))
-		}
+	}
+	if len(f.Unused) > 0 {
+		g.Notes.Warn("files that are not used because they are not named after a split: %s (to train on one, give it a name such as train-%s)",
+			g.shortNames(f.Unused), filepath.Base(f.Unused[0]))
 	}
 	if dir := filepath.Base(filepath.Dir(f.Train[0])); strings.Contains(dir, "=") && !strings.Contains(s.Path, dir) {
 		g.Notes.Warn("partition directories such as %s are not read as columns (to use such a column, store it in the files)", dir)
@@ -283,6 +290,15 @@ func (g *openTable) noteParsing() {
 			seen[n.Text] = true
 		}
 	}
+}
+
+// shortNames lists the short names of files.
+func (g *openTable) shortNames(paths []string) string {
+	var names []string
+	for _, path := range paths {
+		names = append(names, g.shortName(path))
+	}
+	return diag.List(names)
 }
 
 // shortName returns the name of a file, with its directory if that distinguishes it from other files of the table.

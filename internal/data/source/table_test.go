@@ -112,7 +112,7 @@ func TestTheHashOfATableDependsOnItsFilesAndTheirSplits(t *testing.T) {
 	writeParts(t)
 	seen := map[[32]byte]string{}
 	add := func(what, path string) {
-		sum, err := (&Table{Path: path}).Digest(t.Context())
+		sum, err := (&Table{Path: path}).Digest(t.Context(), Versions{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -31,17 +31,24 @@ type Texts struct {
 }
 
 // OpenTexts opens a file, directory or archive, or the files that match a glob pattern. It may unpack an archive into the directory
-// tmp.
-func OpenTexts(path, tmp string) (*Texts, error) {
+// tmp. version is that of the numerics.
+func OpenTexts(path, tmp string, version int) (*Texts, error) {
 	info, err := os.Stat(path)
 	if err == nil && (info.IsDir() || IsArchive(path)) {
-		src, err := OpenArchive(path, tmp, numerics.Newest)
-		return &Texts{path: path, src: src}, err
+		src, err := OpenArchive(path, tmp, version)
+		if err != nil {
+			return nil, err
+		}
+		src.Tidy = true // in every version
+		return &Texts{path: path, src: src}, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) || !strings.ContainsAny(path, "*?[") {
 		return &Texts{path: path, files: []string{path}}, err
 	}
 	matches, err := filepath.Glob(path)
+	if err == nil && !numerics.ArtifactsAsData.In(version) {
+		matches, err = withoutArtifacts(path, matches)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -66,20 +73,21 @@ func (l *Texts) Close() (err error) {
 	return err
 }
 
-// Digest returns a hash of the names and contents of the files.
-func (l *Texts) Digest(ctx context.Context) (sum [sha256.Size]byte, err error) {
+// Digest returns a hash of the names and contents of the files, and adds their versions to read.
+func (l *Texts) Digest(ctx context.Context, read Versions) (sum [sha256.Size]byte, err error) {
 	if l.src != nil {
-		return l.src.Digest(ctx)
+		return l.src.Digest(ctx, read)
 	}
 	h := sha256.New()
 	for _, name := range l.files {
-		sum, err := Digest(ctx, name)
+		sum, err := read.Digest(ctx, name)
 		if err != nil {
 			return sum, err
 		}
 		fmt.Fprintf(h, "%q %x\n", filepath.Base(name), sum)
 	}
-	return [sha256.Size]byte(h.Sum(nil)), nil
+	h.Sum(sum[:0])
+	return sum, read.add("texts at", l.path, sum)
 }
 
 // TextFile is one file of a corpus.
@@ -149,7 +157,7 @@ func (l *Texts) List(ctx context.Context) (all []TextFile, err error) {
 func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
 	var texts []TextFile
 	for _, path := range paths {
-		l, err := OpenTexts(path, tmp)
+		l, err := OpenTexts(path, tmp, numerics.Newest)
 		if err != nil {
 			return "", err
 		}

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -130,16 +131,21 @@ func (r *Reader) skipf(path, format string, args ...any) error {
 	return r.skip(path, fmt.Errorf("%s: %w", path, fmt.Errorf(format, args...)))
 }
 
-// directory reads the files below dir that are of the kind of the training data, in lexical order. Hidden files and the metadata
-// files of operating systems are ignored. If a text model finds no text file, it reads the tables.
+// directory reads the files below dir that are of the kind of the training data, in lexical order. Hidden files, artifacts and the
+// metadata files of operating systems are ignored. If a text model finds no text file, it reads the tables.
 func (r *Reader) directory(ctx context.Context, dir string) error {
 	found := 0
 	kind := cmp.Or(r.Kind, trainedOn(r.Preprocessing))
+	artifacts := artifact.In(os.DirFS(dir))
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return r.skip(path, err)
 		}
-		ignored := dataset.Ignored(d.Name(), r.Job.Numerics) && filepath.Clean(path) != filepath.Clean(dir)
+		name, err := filepath.Rel(dir, path)
+		if err != nil {
+			return err
+		}
+		ignored := name != "." && (dataset.Ignored(d.Name(), r.Job.Numerics) || artifacts.Is(filepath.ToSlash(name)))
 		if d.IsDir() && ignored {
 			return fs.SkipDir
 		}

@@ -23,14 +23,27 @@ const advisoryLocks = runtime.GOOS != "windows" && runtime.GOOS != "solaris" && 
 // The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks.
 func Lock(path string, flag int) (io.Closer, error) {
 	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o644))
-	locked, err := l.TryLock()
+	return l, lockError(l.TryLock())
+}
+
+// LockShared is like LockTemp, but any number of shared locks can be held at once, and the file may be read-only.
+func LockShared(path string) (io.Closer, error) {
+	if !advisoryLocks {
+		return io.NopCloser(nil), errors.ErrUnsupported
+	}
+	l := flock.New(path, flock.SetFlag(os.O_RDONLY))
+	return l, lockError(l.TryRLock())
+}
+
+// lockError translates the result of an attempt to lock a file.
+func lockError(locked bool, err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOLCK):
 		err = errors.ErrUnsupported
 	case err == nil && !locked:
 		err = ErrLocked
 	}
-	return l, err
+	return err
 }
 
 // LockTemp is Lock for an existing temporary file, which the lock marks as in use. It needs advisory locks, and returns

@@ -14,6 +14,8 @@ import (
 var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts", "PlainTables PlainColumns PlainFolders PlainImages PlainTexts FileOrder TextLabelsAreClasses NoRowRoles NoColumnRanges"},
 	{"dataset", "Transcripts/arrays", "SquareLabelsAreOneHot"},
+	{"dataset", "WithAndWithoutPadding", "PaddedChats"},
+	{"dataset", "RunsIsAClass", "ArtifactsAsData"},
 	{"dataset", "Transcripts/old_numerics", "ArrayClasses AssumedDateOrder SeenLabelSpellings BareCorpusTokenizer"},
 	{"dataset", "Transcripts/old_numerics", "UncheckedChats ApproximateTemplates SameRecordKeys RecordsAsText NoDefaultEndToken DistantTestCut"},
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},

@@ -27,6 +27,7 @@ import (
 	"gonum.org/v1/plot/vg/vgimg"
 	"gonum.org/v1/plot/vg/vgsvg"
 
+	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -74,8 +75,11 @@ func (p *Figure) render(ext string) ([]byte, error) {
 		const ours = "font-family:Liberation Sans" // followed by common fonts of the same widths, for machines without it
 		return bytes.ReplaceAll(file.Bytes(), []byte(ours+";"), []byte(ours+",Arial,Helvetica,sans-serif;")), err
 	case ".png":
-		_, err := vgimg.PngCanvas{Canvas: p.raster(dpi)}.WriteTo(&file)
-		return file.Bytes(), err
+		c := vgimg.PngCanvas{Canvas: p.raster(dpi)}
+		if _, err := c.WriteTo(&file); err != nil {
+			return nil, err
+		}
+		return artifact.MarkPNG(file.Bytes()), nil
 	}
 	return nil, fmt.Errorf("the extension %q is not supported (want .svg or .png)", ext)
 }
