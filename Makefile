@@ -12,8 +12,12 @@ export DLNODE_TEST_DATA
 # All targets compile with the same settings, so they share one compilation. Without cgo, the program is static. Only lint vets,
 # since vet analyzes every library again for each set of analyzers. gRPC's trace pages execute templates, for which the linker would
 # keep every exported method of the program: 9 MB.
+#
+# Compiling is faster without debug information, which the linker would discard, and with fewer garbage collections in the compiler.
+# These flags come first, so that the user's override them.
+COMPILE_FASTER = -gcflags=all=-dwarf=false '-toolexec=env GOGC=800 GOMEMLIMIT=1GiB'
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath -vet=off -tags=grpcnotrace
+export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -tags=grpcnotrace
 
 # Packages that start goroutines, or whose tests call them from several.
 RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
