@@ -85,7 +85,8 @@ func (a *DotProductAttention) core(b *builder, q, k, v []int, queryMask, keyMask
 	}
 	c.Attention = kernel.Attention{Heads: q[1], Groups: k[1], Dim: q[2], ValueDim: v[2], Causal: a.UseCausalMask, Window: a.Window}
 	c.queries, c.keys = timeAxis{queryMask, q[0]}, timeAxis{keyMask, k[0]}
-	c.cache.sequences, c.cache.steps = b.sequences, b.kept
+	c.positions = b.kept
+	b.cached += c.Groups * c.CacheWidth()
 	draw := b.draw()
 	if a.Dropout > 0 {
 		c.drop = newDropout(a.Dropout, 1, draw)
@@ -100,9 +101,9 @@ func (a *DotProductAttention) core(b *builder, q, k, v []int, queryMask, keyMask
 type attention struct {
 	kernel.Attention
 	queries, keys timeAxis
-	drop          dropout                        // of the attention weights; width 0: none
-	rotary                                       // applied to the queries and keys, if attention is fused: see attention_fused.go
-	cache         struct{ sequences, steps int } // the size of a Decoder's KV cache; zero outside a Decoder
+	drop          dropout // of the attention weights; width 0: none
+	rotary                // applied to the queries and keys, if attention is fused: see attention_fused.go
+	positions     int     // the maximum length of a Decoder's sequences; 0 outside a Decoder
 
 	stats []float32
 	turns []float32 // [steps, dim]: cosines and sines of rotary embeddings
@@ -137,7 +138,7 @@ type attentionOp interface {
 }
 
 func (a attention) bound(mem *arena, maxBatch int) attentionOp {
-	if a.cache.steps > 0 {
+	if a.positions > 0 {
 		return a.withCache(mem, maxBatch)
 	}
 	a.bindTo(mem, maxBatch)

@@ -34,7 +34,7 @@ type builder struct {
 
 	adaptable []string // names of the layers that could have adapters
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
-	sequences int      // sequences in that cache
+	cached    int      // values of a timestep in that cache, for the layers so far
 
 	shape []int  // current shape of the sample
 	width int    // the number of its values

@@ -1,11 +1,13 @@
 package nn
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kvcache"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -15,9 +17,39 @@ import (
 //
 // A Decoder is not safe for concurrent use.
 type Decoder struct {
-	w         *Workspace
-	sequences int
-	steps     int
+	w        *Workspace
+	steps    int
+	cached   int         // values of a timestep in the KV cache
+	classes  int         // width of the final softmax, which is not among the operations of w; 0: there is none
+	narrowed [][]float32 // buffers for the outputs of stages: see narrow
+
+	// The sequences of Read.
+	pool      *kvcache.Pool
+	sequences []kvcache.Extension
+	past      int
+}
+
+// decoderPass describes the samples of a Decoder's forward pass, each of which is one timestep of a sequence.
+type decoderPass struct {
+	extensions []kvcache.Extension
+	firstRows  []int // of each extension
+	positions  []int // of each row in its sequence
+	wanted     []int // the rows whose output is needed
+	cached     int   // values of each timestep that the layers so far have written to the KV cache
+}
+
+// begin starts a pass.
+func (p *decoderPass) begin(extensions []kvcache.Extension) {
+	*p = decoderPass{extensions: extensions, firstRows: p.firstRows[:0], positions: p.positions[:0], wanted: p.wanted[:0]}
+	for _, e := range extensions {
+		p.firstRows = append(p.firstRows, len(p.positions))
+		for t := range e.Steps {
+			if t >= e.Steps-e.Outputs {
+				p.wanted = append(p.wanted, len(p.positions))
+			}
+			p.positions = append(p.positions, e.Past+t)
+		}
+	}
 }
 
 // DecoderSteps is the maximum number of timesteps that a [Decoder] processes in one forward pass.
@@ -46,15 +78,24 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 		spec.Inputs = []Input{{spec.Inputs[0].Name, step}}
 	}
 	b := newBuilder(spec)
-	b.kept, b.sequences = input[0], batch
+	b.kept = input[0]
 	if _, err := b.build(spec, step); err != nil {
 		return nil, err
 	}
+	d := &Decoder{steps: input[0], cached: b.cached, sequences: make([]kvcache.Extension, batch)}
+	if s, ok := b.last().(softmax); ok {
+		d.classes = s.width
+		b.chain.plans = b.chain.plans[:len(b.chain.plans)-1]
+	}
 	b.seal()
-	b.m.output, b.m.recompute = b.width, true // without a backward pass, this only makes the blocks share their memory
+	b.m.output = b.width
 	b.measure()
-	rows := batch * min(input[0], DecoderSteps) // all are reserved now: a workspace that grows would lose the KV cache
-	return &Decoder{w: b.m.newWorkspace(rows, false, nil).reserve(rows), sequences: batch, steps: input[0]}, nil
+	rows := batch * min(input[0], DecoderSteps)
+	d.w = b.m.newWorkspace(rows, true, nil).reserve(rows)
+	d.w.decoding = new(decoderPass)
+	d.narrowed = make([][]float32, len(b.m.stages))
+	d.pool = d.NewCache()
+	return d, nil
 }
 
 // Next appends one timestep, x [batch, features], to each sequence and returns the model's output for it. The result is valid
@@ -65,29 +106,101 @@ func (d *Decoder) Next(params, x []float32) []float32 { return d.Read(params, x,
 // each of them. The result is valid until the next call. Read panics if the sequences would exceed their maximum length.
 func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 	rows := len(x) / d.w.m.input
-	if steps < 1 || steps > min(DecoderSteps, d.steps-d.w.past) || rows%steps != 0 || rows/steps > d.sequences {
+	if steps < 1 || steps > min(DecoderSteps, d.steps-d.past) || rows%steps != 0 || rows/steps > len(d.sequences) {
 		panic("nn: input exceeds the Decoder's maximum length or batch size")
 	}
-	d.w.fresh = steps
-	out := d.w.Forward(params, &Batch{N: rows, X: x}, Key{}, false)
-	d.w.past += steps
+	extensions := d.sequences[:rows/steps]
+	for i := range extensions {
+		e := &extensions[i]
+		e.Past, e.Steps, e.Outputs = d.past, steps, steps
+		d.pool.Reserve(&e.Sequence, d.past, d.past+steps)
+	}
+	out := d.forward(params, x, extensions)
+	d.Softmax(out)
+	d.past += steps
 	return out
+}
+
+// NewCache returns a KV cache for [Decoder.Extend]. It suits all decoders of the same spec.
+func (d *Decoder) NewCache() *kvcache.Pool { return kvcache.NewPool(d.cached) }
+
+// Extend is like Read for sequences of different lengths, whose caches the caller keeps. x holds the timesteps of one extension after
+// another, in total no more than Read accepts. The result has only the outputs that they ask for, before [Decoder.Softmax]. Extend fails
+// only if ctx is done. Caches are internal to dlnode: other programs generate batches with package infer.
+func (d *Decoder) Extend(ctx context.Context, params, x []float32, extensions []kvcache.Extension) ([]float32, error) {
+	d.w.Cancelled = func() bool { return ctx.Err() != nil }
+	out := d.forward(params, x, extensions)
+	d.w.Cancelled = nil
+	return out, context.Cause(ctx)
+}
+
+// Softmax applies the model's final softmax, if it has one, to outputs of [Decoder.Extend]. Calls may be concurrent.
+func (d *Decoder) Softmax(logits []float32) {
+	if d.classes > 0 {
+		rows := len(logits) / d.classes
+		kernel.Softmax(logits, logits, make([]float32, rows), make([]float32, rows))
+	}
+}
+
+// forward returns the wanted outputs, or nil if it was cancelled. After the last attention, no row affects another, so it computes only
+// the wanted ones from there on.
+func (d *Decoder) forward(params, x []float32, extensions []kvcache.Extension) []float32 {
+	w, pass := d.w, d.w.decoding
+	pass.begin(extensions)
+	w.begin(params, &Batch{N: len(pass.positions), X: x}, Key{}, false)
+	narrowed := false
+	for i := range w.stages {
+		w.forwardStage(i)
+		if pass.cached == d.cached && !narrowed && !w.aborted {
+			d.narrow(i)
+			narrowed = true
+		}
+		if w.aborted || w.n == 0 {
+			return nil
+		}
+	}
+	return w.stages[len(w.stages)-1].y
+}
+
+// narrow reduces the batch to the wanted rows after a stage.
+func (d *Decoder) narrow(stage int) {
+	w, pass := d.w, d.w.decoding
+	for i, s := range w.stages[:stage+1] {
+		if w.pool.last[i] > stage {
+			d.narrowed[i] = selectRows(d.narrowed[i], s.y, pass.wanted, s.width)
+			s.y = d.narrowed[i]
+		}
+	}
+	for _, m := range w.masks {
+		selectRows(m.values, m.values, pass.wanted, m.steps)
+	}
+	pass.positions = selectRows(pass.positions, pass.positions, pass.wanted, 1)
+	w.n = len(pass.wanted)
+}
+
+// selectRows returns some ascending rows of x. It reuses the memory of dst, which may be x.
+func selectRows[T any](dst, x []T, rows []int, width int) []T {
+	dst = dst[:0]
+	for _, r := range rows {
+		dst = append(dst, x[r*width:][:width]...)
+	}
+	return dst
 }
 
 // ShareWith is like [Workspace.ShareWith].
 func (d *Decoder) ShareWith(t kernel.Team) { d.w.ShareWith(t) }
 
 // Len returns the current length of the sequences.
-func (d *Decoder) Len() int { return d.w.past }
+func (d *Decoder) Len() int { return d.past }
 
 // Cap returns the maximum length of the sequences.
 func (d *Decoder) Cap() int { return d.steps }
 
 // Truncate discards all timesteps from n on.
-func (d *Decoder) Truncate(n int) { d.w.past = min(d.w.past, n) }
+func (d *Decoder) Truncate(n int) { d.past = min(d.past, n) }
 
-// Bytes returns the decoder's memory use in bytes.
-func (d *Decoder) Bytes() int { return d.w.Bytes() }
+// Bytes returns the decoder's memory use in bytes when its sequences have their maximum length. See also [Workspace.Bytes].
+func (d *Decoder) Bytes() int { return d.w.Bytes() + len(d.sequences)*d.steps*d.pool.StepBytes() }
 
 // positions returns the maximum sequence length for the current sample. The layers of a decoder treat each timestep as a sample.
 func (b *builder) positions() int {
@@ -103,69 +216,4 @@ func (b *builder) checkStepwise(l LayerSpec) error {
 		return nil
 	}
 	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s, and those that consist of them, such as transformer_decoder", l.Kind(), field.Either(stepwise))
-}
-
-// cachedAttention is the [attention] of a [Decoder]: it receives the next timesteps of each sequence and caches all keys and values.
-type cachedAttention struct {
-	attention
-	kept   []float32 // [sequences, steps, groups·(dim+valueDim)]: the keys and values of each timestep
-	mask   []float32 // [sequences, steps], of keys
-	newest int       // slot of the mask of the new keys; -1: none
-}
-
-// withCache returns the attention with its buffers and its KV cache.
-func (a attention) withCache(mem *arena, maxBatch int) *cachedAttention {
-	o := &cachedAttention{attention: a, newest: a.keys.slot}
-	o.keys = timeAxis{-1, a.cache.steps}
-	o.bindTo(mem, maxBatch)
-	rows := a.cache.sequences * a.cache.steps
-	o.kept, o.mask = mem.take(rows*a.Groups*(a.Dim+a.ValueDim)), mem.take(rows)
-	return o
-}
-
-// forward distributes the head groups of all sequences among threads.
-func (a *cachedAttention) forward(w *Workspace, x qkv) []float32 {
-	const transposing = 8 // the keys costs as much as this many queries
-	type call struct {
-		*cachedAttention
-		x qkv
-	}
-	sequences, y := w.n/w.fresh, w.output(w.n*a.width())
-	for i := 0; i < sequences && a.newest >= 0; i++ {
-		copy(row(a.mask, i, a.keys.steps)[w.past:], row(w.masks[a.newest].values, i, w.fresh))
-	}
-	cost := kernel.ProductCost(w.n+transposing*sequences, a.within(w.past+w.fresh), a.Heads*(a.Dim+a.ValueDim))
-	divide(w, w.scratch.Dynamic(cost), sequences*a.Groups, call{a, x}, y, nil, func(c call, p part) {
-		for item := p.lo; item < p.hi; item++ {
-			c.attend(p, c.x, item/c.Groups, item%c.Groups)
-		}
-	})
-	return y
-}
-
-// attend caches the new keys and values of head group g of sequence i, and computes the output of its heads.
-func (a *cachedAttention) attend(p part, x qkv, i, g int) {
-	past, fresh, heads, cached := p.w.past, p.w.fresh, a.Heads/a.Groups, a.Groups*(a.Dim+a.ValueDim)
-	q, newKeys, newValues := x.q.from(i*fresh), x.k.from(i*fresh), x.v.from(i*fresh)
-	k := kernel.Steps{X: row(a.kept, i, a.keys.steps*cached), Stride: cached}
-	v := k.Right(a.Groups * a.Dim)
-	for t := range fresh {
-		copy(row(k.After(past+t).X, g, a.Dim), row(newKeys.After(t).X, g, a.Dim))
-		copy(row(v.After(past+t).X, g, a.ValueDim), row(newValues.After(t).X, g, a.ValueDim))
-	}
-	if a.wavelength > 0 {
-		turns := a.turns[past*a.Dim:]
-		kernel.Rotate(q.Right(g*heads*a.Dim), turns, fresh, heads, a.Dim, false)
-		kernel.Rotate(k.After(past).Right(g*a.Dim), turns, fresh, 1, a.Dim, false)
-	}
-	at := kernel.Span{Queries: fresh, Keys: past + fresh, Past: past, First: g, Groups: 1}
-	if a.newest >= 0 {
-		at.Mask = row(a.mask, i, a.keys.steps)
-	}
-	y := kernel.Steps{X: row(p.dst, i, fresh*a.width()), Stride: a.width()}
-	a.Forward(p.s, at, q, k, v, y, row(a.stats, i, fresh*a.Heads*kernel.AttentionStats), p.work(a.Room(at.Keys)))
-}
-
-func (a *cachedAttention) backward(*Workspace, []float32, qkv, qkv) {
-	panic("nn: a Decoder has no backward pass")
 }

@@ -123,7 +123,7 @@ func (e *TokenAndPositionEmbedding) add(b *builder) error {
 	return b.inside("position_embedding", places)
 }
 
-// positions is y_t = x_t + table_t. The samples of a decoder are the steps of each sequence from position Workspace.past on.
+// positions is y_t = x_t + table_t. The samples of a Decoder are single timesteps.
 //
 //	x, y [n, steps·d]   table [at least steps, d]
 type positions struct {
@@ -161,8 +161,14 @@ func (p *positions) forward(w *Workspace, x []float32) []float32 {
 	if p.table.Len > 0 {
 		table = p.table.of(w.params)
 	}
-	table = table[(p.offset+w.past)*p.d:][:max(p.steps, w.fresh)*p.d]
-	if p.slot >= 0 && w.fresh == 0 {
+	if w.decoding != nil {
+		for i, position := range w.decoding.positions {
+			addTo(row(y, i, p.d), row(table, p.offset+position, p.d))
+		}
+		return y
+	}
+	table = table[p.offset*p.d:][:p.steps*p.d]
+	if p.slot >= 0 {
 		pass(w, w.n, p, y, table, func(o *positions, p part) {
 			for i := p.lo; i < p.hi; i++ {
 				steps, _ := o.stored(p.w, i)

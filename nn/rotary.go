@@ -81,8 +81,8 @@ func (r *rotation) rotate(w *Workspace, x []float32, reverse bool) []float32 {
 			first, end := max(p.lo-i*r.heads, 0), min(p.hi-i*r.heads, r.heads)
 			steps, _ := r.stored(p.w, i)
 			position := steps.lo
-			if p.w.fresh > 0 { // the samples of a Decoder are single timesteps
-				position = p.w.past + i%p.w.fresh
+			if p.w.decoding != nil { // the samples of a Decoder are single timesteps
+				position = p.w.decoding.positions[i]
 			}
 			heads := vectors{x: p.dst, time: r.timeAxis, stride: r.heads * r.dim, at: first * r.dim}
 			kernel.Rotate(heads.of(p.w, i), r.turns[position*r.dim:], steps.len(), end-first, r.dim, r.reverse)

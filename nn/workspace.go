@@ -75,9 +75,8 @@ type Workspace struct {
 
 	// Of the current batch; params, grads and ready only during a call.
 	n             int
-	past          int // steps of the sequences before this batch: see Decoder
-	fresh         int // steps of each sequence in this batch of a Decoder; else 0
-	labels        int // values of a label
+	decoding      *decoderPass // nil outside a Decoder
+	labels        int          // values of a label
 	train         bool
 	key           Key
 	ids           []uint64

@@ -81,6 +81,10 @@ type Sampling struct {
 	TopP        float64 // sample from the most probable tokens whose cumulative probability reaches TopP; 0 and 1 are all
 	Seed        uint64  // random seed
 	MaxTokens   int     // maximum number of tokens to generate; 0 is no limit
+
+	// RepetitionPenalty divides the positive logits, and multiplies the negative ones, of the tokens that are in the prompt or have been
+	// generated. 0 and 1 have no effect.
+	RepetitionPenalty float64
 }
 
 // Validate returns an error that lists each invalid field.

@@ -108,7 +108,7 @@ func (a Attention) rows() int {
 // AttentionStats is how many numbers Forward keeps for each query of each head.
 const AttentionStats = 2
 
-// Room returns the number of scratch elements that Forward and Backward need for the given number of keys.
+// Room returns the number of scratch elements that Forward, Backward and Extend need for the given number of keys.
 func (a Attention) Room(keys int) int {
 	return (a.Dim + a.ValueDim + 2*a.rows() + 2) * padded(keys)
 }
@@ -122,27 +122,36 @@ func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []
 	at = at.measured()
 	width, some := padded(at.Keys), a.rows()
 	keysT, p := room[:a.Dim*width], room[a.Dim*width:][:some*width]
-	unseen := a.tile(at, 0).first // a decoder's cache may hold many keys before the window
 	for h, end := a.heads(at); h < end; h++ {
 		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
 		if h%(a.Heads/a.Groups) == 0 {
-			transposeSteps(keysT[unseen:], k.from(unseen, g*a.Dim), at.Keys-unseen, a.Dim, width, k.Stride)
+			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
 		}
 		for i := 0; i < at.Queries; i += some {
 			t := a.tile(at, i)
 			s.gemm(t.rows, t.keys, a.Dim, matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{keysT[t.first:], width, 1}, p, width, false, epilogue{})
 			a.adjust(at, t, p, bias)
 			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
-			a.eachRows(t, func(r, rows, seen int) {
-				softmaxKernel.run(p[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(t.keys), a.log2Scale())
-			})
+			a.softmax(t, p, own)
 			at.Drop.apply(p, h, t)
 			s.gemm(t.rows, a.ValueDim, t.keys, matrix{p, width, 1}, v.After(t.first).matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
-			for r := range t.rows {
-				y := o.from(i+r, h*a.ValueDim)[:a.ValueDim]
-				scaleKernel.run(y, y, own[r*AttentionStats+1])
-			}
+			a.normalize(o.After(i).Right(h*a.ValueDim), t.rows, own)
 		}
+	}
+}
+
+// softmax replaces the scores p of a tile by their powers, and sets the statistics of its rows.
+func (a Attention) softmax(t tile, p, stats []float32) {
+	a.eachRows(t, func(r, rows, seen int) {
+		softmaxKernel.run(p[r*t.width:], stats[r*AttentionStats:], rows, t.width, seen, a.slope(), padded(t.keys), a.log2Scale())
+	})
+}
+
+// normalize divides rows of a head's output by the sums of their powers.
+func (a Attention) normalize(o Steps, rows int, stats []float32) {
+	for r := range rows {
+		y := o.from(r, 0)[:a.ValueDim]
+		scaleKernel.run(y, y, stats[r*AttentionStats+1])
 	}
 }
 

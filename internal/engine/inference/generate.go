@@ -3,16 +3,10 @@ package inference
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
-	"runtime"
 	"slices"
 	"strings"
-
-	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/compute/team"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // Generate continues a prompt with a language model. It yields the text piece by piece until it reaches MaxTokens or the
@@ -35,122 +29,94 @@ func (p *Predictor) Generate(ctx context.Context, prompt string, sampling Sampli
 // Complete passes the continuation of a prompt to emit, piece by piece, until emit returns false. It reports whether the model ended the
 // text with an end token. It uses all cores.
 func Complete(ctx context.Context, p *Predictor, prompt []int32, sampling Sampling, emit func(string) bool) (ended bool, err error) {
-	g, err := p.newGenerator(slices.Clone(prompt), sampling)
+	s, err := p.newScheduler(sampling)
 	if err != nil {
 		return false, err
 	}
-	threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
-	defer threads.Close()
-	threads.Linger(true)
-	g.threads = threads.Submitter(0)
-	ends := p.text.Ends()
-	for n := 0; sampling.MaxTokens == 0 || n < sampling.MaxTokens; n++ {
-		id, err := g.next(ctx)
-		if err != nil {
-			return false, err
-		}
-		if ended = slices.Contains(ends, id); ended {
-			break
-		}
-		if piece := g.write(id); piece != "" && !emit(piece) {
-			return false, nil
-		}
+	q, err := p.newSequence(prompt, sampling.MaxTokens)
+	if err != nil {
+		return false, fmt.Errorf("generate: %w", err)
 	}
-	if rest := g.rest(); rest != "" {
-		emit(rest)
-	}
-	return ended, nil
+	text := detokenizer{p.text.Tokenizer.Decode, len(prompt) - 1, len(prompt)}
+	err = s.run(ctx, []*sequence{q}, func(q *sequence) bool {
+		piece := text.next(q.ids, q.finished())
+		return piece == "" || emit(piece)
+	})
+	return q.ended, err
 }
 
-// generator holds the state of one call of Generate.
-type generator struct {
-	*Predictor
-	sampling Sampling
-	threads  kernel.Team
-	decoder  *nn.Decoder // nil before the first token
-	ids      []int32     // the prompt and the generated tokens
-	begin    int         // index in ids of the start of the context window
-	drawn    uint64      // number of tokens generated
-	input    []float32
-	scratch  []candidate
-
-	// ids[:yielded] have been yielded. The text of a token may depend on its neighbors, so new text is found by decoding from
-	// ids[before], with and without the new tokens.
-	before, yielded int
+// A Request is a prompt to continue.
+type Request struct {
+	Prompt    []int32
+	MaxTokens int // 0: that of the Sampling
 }
 
-func (p *Predictor) newGenerator(ids []int32, sampling Sampling) (*generator, error) {
-	if p.text == nil {
-		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus or chats")
-	}
-	if err := cmp.Or(sampling.Validate(), p.text.CheckTokens(ids)); err != nil {
-		return nil, fmt.Errorf("generate: %w", err)
-	}
-	if len(ids) == 0 {
-		return nil, errors.New("generate: the prompt is empty, or all its tokens are out of vocabulary")
-	}
-	return &generator{Predictor: p, sampling: sampling, ids: ids, before: len(ids) - 1, yielded: len(ids)}, nil
+// A Completion is the continuation of a prompt.
+type Completion struct {
+	Tokens []int32 // without the end token
+	Ended  bool    // the model ended the text; otherwise it was cut
 }
 
-// fitWindow moves the context window so that it ends with the last token, and makes the KV cache large enough for it. A cache for the
-// whole context of a published model could take gigabytes, so it grows fourfold when it is full, and the tokens are read again.
-func (g *generator) fitWindow() (err error) {
-	window := g.window
-	if g.decoder == nil || g.decoder.Cap() < min(window, len(g.ids)) {
-		if g.decoder, err = nn.NewDecoder(g.spec, []int{min(window, 4*len(g.ids))}, 1); err != nil {
-			return fmt.Errorf("generate: %w", err)
-		}
-		g.decoder.ShareWith(g.threads)
+// CompleteAll continues many prompts, each with the tokens that [Complete] gives it, but in batches and with common prefixes computed
+// once. It uses all cores. Whenever a request is finished, it calls done, unless that is nil, with the number finished so far.
+func CompleteAll(ctx context.Context, p *Predictor, requests []Request, sampling Sampling, done func(n int)) ([]Completion, error) {
+	s, err := p.newScheduler(sampling)
+	if err != nil {
+		return nil, err
 	}
-	if len(g.ids)-g.begin > window { // at the same positions for prompt tokens and generated ones
-		quarter := max(1, window/4)
-		g.begin += (len(g.ids) - g.begin - window + quarter - 1) / quarter * quarter
-		g.decoder.Truncate(0)
-	}
-	return nil
+	return s.completeAll(ctx, requests, done)
 }
 
-// next chooses the next token.
-func (g *generator) next(ctx context.Context) (int32, error) {
-	if err := g.fitWindow(); err != nil {
-		return 0, err
-	}
-	var out []float32
-	for ids := range slices.Chunk(g.ids[g.begin+g.decoder.Len():], nn.DecoderSteps) {
-		if ctx.Err() != nil {
-			return 0, context.Cause(ctx)
-		}
-		g.input = g.input[:0]
-		for _, id := range ids {
-			g.input = append(g.input, float32(id))
-		}
-		out = g.decoder.Read(g.params, g.input, len(ids))
-		out = out[len(out)-len(out)/len(ids):]
-	}
-	for id, v := range out {
-		if !(v >= 0 && v <= 1) {
-			return 0, fmt.Errorf("generate: the model returned %v for token %d, which is not a probability", v, id)
+func (s *scheduler) completeAll(ctx context.Context, requests []Request, done func(n int)) (_ []Completion, err error) {
+	all := make([]*sequence, len(requests))
+	for i, r := range requests {
+		if all[i], err = s.newSequence(r.Prompt, cmp.Or(r.MaxTokens, s.sampling.MaxTokens)); err != nil {
+			return nil, fmt.Errorf("generate: prompt %d: %w", i+1, err)
 		}
 	}
-	var id int32
-	id, g.scratch = g.sampling.choose(out, g.drawn, g.scratch)
-	g.drawn++
-	return id, nil
+	finished := 0
+	err = s.run(ctx, all, func(q *sequence) bool {
+		if q.finished() && done != nil {
+			finished++
+			done(finished)
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	completions := make([]Completion, len(all))
+	for i, q := range all {
+		completions[i] = Completion{q.answer(), q.ended}
+	}
+	return completions, nil
 }
 
-// write appends a token and returns the new text, or "" if it ends in an incomplete character.
-func (g *generator) write(id int32) string {
-	g.ids = append(g.ids, id)
-	piece := g.rest()
-	if strings.HasSuffix(piece, "\ufffd") {
+// Text returns the text of the tokens that continue a prompt, as [Complete] emits it.
+func Text(p *Predictor, prompt, tokens []int32) string {
+	ids := slices.Concat(prompt[len(prompt)-1:], tokens)
+	pieces := detokenizer{p.text.Tokenizer.Decode, 0, 1}
+	var text strings.Builder
+	for n := 2; n <= len(ids); n++ {
+		text.WriteString(pieces.next(ids[:n], n == len(ids)))
+	}
+	return text.String()
+}
+
+// A detokenizer turns a growing list of tokens into pieces of text. The text of a token may depend on its neighbors, so new text is found
+// by decoding from an earlier token on, with and without the new ones.
+type detokenizer struct {
+	decode  func([]int32) string
+	before  int // index of that earlier token
+	yielded int // number of tokens whose text has been returned
+}
+
+// next returns the new text. Unless it is the last, it is held back while it ends in an incomplete character.
+func (d *detokenizer) next(ids []int32, last bool) string {
+	piece := strings.TrimPrefix(d.decode(ids[d.before:]), d.decode(ids[d.before:d.yielded]))
+	if !last && strings.HasSuffix(piece, "\ufffd") {
 		return ""
 	}
-	g.before, g.yielded = g.yielded, len(g.ids)
+	d.before, d.yielded = d.yielded, len(ids)
 	return piece
-}
-
-// rest returns the text that has not been yielded yet.
-func (g *generator) rest() string {
-	decode := g.text.Tokenizer.Decode
-	return strings.TrimPrefix(decode(g.ids[g.before:]), decode(g.ids[g.before:g.yielded]))
 }

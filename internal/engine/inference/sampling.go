@@ -3,6 +3,7 @@ package inference
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -19,6 +20,10 @@ type Sampling struct {
 	TopP        float64 // sample from the most probable tokens whose cumulative probability reaches TopP; 0 and 1 are all
 	Seed        uint64  // random seed
 	MaxTokens   int     // maximum number of tokens to generate; 0 is no limit
+
+	// RepetitionPenalty divides the positive logits, and multiplies the negative ones, of the tokens that are in the prompt or have been
+	// generated. 0 and 1 have no effect.
+	RepetitionPenalty float64
 }
 
 // Validate returns an error for each invalid field, joined.
@@ -27,7 +32,33 @@ func (s Sampling) Validate() error {
 		field.Check(s.Temperature >= 0 && !math.IsInf(s.Temperature, 0), "temperature", s.Temperature, "a number above 0, or 0 for the most probable token"),
 		field.AtLeast("top_k", s.TopK, 0),
 		field.Check(s.TopP >= 0 && s.TopP <= 1, "top_p", s.TopP, "0 to 1"),
+		field.Check(s.RepetitionPenalty == 0 || s.RepetitionPenalty >= 0.01 && s.RepetitionPenalty <= 100, "repetition_penalty", s.RepetitionPenalty, "0.01 to 100; 1 is no penalty"),
 		field.AtLeast("max_tokens", s.MaxTokens, 0))
+}
+
+// penalize applies the repetition penalty (Keskar et al. 2019) to the logits after some tokens, once for each distinct token.
+func (s Sampling) penalize(logits []float32, ids []int32) {
+	penalty := float32(s.RepetitionPenalty)
+	if penalty == 0 || penalty == 1 {
+		return
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		if logits[id] < 0 {
+			logits[id] *= penalty
+		} else {
+			logits[id] /= penalty
+		}
+	}
+}
+
+// checkProbabilities returns an error for the output of a model that has diverged.
+func checkProbabilities(p []float32) error {
+	for id, v := range p {
+		if !(v >= 0 && v <= 1) {
+			return fmt.Errorf("generate: the model returned %v for token %d, which is not a probability", v, id)
+		}
+	}
+	return nil
 }
 
 // candidate is a token that may be chosen.
@@ -38,31 +69,20 @@ type candidate struct {
 
 // choose samples the nth token of a text from the probabilities p, which must be finite. It reuses and returns scratch.
 func (s Sampling) choose(p []float32, n uint64, scratch []candidate) (int32, []candidate) {
-	best := 0
+	best, top := 0, p[0]
 	for id, v := range p {
-		if v > p[best] {
-			best = id
+		if v > top {
+			best, top = id, v
 		}
 	}
 	if s.Temperature == 0 || s.TopK == 1 {
 		return int32(best), scratch
 	}
-	all := scratch[:0]
-	for id, v := range p {
-		if v > 0 {
-			all = append(all, candidate{int32(id), float64(v)})
-		}
-	}
-	if s.TopK > 0 || s.TopP > 0 && s.TopP < 1 {
-		slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
-	}
-	if s.TopK > 0 {
-		all = all[:min(len(all), s.TopK)]
-	}
+	all := s.candidates(p, scratch[:0])
 	total := 0.
 	for i := range all {
 		if s.Temperature != 1 {
-			all[i].weight = fmath.Exp(fmath.Log(all[i].weight/float64(p[best])) / s.Temperature)
+			all[i].weight = fmath.Exp(fmath.Log(all[i].weight/float64(top)) / s.Temperature)
 		}
 		total += all[i].weight
 	}
@@ -77,6 +97,31 @@ func (s Sampling) choose(p []float32, n uint64, scratch []candidate) (int32, []c
 		}
 	}
 	return all[len(all)-1].id, all // rounding error in the sum
+}
+
+// candidates appends the tokens that TopK allows to all. With TopK or TopP, the most probable come first.
+func (s Sampling) candidates(p []float32, all []candidate) []candidate {
+	floor := 0.
+	for id, v := range p {
+		if float64(v) <= floor {
+			continue
+		}
+		all = append(all, candidate{int32(id), float64(v)})
+		if s.TopK > 0 && len(all)/2 == s.TopK { // sorting a whole vocabulary would take longer than a small model
+			all = mostProbable(all, s.TopK)
+			floor = all[s.TopK-1].weight
+		}
+	}
+	if s.TopK > 0 || s.TopP > 0 && s.TopP < 1 {
+		return mostProbable(all, cmp.Or(s.TopK, len(all)))
+	}
+	return all
+}
+
+// mostProbable sorts candidates, and returns up to n.
+func mostProbable(all []candidate, n int) []candidate {
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.id, b.id)) })
+	return all[:min(len(all), n)]
 }
 
 // nucleus returns the shortest prefix of the sorted candidates that holds a share of the total weight, and its weight.

@@ -1,0 +1,94 @@
+// Package kvcache manages the memory for the keys and values of the sequences that a model decodes together. It comes in pages of a fixed
+// number of timesteps (Kwon et al. 2023), so it grows with the tokens, and sequences that begin alike share their first pages:
+//
+//	first   ┌────────┬────────┬─► page ─► page
+//	        │  page  │  page  │
+//	second  └────────┴────────┴─► page
+//
+// A shared page is copied before it is written. Nothing here is safe for concurrent use, except for [Sequence.Pages].
+package kvcache
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+)
+
+// A Pool holds the pages of some sequences, and reuses those that they release.
+type Pool struct {
+	width int
+	users map[*float32]int // the number of sequences that have a page, by its first element
+	free  [][]float32
+}
+
+// NewPool returns a pool for a model that caches width values for each timestep.
+func NewPool(width int) *Pool { return &Pool{width: max(width, 1), users: map[*float32]int{}} }
+
+// Steps returns the number of timesteps that fit into the pages in use.
+func (p *Pool) Steps() int { return len(p.users) * kernel.PageSteps }
+
+// StepBytes returns the memory of one timestep.
+func (p *Pool) StepBytes() int { return 4 * p.width }
+
+// take returns a page with undefined contents.
+func (p *Pool) take() (page []float32) {
+	if last := len(p.free) - 1; last >= 0 {
+		page, p.free = p.free[last], p.free[:last]
+	} else {
+		page = make([]float32, kernel.PageSteps*p.width)
+	}
+	p.users[&page[0]] = 1
+	return page
+}
+
+// A Sequence is the pages of one text. The zero value has none.
+type Sequence struct{ pages [][]float32 }
+
+// Pages returns the pages in the order of their timesteps.
+func (s Sequence) Pages() [][]float32 { return s.pages }
+
+// pagesFor returns the number of pages that some timesteps need.
+func pagesFor(steps int) int { return (steps + kernel.PageSteps - 1) / kernel.PageSteps }
+
+// Fork returns a new sequence that begins with the first timesteps of s.
+func (p *Pool) Fork(s Sequence, steps int) Sequence {
+	shared := slices.Clone(s.pages[:pagesFor(steps)])
+	for _, page := range shared {
+		p.users[&page[0]]++
+	}
+	return Sequence{shared}
+}
+
+// Reserve makes the timesteps of s from lo to hi writable.
+func (p *Pool) Reserve(s *Sequence, lo, hi int) {
+	for len(s.pages) < pagesFor(hi) {
+		s.pages = append(s.pages, p.take())
+	}
+	for i := lo / kernel.PageSteps; i < pagesFor(hi); i++ {
+		if page := s.pages[i]; p.users[&page[0]] > 1 {
+			p.users[&page[0]]--
+			s.pages[i] = p.take()
+			copy(s.pages[i], page)
+		}
+	}
+}
+
+// Release empties a sequence.
+func (p *Pool) Release(s *Sequence) {
+	for _, page := range s.pages {
+		p.users[&page[0]]--
+		if p.users[&page[0]] == 0 {
+			delete(p.users, &page[0])
+			p.free = append(p.free, page)
+		}
+	}
+	s.pages = nil
+}
+
+// An Extension is the part of a forward pass that belongs to one sequence.
+type Extension struct {
+	Sequence
+	Past    int // timesteps that are cached
+	Steps   int // timesteps that the pass appends; at least 1, and reserved
+	Outputs int // for how many of the last of those the model's output is needed
+}

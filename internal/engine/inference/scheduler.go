@@ -1,0 +1,225 @@
+package inference
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/kvcache"
+	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// A scheduler decodes sequences by continuous batching (Yu et al. 2022). A forward pass takes the newest token of each active sequence,
+// and fills its other rows with prompts, so that it reads the weights once for many tokens.
+//
+//	waiting ──admit──► active ──► finished
+//	   ▲─────evict───────┘
+//
+// The prompts are sorted, so each has its longest common prefix with the one before it, and takes over that part of its KV cache.
+// A row of a pass depends only on the tokens of its own sequence. So no decision of the scheduler changes a result.
+type scheduler struct {
+	*Predictor
+	limits
+	sampling Sampling
+
+	threads kernel.Team
+	scratch kernel.Scratch
+	decoder *nn.Decoder
+	pool    *kvcache.Pool
+
+	waiting, active []*sequence
+	prefix          []int32 // what has been read of the latest prompt, whose sequence may have finished
+	prefixCache     kvcache.Sequence
+
+	// Of the next pass. Extension i belongs to active sequence i.
+	input      []float32
+	extensions []kvcache.Extension
+}
+
+// limits bound the memory of a scheduler.
+type limits struct {
+	rows       int // of a forward pass
+	sequences  int // that are active
+	cacheBytes int // above which sequences are evicted; a single one may need more
+}
+
+func (p *Predictor) newScheduler(sampling Sampling) (*scheduler, error) {
+	if p.text == nil {
+		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus or chats")
+	}
+	if err := sampling.Validate(); err != nil {
+		return nil, fmt.Errorf("generate: %w", err)
+	}
+	return &scheduler{Predictor: p, limits: p.defaultLimits(), sampling: sampling}, nil
+}
+
+// defaultLimits allows the KV cache one byte for each parameter of a large model.
+func (p *Predictor) defaultLimits() limits {
+	params := p.Model.NumParams()
+	for _, t := range p.Model.HeldTensors() {
+		params += t.Len
+	}
+	return limits{rows: 240, sequences: 96, cacheBytes: max(512<<20, params)}
+}
+
+// run generates until all sequences have finished. It calls visit after each token that it has chosen, and stops if that returns false.
+func (s *scheduler) run(ctx context.Context, all []*sequence, visit func(*sequence) bool) error {
+	threads := team.New(team.Config{Threads: runtime.GOMAXPROCS(0)})
+	defer threads.Close()
+	threads.Linger(true)
+	s.threads = threads.Submitter(0)
+	s.scratch.ShareWith(s.threads)
+	if err := s.fitDecoder(1); err != nil {
+		return err
+	}
+	s.pool = s.decoder.NewCache()
+	s.waiting = slices.SortedStableFunc(slices.Values(all), func(a, b *sequence) int { return slices.Compare(a.context(), b.context()) })
+	for len(s.waiting)+len(s.active) > 0 {
+		s.plan()
+		ready, err := s.forward(ctx)
+		if err != nil {
+			return err
+		}
+		for _, q := range ready {
+			if q.err != nil || !visit(q) {
+				return q.err
+			}
+			if q.finished() || q.slide(s.window) {
+				s.forget(q)
+			}
+		}
+		s.active = slices.DeleteFunc(s.active, (*sequence).finished)
+	}
+	return nil
+}
+
+// fitDecoder makes sure that the decoder accepts sequences of a length. Its tables for the whole context window of a published model
+// would take seconds to compute.
+func (s *scheduler) fitDecoder(length int) (err error) {
+	if s.decoder != nil && length <= s.decoder.Cap() {
+		return nil
+	}
+	steps := min(s.window, 4*max(length, nn.DecoderSteps))
+	each := min(steps, nn.DecoderSteps)
+	if s.decoder, err = nn.NewDecoder(s.spec, []int{steps}, (s.rows+each-1)/each); err != nil {
+		return fmt.Errorf("generate: %w", err)
+	}
+	s.decoder.ShareWith(s.threads)
+	return nil
+}
+
+// plan chooses the rows of the next pass, for the oldest sequences first.
+func (s *scheduler) plan() {
+	for len(s.active) > 1 && s.cacheWith(0) > s.cacheBytes {
+		s.evict()
+	}
+	s.input, s.extensions = s.input[:0], s.extensions[:0]
+	for i := 0; len(s.input) < s.rows && (i < len(s.active) || s.admit()); i++ {
+		q := s.active[i]
+		unread := q.context()[q.read:]
+		e := kvcache.Extension{Past: q.read, Steps: min(len(unread), s.rows-len(s.input))}
+		if e.Steps == len(unread) {
+			e.Outputs = 1
+		}
+		s.pool.Reserve(&q.cache, e.Past, e.Past+e.Steps)
+		e.Sequence = q.cache
+		s.extensions = append(s.extensions, e)
+		for _, id := range unread[:e.Steps] {
+			s.input = append(s.input, float32(id))
+		}
+	}
+}
+
+// cacheWith returns the bytes of the KV cache with some more tokens. The prefix doesn't count, or a long one would prevent batching.
+func (s *scheduler) cacheWith(tokens int) int {
+	return (s.pool.Steps() - len(s.prefix) + tokens) * s.pool.StepBytes()
+}
+
+// admit makes the first waiting sequence active, unless it should wait for a later pass.
+func (s *scheduler) admit() bool {
+	const worthWaiting = 8 // tokens
+	if len(s.waiting) == 0 || len(s.active) == s.sequences {
+		return false
+	}
+	q := s.waiting[0]
+	cached := q.sharedWith(s.prefix)
+	if len(s.active) > 0 {
+		newest := s.active[len(s.active)-1]
+		cachedSoon := newest.prefilling() && q.sharedWith(newest.context()) >= cached+worthWaiting
+		crowded := s.cacheWith(len(q.context())-cached) > s.cacheBytes/4*3 // the rest is for the answers
+		if cachedSoon || crowded {
+			return false
+		}
+	}
+	q.cache, q.read = s.pool.Fork(s.prefixCache, cached), cached
+	s.waiting, s.active = s.waiting[1:], append(s.active, q)
+	return true
+}
+
+// evict makes the newest sequence wait again. It keeps its tokens, and will read them like a prompt.
+func (s *scheduler) evict() {
+	last := len(s.active) - 1
+	s.forget(s.active[last])
+	s.waiting, s.active = slices.Insert(s.waiting, 0, s.active[last]), s.active[:last]
+}
+
+// forget releases the KV cache of a sequence.
+func (s *scheduler) forget(q *sequence) {
+	s.pool.Release(&q.cache)
+	q.read = 0
+}
+
+// forward runs the planned pass. It returns the sequences that have been read to their end, for which it has chosen the next token.
+func (s *scheduler) forward(ctx context.Context) (ready []*sequence, err error) {
+	for _, q := range s.active {
+		if err := s.fitDecoder(len(q.context())); err != nil {
+			return nil, err
+		}
+	}
+	logits, err := s.decoder.Extend(ctx, s.params, s.input, s.extensions)
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range s.extensions {
+		q := s.active[i]
+		if q.prefilling() && len(s.waiting) > 0 {
+			s.pool.Release(&s.prefixCache)
+			s.prefix = q.context()[:e.Past+e.Steps]
+			s.prefixCache = s.pool.Fork(q.cache, len(s.prefix))
+		}
+		q.read += e.Steps
+		if e.Outputs > 0 {
+			ready = append(ready, q)
+		}
+	}
+	s.sample(ready, logits)
+	return ready, nil
+}
+
+// sample continues each sequence from its row of logits.
+func (s *scheduler) sample(ready []*sequence, logits []float32) {
+	ends := s.text.Ends()
+	kernel.Share(&s.scratch, s.scratch.Dynamic(kernel.PassCost(len(logits))), len(ready), s, func(s *scheduler, _ *kernel.Scratch, lo, hi int) {
+		var id int32
+		var scratch []candidate
+		for i := lo; i < hi; i++ {
+			q, vocabulary := ready[i], len(logits)/len(ready)
+			row := logits[i*vocabulary:][:vocabulary]
+			s.sampling.penalize(row, q.ids)
+			s.decoder.Softmax(row)
+			q.err = checkProbabilities(row)
+			if q.err != nil {
+				continue
+			}
+			id, scratch = s.sampling.choose(row, uint64(len(q.answer())), scratch)
+			q.ended = slices.Contains(ends, id)
+			if !q.ended {
+				q.ids = append(q.ids, id)
+			}
+		}
+	})
+}
