@@ -55,7 +55,7 @@ func (c *checker) add(path, problem string, cause error) {
 	}
 }
 
-var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+var plainName = regexp.MustCompile(`^[\pL\pN][\pL\pM\pN._-]{0,63}$`)
 
 // job checks everything, in the order of the fields.
 func (c *checker) job(j *Job) {

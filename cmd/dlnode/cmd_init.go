@@ -5,11 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
+	"maps"
+	"math"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,7 +31,9 @@ type initCommand struct {
 	from     string
 	target   []string // each may be a comma-separated list
 	encoding string
+	prompt   string
 	machines int
+	settings draft.Settings // those of settingFlags that are given
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
@@ -75,9 +76,43 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	addEncodingFlag(c, &cmd.encoding)
+	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas (default inferred from the data)")
+	cmd.settings = draft.Settings{}
+	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
+	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
+	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines")
+	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")
 }
 
-// flags returns the flags that determine the job, in a fixed order and without those that have their defaults.
+// settingFlags are the flags that set a number in the job.
+var settingFlags = []string{draft.Epochs, draft.LearningRate, draft.BatchSize, draft.MaxLength}
+
+// addSetting adds one of settingFlags. kind is int or float.
+func (cmd *initCommand) addSetting(c *cobra.Command, name, kind, help string) {
+	set := func(text string) error {
+		x, err := strconv.ParseFloat(text, 64)
+		inRange := x > 0 && x <= math.MaxInt32 // false for NaN
+		switch {
+		case err != nil || !inRange:
+			return errors.New("want a positive number below 2^31")
+		case kind == "int" && x != math.Trunc(x):
+			return errors.New("want an integer")
+		}
+		cmd.settings[name] = strconv.FormatFloat(x, 'f', -1, 64)
+		return nil
+	}
+	c.Flags().Var(funcFlag{kind, set}, name, help+" (default chosen for the data)")
+}
+
+// settingArgs returns the flags that give some settings.
+func settingArgs(s draft.Settings) (args []string) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		args = append(args, "--"+name, s[name])
+	}
+	return args
+}
+
+// flags returns the flags that identify the job, in a fixed order and without those that have their defaults.
 func (cmd *initCommand) flags() (args []string) {
 	add := func(name, value, usual string) {
 		if value != usual {
@@ -89,6 +124,14 @@ func (cmd *initCommand) flags() (args []string) {
 	add("encoding", cmd.encoding, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	return args
+}
+
+// fieldFlags returns the flags that only set a field of the job, and that a later command may omit.
+func (cmd *initCommand) fieldFlags() []string {
+	if cmd.prompt == "" {
+		return settingArgs(cmd.settings)
+	}
+	return append(settingArgs(cmd.settings), "--prompt", cmd.prompt)
 }
 
 // listExamples prints the names that the command accepts in place of a path.
@@ -140,7 +183,14 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 		return "", existsAlready(cmd.output)
 	}
 	text, err := makeJob(ctx)
-	if err != nil {
+	if err == nil {
+		text, err = cmd.settings.Apply(text)
+	}
+	if wrong, ok := errors.AsType[draft.SettingError](err); ok {
+		return "", exit(codeUsage, wrong)
+	} else if errors.Is(err, draft.ErrNeedsBase) {
+		return "", fmt.Errorf("%w\nTo fine-tune a small one:\n  %s", err, shellText(slices.Concat([]string{"dlnode"}, cmd.args, []string{"--from", smallChatModel})))
+	} else if err != nil {
 		return "", suggestEncoding(err)
 	}
 	if _, err := job.Parse("the new job", []byte(text)); err != nil {
@@ -148,6 +198,8 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 	}
 	return text, nil
 }
+
+const smallChatModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
 
 // jobSource returns the text of a job for some data.
 type jobSource func(context.Context) (string, error)
@@ -175,8 +227,8 @@ var measuredFor = 300 * time.Millisecond
 // request returns what the flags say about the job. name is that of the data.
 func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
-		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Env: cmd.dataEnv(),
-		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Encoding: cmd.encoding},
+		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Settings: cmd.settings, Env: cmd.dataEnv(),
+		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding},
 		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
@@ -202,6 +254,9 @@ func printReading(out *printer, train dataset.Dataset) {
 
 // sourceNamed finds an example or a published dataset.
 func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
+	if cmd.prompt != "" {
+		return nil, usage("--prompt applies only to files of chats, but there is no file %s", name)
+	}
 	var known []string
 	for _, e := range examples.All() {
 		if e.Name == name {
@@ -219,20 +274,4 @@ func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	}
 	slices.Sort(known)
 	return nil, usage("init: %s is not a file, a folder, an example or a built-in dataset (want a path, or one of %s)", name, strings.Join(known, ", "))
-}
-
-var notInNames = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
-
-// runName derives the name of a run from a path. Names in non-Latin scripts get a number, so that each has a run directory
-// of its own.
-func runName(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		path = abs
-	}
-	base, _, _ := strings.Cut(filepath.Base(path), ".")
-	name := strings.Trim(notInNames.ReplaceAllString(base, "-"), "-._")
-	if name == "" {
-		return fmt.Sprintf("job-%04x", crc32.ChecksumIEEE([]byte(base))&0xffff)
-	}
-	return name[:min(len(name), 64)]
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/train"
@@ -38,6 +39,8 @@ type runCommand struct {
 	jobFile string        // "" for a joined node
 	parent  string        // of the default run directory; "" is runs/JOB
 	joined  *agent.Joined // set by dlnode join
+
+	started func(*step.Task) // with solo, it is called when the run has been started or resumed
 }
 
 func newRunCommand(m *Main) *cobra.Command {

@@ -2,20 +2,14 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/job"
-	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // trainCommand is dlnode train: dlnode init, followed by dlnode run.
@@ -23,11 +17,16 @@ type trainCommand struct {
 	*Main
 	init initCommand
 	node runCommand
+
+	command   *cobra.Command
+	data      string // the argument, unless it is a job file
+	jobText   string // of the job that is trained
+	jobBefore []byte // the job file before this command changed its settings; nil if it has not
 }
 
 // The flags that train shares with init and with run.
 var (
-	trainInitFlags = []string{"from", "target", "encoding", "machines", "output"}
+	trainInitFlags = slices.Concat([]string{"from", "target", "prompt", "encoding", "machines", "output"}, settingFlags)
 	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file"}
 )
 
@@ -41,10 +40,14 @@ func newTrainCommand(m *Main) *cobra.Command {
 			"a table or a folder of images. The job for it is written to NAME.yaml, where you can edit it, and the run\n" +
 			"is saved in runs/NAME. With --from, the job fine-tunes a published model.\n\n" +
 			"Ctrl-C saves a checkpoint, and the same command resumes from there. With --listen, other machines can\n" +
-			"join the run at any time.",
+			"join the run at any time.\n\n" +
+			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
+			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
+			"lists the changes and the commands that continue.",
 		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --listen",
 		RunE:    func(c *cobra.Command, args []string) error { return cmd.run(c, args[0]) },
 	}
+	cmd.command = c
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
 	cmd.init.add(all)
 	cmd.node.add(all)
@@ -71,12 +74,33 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 		return err
 	}
 	n.dir = cmp.Or(n.dir, defaultRunDir(n.job, n.jobFile))
+	text, err := os.ReadFile(n.jobFile)
+	if err != nil {
+		return err
+	}
+	cmd.jobText = string(text)
+	cmd.init.prompt = promptOf(n.job) // a successor to the job may not be able to infer it
 
 	ctx, stop := untilInterrupted(c.Context())
 	defer stop()
-	err = n.train(ctx)
-	if is[*train.OtherTrajectoryError](err) {
-		err = explainOtherRun(c, n, err)
+	started := false
+	n.started = func(t *step.Task) {
+		started = true
+		if grown := cmd.outgrown(n.jobFile, t.AllData.Len()); grown != "" {
+			n.out.log.Warn(grown)
+		}
+	}
+	if p := n.job.Pretrained; p != nil && cmd.matchBase(ctx, n.job, n.jobFile, p.From) == locate.Replaced {
+		err = errBaseReplaced
+	} else {
+		err = n.train(ctx)
+	}
+	if err != nil && !started {
+		err = cmd.explain(ctx, n, err)
+		if cmd.jobBefore != nil { // so that the earlier command still resumes
+			cmd.stderr.messagef("restoring %s\n", n.jobFile)
+			err = errors.Join(err, writeInPlace(n.jobFile, cmd.jobBefore))
+		}
 	}
 	return cmd.unlessInterrupted(n.end.exit(err))
 }
@@ -104,32 +128,14 @@ func (cmd *trainCommand) newNode(c *cobra.Command) (*node, error) {
 // jobFileFor returns the job file for the command's argument. For data, it writes that file if necessary.
 func (cmd *trainCommand) jobFileFor(c *cobra.Command, arg string) (string, error) {
 	if !isJobFile(arg) {
-		err := cmd.writeJob(c.Context(), arg)
+		cmd.data = arg
+		err := cmd.writeJob(c.Context())
 		return cmd.init.output, err
 	}
 	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
 		return "", usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
 	}
 	return arg, nil
-}
-
-// defaultRunDir returns the run directory of a job, which is named after the job or else after its file.
-func defaultRunDir(j *job.Job, file string) string {
-	if slices.Contains(j.Given(), "name") {
-		return filepath.Join(runsDir, j.Name)
-	}
-	return filepath.Join(runsDir, runName(file))
-}
-
-// explainOtherRun adds the ways to continue to the error for a run directory that holds another run.
-func explainOtherRun(c *cobra.Command, n *node, err error) error {
-	words := append([]string{"train"}, givenFlags(c, append(trainInitFlags, "dir", "fork")...)...)
-	again := slices.Concat([]string{"dlnode"}, words, []string{"--dir", unusedPath(filepath.Clean(n.dir), ""), n.jobFile})
-	if startsFrom(n.job, n.dir) {
-		return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, shellText(again)))
-	}
-	err = fmt.Errorf("the job or its data have changed since the run started: %w\nTo start again, and keep the earlier run:\n  %s", err, shellText(again))
-	return withForkCommand(err, words, n.dir, n.dir, n.jobFile)
 }
 
 // unlessInterrupted returns err, unless it reports a request to stop during startup. That is no failure, as it is none during training.
@@ -139,61 +145,4 @@ func (cmd *trainCommand) unlessInterrupted(err error) error {
 	}
 	cmd.stderr.messagef("interrupted during startup; to resume:\n  %s\n", shellText(append([]string{"dlnode"}, cmd.args...)))
 	return nil
-}
-
-// startsFrom reports whether a job takes its initial weights from a directory.
-func startsFrom(j *job.Job, dir string) bool {
-	source, _ := os.Stat(cmp.Or(cmp.Or(j.Pretrained, &job.Pretrained{}).From, cmp.Or(j.Weights, &job.Weights{}).From))
-	run, _ := os.Stat(dir)
-	return os.SameFile(source, run) // false if either is missing
-}
-
-// unusedJobFile returns a name for a job file such that neither the file nor its run directory exists.
-func unusedJobFile(name string) string {
-	for i := 2; ; i++ {
-		next := startup.Numbered(name, i)
-		_, noFile := os.Stat(next + ".yaml")
-		if _, noRun := os.Stat(filepath.Join(runsDir, next)); noFile != nil && noRun != nil {
-			return next + ".yaml"
-		}
-	}
-}
-
-// writeJob writes the job for some data, unless an earlier command with the same data and flags has written it. The last line of the
-// file records these.
-func (cmd *trainCommand) writeJob(ctx context.Context, data string) error {
-	in := &cmd.init
-	if in.output != "" && !isJobFile(in.output) {
-		return usage("--output: %q is not allowed (want a file name that ends in .yaml)", in.output)
-	}
-	in.name = runName(cmp.Or(in.output, data))
-	in.output = cmp.Or(in.output, in.name+".yaml")
-	mark := "# Written by: " + shellText(slices.Concat([]string{"dlnode", "train", filepath.Clean(data)}, in.flags()))
-	existing, err := os.ReadFile(in.output)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return err
-	case slices.Contains(strings.FieldsFunc(string(existing), func(r rune) bool { return r == '\n' || r == '\r' }), mark):
-		cmd.stderr.messagef("using %s, which this command wrote earlier\n", in.output)
-		return nil
-	default:
-		return usage("%s already exists, and was not written for this data with these flags\nTo train that job: %s\nTo write a new job, add: --output %s",
-			in.output, shellText([]string{"dlnode", "train", in.output}), shellText([]string{unusedJobFile(in.name)}))
-	}
-	ctx, stop := interruptible(ctx)
-	defer stop()
-	in.override = shellText(slices.Concat([]string{"dlnode", "init", data}, in.flags(), []string{"--output", in.output})) +
-		" && " + shellText([]string{"dlnode", "train", in.output})
-	text, err := in.job(ctx, data)
-	if ctx.Err() != nil {
-		return errInterrupted
-	}
-	if err == nil {
-		err = writeNew(in.output, []byte(text+"\n"+mark+"\n"))
-	}
-	if err == nil {
-		cmd.stderr.messagef("wrote %s, which you can edit\n", in.output)
-	}
-	return err
 }

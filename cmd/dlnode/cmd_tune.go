@@ -166,10 +166,11 @@ func searchDir(s *tune.Search) string {
 		return filepath.Join(runsDir, s.Name()+"-tune")
 	}
 	dir := filepath.Join(runsDir, runName(s.File)+"-tune")
-	// Earlier versions called every search without a name "job".
-	old := filepath.Join(runsDir, "job-tune")
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && tuner.Dir(old).Has(s) {
-		return old
+	for _, name := range []string{formerRunName(s.File), "job"} { // as earlier versions called a search without a name
+		old := filepath.Join(runsDir, name+"-tune")
+		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && tuner.Dir(old).Has(s) {
+			return old
+		}
 	}
 	return dir
 }

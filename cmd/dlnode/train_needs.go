@@ -24,6 +24,7 @@ func (n *node) announceNeeds(c *startup.Config) {
 	built, line := c.Built, c.Line
 	c.Built = func(t *step.Task) {
 		built(t)
+		a.built = t
 		a.logMemory(t)
 	}
 	c.Line = func(l train.Line) {
@@ -40,6 +41,7 @@ func (n *node) announceNeeds(c *startup.Config) {
 // announcer holds what announceNeeds has yet to log.
 type announcer struct {
 	*node
+	built     *step.Task
 	threads   int
 	joinAt    string    // the address to announce; "" once that is done
 	began     time.Time // of the first report of progress
@@ -64,6 +66,7 @@ func (a *announcer) progress(p *train.Progress) {
 	if a.began.IsZero() {
 		a.began, a.first = time.Now(), p.Step
 		a.logStart(p)
+		a.started(a.built)
 	} else if trainsAlone && !a.estimated {
 		a.logTime(time.Duration(p.Left * float64(time.Second)))
 	}

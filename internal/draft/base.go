@@ -18,6 +18,7 @@ type baseModel struct {
 	files      *hub.Model
 	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
 	advice     string        // on the length of the detected chats; may be empty
+	maxLength  int           // see recipe.Base
 }
 
 // openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
@@ -57,7 +58,7 @@ func (b *baseModel) input() recipe.Input {
 // describe describes the model without its weights.
 func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
-		Input: b.input(), Length: b.Length, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
+		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model,
 	}
 }

@@ -22,6 +22,8 @@ type subject struct {
 	Notes   []string // for the user to check
 	Columns []string // of a table
 	Takes   string   // upper estimate of the training time, such as "3 minutes"; "" if unknown
+
+	Settings Settings
 }
 
 // fromScratch returns the text of a job that trains a randomly initialized network.

@@ -1,10 +1,13 @@
 package draft
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -16,6 +19,7 @@ type Request struct {
 	From     string        // the published model to fine-tune; "" trains from scratch
 	Hints    dataset.Hints // what the user says about the files
 	Machines int           // 1 to MaxMachines
+	Settings Settings      // taken into account; the caller applies them to the finished text
 	Env      dataset.Env
 	Timer    Timer
 
@@ -34,7 +38,10 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	}
 	guess, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
 	if err != nil {
-		return "", err
+		return "", r.unlessChats(ctx, path, err)
+	}
+	if corpus, ok := guess.Spec.(*dataset.Corpus); ok { // the number of its samples depends on their length
+		corpus.SequenceLength = cmp.Or(r.Settings.maxLength(), corpus.SequenceLength)
 	}
 	if err := r.Timer.fitPhotos(ctx, guess); err != nil {
 		return "", err
@@ -48,6 +55,22 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 		return r.measuredForMachines(ctx, fromScratch(d), d.Samples)
 	}
 	return r.Timer.timedJob(ctx, d)
+}
+
+// ErrNeedsBase is the error for chats without a model to fine-tune.
+var ErrNeedsBase = errors.New("contains chats, which need a published language model")
+
+// unlessChats returns the error of detecting the data at a path, or ErrNeedsBase if a language model would read that data as chats.
+func (r Request) unlessChats(ctx context.Context, path string, err error) error {
+	if !errors.Is(err, guess.ErrUnsupported) && r.Hints.Prompt == "" {
+		return err
+	}
+	r.Hints.Input = string(recipe.Language)
+	g, notChats := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
+	if notChats != nil || g.Spec.Kind() != "chats" || len(g.Notes) > 0 && r.Hints.Prompt == "" { // with a note, any two columns pass for chats
+		return err
+	}
+	return fmt.Errorf("%s %w", path, ErrNeedsBase)
 }
 
 // ForBuiltIn returns the text of a job for a built-in dataset, whose shape and size blank has. Nothing is downloaded.
@@ -79,6 +102,9 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	base, err := openBase(ctx, r.From, r.Env)
 	if err != nil {
 		return "", err
+	}
+	if base.maxLength = r.Settings.maxLength(); base.Length > 0 && base.maxLength > base.Length {
+		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}
 	guess, err := base.detect(ctx, path, r)
 	if err != nil {
@@ -120,7 +146,9 @@ func (r Request) read(ctx context.Context, guess *dataset.Guess, env dataset.Env
 	return d, errors.Join(err, r.checkLeftOut(guess, train, test), dataset.Close(train, test))
 }
 
-func (r Request) subject(d recipe.Data) subject { return subject{Data: d, Name: r.Name, File: r.File} }
+func (r Request) subject(d recipe.Data) subject {
+	return subject{Data: d, Name: r.Name, File: r.File, Settings: r.Settings}
+}
 
 // addNotes reports notes, and adds them to the comments of the job.
 func (r Request) addNotes(d *subject, notes ...string) {

@@ -39,7 +39,11 @@ func (m Timer) timedJob(ctx context.Context, d subject) (string, error) {
 // trainingTime measures a few steps of the job for the data, and returns the time of all epochs on this machine when it is
 // otherwise idle.
 func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, error) {
-	j, err := job.Parse("the new job", []byte(fromScratch(d)))
+	text, err := d.Settings.Apply(fromScratch(d))
+	if err != nil {
+		return 0, err
+	}
+	j, err := job.Parse("the new job", []byte(text))
 	if err != nil {
 		return 0, err
 	}

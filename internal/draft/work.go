@@ -16,6 +16,10 @@ func (r Request) measuredForMachines(ctx context.Context, text string, samples i
 	if r.Machines == 1 {
 		return text, nil
 	}
+	text, err := r.Settings.Apply(text)
+	if err != nil {
+		return "", err
+	}
 	j, err := job.Parse("the new job", []byte(text))
 	if err != nil {
 		return "", err

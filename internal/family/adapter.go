@@ -21,6 +21,8 @@ const (
 	AdapterFile = "adapter_config.json"
 	labelsFile  = "labels.json" // as arguments of from_pretrained; with a config.json, transformers would expect a whole model
 
+	baseDigestKey = "dlnode.base_digest" // in the metadata of the weights, since PEFT warns of unknown settings
+
 	peftPrefix   = "base_model.model." // precedes the published name of each tensor
 	tokensKey    = "trainable_token_indices"
 	tokensSuffix = ".token_adapter.trainable_tokens_delta" // follows the name of a module; despite the name, it holds whole rows
@@ -65,7 +67,15 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 			tensors = slices.Concat(tensors, c.adapter(r.loaded(t), r.Weights), c.tokens(t, r.Weights, spec.Lora.TrainableTokenIndices))
 		}
 	}
-	weights, err := safetensors.NewEncoderWithMetadata(tensors, map[string]string{"format": "pt"})
+	metadata := map[string]string{"format": "pt"}
+	if r.Digest != "" {
+		metadata[baseDigestKey] = r.Digest
+	}
+	if r.base.replaced {
+		notes = append(notes, fmt.Sprintf("warning: %s is no longer the base of this run, so the adapter gives other results with it "+
+			"(restore that base, or export the whole model)", c.Base))
+	}
+	weights, err := safetensors.NewEncoderWithMetadata(tensors, metadata)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,9 @@ package family
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"io/fs"
@@ -79,6 +82,29 @@ func OpenAdapter(dir string) (*Adapter, error) {
 		}
 	}
 	return a, d.failed()
+}
+
+// Identify returns the adapter as a model without files: with its digest on a base, and with any doubt that it was trained on that base.
+func (a *Adapter) Identify(ctx context.Context, adapter, base *hub.Model, adapterWeights string) (*hub.Model, error) {
+	var metadata map[string]string
+	unread := withFile(adapterWeights, func(f *weights.File) (err error) {
+		metadata, err = f.Metadata()
+		return err
+	})
+	own, errOwn := adapter.Digest(ctx)
+	below, errBase := base.Digest(ctx)
+	if err := cmp.Or(unread, errOwn, errBase); err != nil {
+		return nil, err
+	}
+	digest := sha256.Sum256(fmt.Appendln(nil, own, below, a.alpha, a.alphas, a.rslora, a.tokens))
+	m := &hub.Model{Name: adapter.Name, KnownDigest: hex.EncodeToString(digest[:]), Doubts: base.Doubts}
+	switch trainedOn := metadata[baseDigestKey]; {
+	case trainedOn == "" && base.IsLocal():
+		m.Doubts = append(m.Doubts, fmt.Sprintf("the adapter %s records only the name of its base, so %s can't be verified", m.Name, a.Base))
+	case trainedOn != "" && trainedOn != below:
+		m.Doubts = append(m.Doubts, fmt.Sprintf("%s differs from the base that the adapter %s was trained on, so the results differ too", a.Base, m.Name))
+	}
+	return m, nil
 }
 
 // Merge writes a model directory: that of the base model, with the adapter's tokenizer and labels, and with the adapter added to its

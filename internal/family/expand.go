@@ -50,6 +50,11 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
 	m.Merged = newDirectory(published.Dir).read(MergedFile) != nil
 	m.Local = published.IsLocal() && strings.Contains(m.Name, "/") && !numerics.UnmarkedLocalModels.In(j.Numerics)
+	if !numerics.UnidentifiedBase.In(j.Numerics) {
+		if m.Digest, err = published.Digest(ctx); err != nil {
+			return nil, err
+		}
+	}
 	origin, err := json.Marshal(m.Origin)
 	if err != nil {
 		return nil, err

@@ -27,6 +27,8 @@ type base struct {
 	info  fs.FileInfo // of the directory that was read, which may be in a cache
 	dtype string
 	files map[string][]byte
+
+	replaced bool // the directory holds another model by now
 }
 
 // ReadBase reads the [Companions] and the dtype of the published model that the run started from. They are no part of the run, because
@@ -39,7 +41,8 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		return err
 	}
 	ours, theirs := r.Preprocessing.Preprocess, m.Preprocessing.Preprocess
-	if m.Type != r.Type || !sameVocabulary(ours, theirs) {
+	otherContent := r.Digest != "" && published.KnownDigest != "" && published.KnownDigest != r.Digest
+	if r.base.replaced = otherContent || m.Type != r.Type || !sameVocabulary(ours, theirs); r.base.replaced {
 		return errors.New(published.Name + " has changed since the run began")
 	}
 	names, err := published.Files(ctx, Companions...)

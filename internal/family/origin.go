@@ -15,6 +15,7 @@ import (
 // A job holds it as JSON, so fields may be added but not changed.
 type Origin struct {
 	Name    string            `json:"name"`              // see job.Pretrained.Name
+	Digest  string            `json:"digest,omitempty"`  // see hub.Model.Digest; "" under numerics.UnidentifiedBase
 	Type    string            `json:"type"`              // model_type, or "timm"
 	Head    Head              `json:"head"`              // that of an export
 	Image   *picture.Steps    `json:"image,omitempty"`   // the image processor, which replaces fields of the job's data

@@ -30,7 +30,11 @@ type Model struct {
 	// Name identifies exactly these files: OWNER/NAME@COMMIT for a model from the Hub, or the directory as it was given to Open.
 	Name string
 
-	repo *repository // nil for a local directory
+	KnownDigest string   // the result of Digest, if it is known without reading the files
+	Doubts      []string // why this may not be the model that the user means
+
+	repo  *repository // nil for a local directory
+	cache string      // dataset.Env.CacheDir
 }
 
 // A model has one of these files.
@@ -84,7 +88,7 @@ func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 		return nil, fmt.Errorf("model %s: %w", name, errGGUF)
 	}
 	if !IsName(name, env.Dir) {
-		return openLocal(name, env.Dir)
+		return openLocal(name, env)
 	}
 	if env.Log == nil {
 		env.Log = slog.New(slog.DiscardHandler)
@@ -98,13 +102,13 @@ func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 	if err := r.open(ctx, revision); err != nil {
 		return nil, fmt.Errorf("model %s: %w", name, err)
 	}
-	return &Model{Dir: r.snapshot(""), Name: id + "@" + r.commit, repo: r}, nil
+	return &Model{Dir: r.snapshot(""), Name: id + "@" + r.commit, repo: r, cache: env.CacheDir}, nil
 }
 
-func openLocal(name, base string) (*Model, error) {
+func openLocal(name string, env dataset.Env) (*Model, error) {
 	dir := name
 	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(base, dir)
+		dir = filepath.Join(env.Dir, dir)
 	}
 	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil && !exists(filepath.Join(dir, adapterFile)) {
 		if converted, _ := fs.Glob(os.DirFS(dir), "*.gguf"); converted != nil { // the pattern is valid
@@ -112,7 +116,7 @@ func openLocal(name, base string) (*Model, error) {
 		}
 		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)
 	}
-	return &Model{Dir: dir, Name: name}, nil
+	return &Model{Dir: dir, Name: name, cache: env.CacheDir}, nil
 }
 
 // Weights downloads the weights if necessary. It returns the path of their file or of the index of their shards, for weights.Open.
@@ -198,18 +202,24 @@ func (r *repository) fetchWeights(ctx context.Context, name string) error {
 	if err := r.fetch(ctx, name); err != nil || path.Ext(name) != ".json" {
 		return err
 	}
-	index, err := jsonfile.Read[struct {
-		Shards map[string]string `json:"weight_map"`
-	}](r.snapshot(name))
+	shards, err := shardsOf(r.snapshot(name))
 	if err != nil {
 		return err
 	}
-	for _, shard := range slices.Compact(slices.Sorted(maps.Values(index.Shards))) {
+	for _, shard := range shards {
 		if err := r.fetch(ctx, shard); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// shardsOf returns the sorted names of the files that an index lists.
+func shardsOf(path string) ([]string, error) {
+	index, err := jsonfile.Read[struct {
+		Shards map[string]string `json:"weight_map"`
+	}](path)
+	return slices.Compact(slices.Sorted(maps.Values(index.Shards))), err
 }
 
 func exists(path string) bool {

@@ -33,8 +33,9 @@ func ReadBase(ctx context.Context, r *family.Run, checkpoint string, env dataset
 
 // models opens a model and, in turn, the models that it was made from.
 type models struct {
-	env   dataset.Env
-	chain []string // the names that are being opened
+	env     dataset.Env
+	chain   []string // the names that are being opened
+	peeking bool     // see peek
 }
 
 func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
@@ -67,22 +68,33 @@ func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (
 	if err != nil {
 		return nil, err
 	}
-	var baseWeights string
 	base, err := s.open(ctx, adapter.Base)
 	if err == nil {
-		baseWeights, err = base.Weights(ctx)
+		base.KnownDigest, err = base.Digest(ctx)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the base of the adapter %s (base_model_name_or_path in its %s): %w", m.Name, family.AdapterFile, err)
 	}
+	merged, err := adapter.Identify(ctx, m, base, weights)
+	if err != nil || s.peeking {
+		return merged, err
+	}
+	baseWeights, err := base.Weights(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if _, err := base.Files(ctx, family.Companions...); err != nil {
 		s.env.Log.Warn("an export will lack files of the base model", "error", err)
 	}
-	return s.merged(m.Name, func(dir string) error { return adapter.Merge(dir, weights, base.Dir, baseWeights) }, m.Dir, base.Dir)
+	return s.merged(merged, func(dir string) error { return adapter.Merge(dir, weights, base.Dir, baseWeights) }, m.Dir, base.Dir)
 }
 
 func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hub.Model, error) {
-	return s.merged(name, func(dir string) error {
+	m, err := run.identify(name)
+	if err != nil || s.peeking {
+		return m, err
+	}
+	return s.merged(m, func(dir string) error {
 		snap, path, err := run.LoadNewest(func(path string, err error) {
 			s.env.Log.Warn("skipped a corrupt checkpoint", "error", Corruption(path, err))
 		})
@@ -103,7 +115,7 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 
 func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {
 	name, file := r.Name, JobFile(checkpoint) // a run stores no path, but its job file has it
-	if j, err := job.Load(file); err == nil && j.Pretrained != nil && j.Pretrained.Name() == name {
+	if j, err := job.Load(file); err == nil && j.Pretrained != nil && (j.Pretrained.Name() == name || r.Digest != "") {
 		name = j.Pretrained.From
 	}
 	if r.Local && !filepath.IsAbs(name) {
@@ -122,14 +134,17 @@ func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) 
 	if err != nil {
 		return err
 	}
+	if r.Digest != "" {
+		base.KnownDigest = digestOf(ctx, name, s.env) // an export downloads no weights
+	}
 	return r.ReadBase(ctx, base)
 }
 
 // keepMerged is how long the cache keeps a merged model after its last use.
 const keepMerged = 24 * time.Hour
 
-// merged returns the model that write makes from some directories. It is written again if a file in them has changed.
-func (s models) merged(name string, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
+// merged gives m the files that write makes from some directories. They are written again if a file in those has changed.
+func (s models) merged(m *hub.Model, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
 	key, cache := sha256.New(), s.env.CacheDir
 	for _, dir := range sources {
 		entries, _ := os.ReadDir(dir) // write reports what it cannot read
@@ -145,7 +160,8 @@ func (s models) merged(name string, write func(dir string) error, sources ...str
 			return nil, err
 		}
 	}
-	m, now := &hub.Model{Name: name, Dir: filepath.Join(cache, "merged", fmt.Sprintf("%.16x", key.Sum(nil)))}, time.Now()
+	m.Dir = filepath.Join(cache, "merged", fmt.Sprintf("%.16x", key.Sum(nil)))
+	now := time.Now()
 	if os.Chtimes(m.Dir, now, now) == nil {
 		return m, nil
 	}
@@ -166,7 +182,7 @@ func (s models) merged(name string, write func(dir string) error, sources ...str
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(name+"\n"), 0o644), os.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
+	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o644), os.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

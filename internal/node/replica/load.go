@@ -166,7 +166,7 @@ func (e *OtherRunError) Error() string {
 	case e.Reason != "":
 		return fmt.Sprintf("the run in %s can't be resumed with a different stopping condition:\n  %s\nReason: %s\n%s", e.Dir, differences, e.Reason, choices)
 	case strings.Contains(differences, lengthMatters):
-		return fmt.Sprintf("the run in %s can't be extended:\n  %s\nA fork (--fork) trains further. It keeps %s, and restarts the schedule;\n"+
+		return fmt.Sprintf("the run in %s can't change its number of epochs:\n  %s\nA fork (--fork) trains further. It keeps %s, and restarts the schedule;\n"+
 			"its epochs are in addition to those of this run.", e.Dir, differences, kept)
 	}
 	return fmt.Sprintf("%s has checkpoints of another run:\n  %s\nOnce a run has started, only epochs and early_stopping.patience can change. %s", e.Dir, differences, choices)

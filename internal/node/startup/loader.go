@@ -84,18 +84,24 @@ func (l Loader) checkFits(ctx context.Context, j job.Job) error {
 // Task opens the dataset of a job and builds its model. The initial state is the checkpoint from; if that is nil, it is the job's
 // pretrained weights, or else random. The caller closes the task's datasets.
 func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (*step.Task, error) {
-	sameModel := from != nil && j.Pretrained != nil && !new(j.ExpandedAs(from.Job)).NeedsExpansion()
+	sameModel := from != nil && j.Pretrained != nil && !new(locate.ExpandedAs(ctx, j.Maths, from.Job, l.Env)).NeedsExpansion()
 	t, err := l.TaskWithoutWeights(ctx, j, from)
 	switch {
 	case err != nil:
 		return nil, err
 	case t.LacksWeights():
+		if j.Pretrained != nil {
+			for _, doubt := range locate.Doubts(ctx, j.Pretrained.From, l.Env) {
+				l.notify("warning: %s", doubt)
+			}
+		}
 		loaded, err := LoadWeights(t)
 		if err != nil {
 			closeData(t)
 		}
 		return loaded, err
 	case sameModel: // the state descends from the model that the job names
+		l.verifyBase(ctx, j.Pretrained.From, from)
 	case j.Pretrained != nil && j.Pretrained.From != "":
 		l.notify("the run already has its initial state; pretrained.from, %s, is not read", j.Pretrained.From)
 	case j.Weights != nil && j.Weights.From != "":
@@ -104,11 +110,21 @@ func (l Loader) Task(ctx context.Context, j *job.Job, from *checkpoint.Snapshot)
 	return t, nil
 }
 
+// verifyBase warns if the model that a job names is present, but is not known to be the one that a state descends from.
+func (l Loader) verifyBase(ctx context.Context, model string, state *checkpoint.Snapshot) {
+	switch match, _ := locate.MatchBase(ctx, model, state.Job, l.Env); match {
+	case locate.Replaced:
+		l.notify("warning: the base %s has changed since the run started; the run keeps the earlier one", model)
+	case locate.Unverified:
+		l.notify("the run is from an earlier release, and can't verify that %s is still its base; it keeps the one that it started from", model)
+	}
+}
+
 // TaskWithoutWeights is like Task, but takes only the preprocessing from pretrained weights. If the model doesn't fit the data, the
 // error is an *agent.ConfigError.
 func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (t *step.Task, err error) {
 	if from != nil {
-		j.Maths = j.ExpandedAs(from.Job) // a run does not read its published model again
+		j.Maths = locate.ExpandedAs(ctx, j.Maths, from.Job, l.Env) // a run does not read its published model again
 	}
 	s, err := sourceOf(j, from)
 	switch {

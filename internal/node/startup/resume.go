@@ -30,25 +30,25 @@ func (l Loader) FindRun(ctx context.Context, j *job.Job, dir string) (Existing, 
 		return Existing{}, err
 	}
 	e := Existing{store: store, sameIn: store}
-	e.runs, e.same, err = runsOf(j, store)
+	e.runs, e.same, err = l.runsOf(ctx, j, store)
 	if err != nil || len(e.same) > 0 || l.Remote == nil {
 		return e, err
 	}
 	remote, failed, err := l.Remote(ctx)
 	if err == nil {
-		_, e.same, err = runsOf(j, remote)
+		_, e.same, err = l.runsOf(ctx, j, remote)
 		e.sameIn = remote
 	}
 	return e, errors.Join(failed(), err)
 }
 
 // runsOf returns all runs in a store, and those of a job. The job gets their numerics version.
-func runsOf(j *job.Job, store *checkpoint.Store) (all, same []checkpoint.Run, err error) {
+func (l Loader) runsOf(ctx context.Context, j *job.Job, store *checkpoint.Store) (all, same []checkpoint.Run, err error) {
 	all, err = store.Trajectories()
 	for _, r := range all {
 		as := *j
 		as.Resume(job.NumericsOf(r.Job))
-		as.Maths = as.ExpandedAs(r.Job).EndingAs(r.Job)
+		as.Maths = locate.ExpandedAs(ctx, as.Maths, r.Job, l.Env).EndingAs(r.Job)
 		if bytes.Equal(as.Canonical(), r.Job) {
 			j.Resume(job.NumericsOf(r.Job))
 			same = append(same, r)

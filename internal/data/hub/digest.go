@@ -1,0 +1,95 @@
+package hub
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// definingFiles identify a model, together with its weights.
+var definingFiles = []string{configFile, "labels.json", "preprocessor_config.json", "tokenizer.json", "tokenizer_config.json", "chat_template.jinja"}
+
+// rememberedSize is the size in bytes from which the cache keeps the SHA-256 of a file.
+const rememberedSize = 16 << 20
+
+// Digest identifies the content of the model, whatever its name and its place. It downloads the weights if necessary. Runs and adapters
+// store the result, so its definition must not change.
+func (m *Model) Digest(ctx context.Context) (string, error) {
+	if m.KnownDigest != "" {
+		return m.KnownDigest, nil
+	}
+	weights, err := m.Weights(ctx)
+	if err != nil {
+		return "", err
+	}
+	names := []string{filepath.Base(weights)}
+	if filepath.Ext(weights) == ".json" {
+		if names, err = shardsOf(weights); err != nil {
+			return "", err
+		}
+	}
+	all := sha256.New()
+	for _, name := range append(names, definingFiles...) {
+		sum, err := fileSum(filepath.Join(m.Dir, name), m.cache)
+		if files.IgnoreMissing(err) != nil {
+			return "", fmt.Errorf("model %s: %w", m.Name, err)
+		}
+		fmt.Fprintln(all, sum)
+	}
+	return hex.EncodeToString(all.Sum(nil)), nil
+}
+
+// fileSum returns the SHA-256 of a file. A large file is read at most once: a download is named by its SHA-256, and that of any other
+// file is kept in dlnode's cache for as long as its size and its time stay the same.
+func fileSum(path, cache string) (string, error) {
+	const digits = 2 * sha256.Size
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return "", err
+	case !info.Mode().IsRegular():
+		return "", fmt.Errorf("%s is not a regular file", path)
+	case info.Size() < rememberedSize:
+		return readSum(path)
+	}
+	if blob, err := os.Readlink(path); err == nil && filepath.Base(filepath.Dir(blob)) == "blobs" && len(filepath.Base(blob)) == digits {
+		return filepath.Base(blob), nil
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return "", err
+	}
+	if cache == "" {
+		if cache, err = dataset.DefaultCacheDir(); err != nil {
+			return readSum(path)
+		}
+	}
+	key := sha256.Sum256(fmt.Appendln(nil, path, info.Size(), info.ModTime().UnixNano()))
+	memo := filepath.Join(cache, "digests", hex.EncodeToString(key[:16]))
+	if sum, err := os.ReadFile(memo); err == nil && len(sum) == digits {
+		return string(sum), nil
+	}
+	sum, err := readSum(path)
+	if err == nil {
+		_ = files.Write(memo, strings.NewReader(sum)) // with a read-only cache, the next call reads the file again
+	}
+	return sum, err
+}
+
+func readSum(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close() // read-only
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), err
+}

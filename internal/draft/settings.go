@@ -1,0 +1,148 @@
+package draft
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/dlnode/dlnode/job"
+)
+
+// Settings holds values of a job by the names of the flags that set them.
+type Settings map[string]string
+
+// The keys of Settings.
+const (
+	Epochs       = "epochs"
+	LearningRate = "learning-rate"
+	BatchSize    = "batch-size"
+	MaxLength    = "max-length"
+	Base         = "from"
+
+	microbatch = "microbatch"
+	workers    = "virtual-workers"
+)
+
+// settingFields matches the paths of the fields that hold each setting.
+var settingFields = map[string]*regexp.Regexp{
+	Epochs:       regexp.MustCompile(`^\.epochs$`),
+	LearningRate: regexp.MustCompile(`^\.optimizer\.\w+\.learning_rate(\.initial)?$`),
+	BatchSize:    regexp.MustCompile(`^\.batch(\.global)?$`),
+	MaxLength:    regexp.MustCompile(`^\.(data|model)\..*\.(sequence_length|maxlen)$`),
+	Base:         regexp.MustCompile(`^\.pretrained(\.from)?$`),
+	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
+	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
+}
+
+// A SettingError reports a setting that does not suit a job.
+type SettingError struct{ error }
+
+// Setting returns the value of a setting in the text of a job, or "" if the job has none.
+func Setting(text, name string) string {
+	if found := scalars(text, name); len(found) > 0 {
+		return found[0].Value
+	}
+	return ""
+}
+
+// maxLength returns that setting, or 0.
+func (s Settings) maxLength() int {
+	n, _ := strconv.Atoi(s[MaxLength]) // Apply reports an invalid number
+	return n
+}
+
+// Apply writes the settings into the text of a job, and keeps its other fields and its comments. The error is a SettingError.
+func (s Settings) Apply(text string) (string, error) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if text = set(text, name, s[name]); Setting(text, name) != s[name] {
+			return "", SettingError{fmt.Errorf("--%s does not apply: the job for this data does not set such a field", name)}
+		}
+		if name == BatchSize {
+			text = fitMicrobatch(text)
+		}
+		if _, err := job.Parse("the job", []byte(text)); err != nil {
+			return "", SettingError{fmt.Errorf("--%s %s: %v", name, s[name], err)} // not wrapped: no file has that line
+		}
+	}
+	return text, nil
+}
+
+var nodesComment = regexp.MustCompile(`# enough microbatches for \w+ nodes`)
+
+// fitMicrobatch adapts the microbatch and its comment to a new batch size.
+func fitMicrobatch(text string) string {
+	var b job.Batch
+	if _, err := fmt.Sscan(Setting(text, BatchSize)+" "+Setting(text, microbatch), &b.Global, &b.Microbatch); err != nil {
+		return text // the default fits any batch
+	}
+	b.Microbatch = max(1, min(b.Microbatch, b.Global))
+	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 {
+		for b.Microbatch > 1 && b.Global%(n*b.Microbatch) != 0 { // each gets the same number of whole microbatches
+			b.Microbatch--
+		}
+	}
+	text = set(text, microbatch, strconv.Itoa(b.Microbatch))
+	return nodesComment.ReplaceAllString(text, fmt.Sprintf("# enough microbatches for %d nodes", b.Microbatches()))
+}
+
+// set replaces the first value of a setting, and those that repeat it, as a position embedding repeats the length of the data.
+func set(text, name, value string) string {
+	if name == Base {
+		value = quote(value)
+	}
+	lines, found := strings.SplitAfter(text, "\n"), scalars(text, name)
+	for _, n := range slices.Backward(found) {
+		if n.Value != found[0].Value || n.Line > len(lines) {
+			continue
+		}
+		old, line := n.Value, []rune(lines[n.Line-1])
+		if n.Style == yaml.DoubleQuotedStyle {
+			old = strconv.Quote(old)
+		}
+		at := min(n.Column-1, len(line))
+		if rest, ok := strings.CutPrefix(string(line[at:]), old); ok {
+			lines[n.Line-1] = string(line[:at]) + value + rest
+		}
+	}
+	return strings.Join(lines, "")
+}
+
+// scalars returns the values of a setting in the order of the text. Invalid YAML has none.
+func scalars(text, name string) (found []*yaml.Node) {
+	var walk func(path string, n *yaml.Node)
+	walk = func(path string, n *yaml.Node) {
+		if n.Kind == yaml.ScalarNode && settingFields[name].MatchString(path) {
+			found = append(found, n)
+		}
+		for i, child := range n.Content {
+			if n.Kind != yaml.MappingNode {
+				walk(path, child)
+			} else if i%2 == 1 {
+				walk(path+"."+n.Content[i-1].Value, child)
+			}
+		}
+	}
+	var doc yaml.Node
+	if yaml.Unmarshal([]byte(text), &doc) == nil {
+		walk("", &doc)
+	}
+	return found
+}
+
+var samplesInHeader = regexp.MustCompile(`^# .* (\d+) training samples\.`)
+
+// Outgrown returns the number of samples that a job was written for, and reports whether the data now has at least twice as many. The
+// epochs, the batch and the validation set of a first job all depend on that number.
+func Outgrown(text string, samples int) (writtenFor int, outgrown bool) {
+	header := samplesInHeader.FindStringSubmatch(text)
+	if header == nil {
+		return 0, false
+	}
+	writtenFor, err := strconv.Atoi(header[1])
+	return writtenFor, err == nil && samples >= 2*writtenFor
+}
