@@ -52,6 +52,9 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, doubt := range source.Doubts {
+		o.Notify(dataset.Note{Warning: true, Text: doubt}, nil)
+	}
 	if model.Unread != nil {
 		o.Notify(dataset.Note{Warning: true, Text: name + ": " + model.Warning()}, nil)
 	}

@@ -45,6 +45,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/node/startup", "ColumnsKeepTheirOrder|Refit", "RefitPreprocessing"},
 	{"internal/node/startup", "LabelsInAnotherCase", "ExactClassNames"},
 	{"internal/node/startup", "MarkedAsLocal", "UnmarkedLocalModels"},
+	{"internal/node/startup", "IdentifiedByItsContent", "UnidentifiedBase"},
 	{"internal/launch/tuner", "AnUndefinedObjective", "NaNFailsTrial"},
 	{"internal/launch/tuner", "ItsSavedModel", "TrialScoredByCurve"},
 }
