@@ -71,7 +71,26 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
 		return usage("--opset: %d is not allowed (want %d to %d)", cmd.Opset, onnx.OldestOpset, onnx.NewestOpset)
 	}
-	run, err := cmd.openRun(args[0])
+	replaces := holdsExport(to)
+	err := cmd.write(ctx, args[0], to)
+	if err == nil && replaces {
+		cmd.notef("replaced the earlier export %s", to)
+	}
+	return err
+}
+
+// holdsExport reports whether a path is a file, or a directory with a model or an adapter.
+func holdsExport(path string) bool {
+	if filepath.Ext(path) != "" {
+		return files.Exists(path)
+	}
+	return files.Exists(filepath.Join(path, family.ConfigFile)) || files.Exists(filepath.Join(path, family.AdapterFile))
+}
+
+// write exports a model in the format that the name of the output selects.
+func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
+	ext := filepath.Ext(to)
+	run, err := cmd.openRun(from)
 	if err != nil {
 		return err
 	}
