@@ -129,6 +129,7 @@ func TestA16BitBaseChangesNoBit(t *testing.T) {
 
 			w.convertModel("float32")
 			start := w.task(nil, lines...).ForkStart().Widened()
+			start.Job = task.Job.Canonical() // which differs in the digest of the published file
 			wide := w.task(start, lines...)
 			want, err := step.Fit(t.Context(), wide, 1, nil)
 			w.must(err)
