@@ -37,6 +37,22 @@ func TestTheSystemPromptOfNearlyAllChatsIsKept(t *testing.T) {
 	}
 }
 
+func TestChatsWithSpecialOrUnknownTokensAreReported(t *testing.T) {
+	t.Parallel()
+	dir := writeTree(t, map[string][]byte{
+		"chats.csv":       []byte("prompt,completion\na,a\na [MASK] ,a\na อร่อย ,a\n"),
+		"model/vocab.txt": []byte("[PAD]\n[UNK]\n[CLS]\n[SEP]\n[MASK]\na\n##a\n"),
+	})
+	c := newChats()
+	c.Path, c.Tokenizer = "chats.csv", "model"
+	d, _ := opened(t, c, Env{Dir: dir, CacheDir: t.TempDir()})
+	for _, want := range []string{"[MASK], which the model does not read as text: 1, such as chats.csv:3", "their language): 1, such as chats.csv:4"} {
+		if got := fmt.Sprint(Notes(d)); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	}
+}
+
 func TestHugeChatsAreRejectedByTheirLimit(t *testing.T) {
 	t.Parallel()
 	turns := `{"history": [` + strings.Repeat(`["a", "b"], `, 499) + `["a", "b"]], "prompt": "a", "completion": "b"}`

@@ -177,6 +177,9 @@ func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess,
 		for _, header := range []bool{true, false} {
 			rows.Delimiter, rows.Header = delimiter, header
 			g, err := guessRows(ctx, rows, known, env)
+			if err == nil && delimiter == reader.Blank && len(g.Columns) < 2 { // whole lines, which would hide the first error
+				continue
+			}
 			if err == nil || ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported) {
 				return g, err
 			}
