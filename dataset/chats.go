@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -144,6 +145,10 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		if err := writer.prepare(keys, unchecked); err != nil {
 			return rows.Errorf(slices.Min(rows.Train), "%w", err)
 		}
+		if err := rows.Identify(ctx, record.Chat, writer.appendInputs); err != nil {
+			return err
+		}
+		rows.Arrange()
 		if err := writer.writeAll(ctx); err != nil || part != "" || unchecked {
 			return err
 		}
@@ -156,4 +161,13 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		}
 		return nil
 	})
+}
+
+// appendInputs appends what identifies a chat. An invalid one is reported when it is encoded.
+func (c *chatWriter) appendInputs(dst []byte, fields [][]byte) []byte {
+	parsed, invalid := c.parse(fields)
+	if invalid != nil {
+		return dst
+	}
+	return parsed.AppendInputs(dst)
 }

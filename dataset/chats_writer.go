@@ -24,7 +24,8 @@ type chatWriter struct {
 	encoder chat.Encoder
 	keys    chat.Keys
 	read    func(fields [][]byte) (*chat.Chat, error)
-	facts   []chatFacts // by row
+	parse   func(fields [][]byte) (*chat.Chat, error) // like read, without the checks of the template
+	facts   []chatFacts                               // by row
 }
 
 // chatFacts describes a valid chat.
@@ -50,15 +51,17 @@ func (c *chatWriter) prepare(keys chat.Keys, unchecked bool) (err error) {
 			}
 			return chat.Parse(chat.Row{Messages: of("messages"), Prompt: of("prompt"), Completion: of("completion"), Tools: of("tools")})
 		}
+		c.parse = c.read
 		return nil
 	}
+	c.parse = func(fields [][]byte) (*chat.Chat, error) { return c.keys.Read(header, fields) }
 	var tokens []string
 	for _, id := range c.encoder.Markup() {
 		token, _ := c.text.Tokenizer.Token(id)
 		tokens = append(tokens, token)
 	}
 	c.read = func(fields [][]byte) (*chat.Chat, error) {
-		parsed, err := c.keys.Read(header, fields)
+		parsed, err := c.parse(fields)
 		if err == nil && !numerics.UnlimitedMessages.In(c.w.numerics) {
 			err = parsed.CheckSize()
 		}

@@ -13,6 +13,9 @@ func (c *CSV) fillNumerics2(ctx context.Context, w *setWriter, r *source.Records
 	if err != nil {
 		return err
 	}
+	if err := r.IdentifyBy(ctx, tabular.Fields(f.Transform)); err != nil {
+		return err
+	}
 	return w.write(ctx, r, Info{
 		Name: "csv", Input: []int{f.Transform.Len()}, Target: 1, Classes: len(f.Classes), ClassNames: f.Classes, Preprocess: &Preprocess{Table: f.Transform},
 	}, func(_ int, fields [][]byte, x, y []float32) (err error) {

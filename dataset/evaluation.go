@@ -23,12 +23,19 @@ import (
 // with a warning.
 type Other struct {
 	Spec Spec   // the data
-	Part string // split to read: "train", "validation" or "test"; ignored if the data has no such split
+	Part string // split to read: "train", "validation" or "test"; if the data has no such split, another one stands in, unless Required is set
 	Like Info   // describes the samples that the model was trained on
 
 	// Directory, if set, is searched for the images of a table that are not next to the table.
 	Directory string
+	// Required makes it an error, ErrNoSplit, if the data has no split named Part.
+	Required bool `json:",omitempty"`
 }
+
+// ErrNoSplit is matched by the error for data that lacks the split of an [Other].
+var ErrNoSplit = errors.New("the data has no such split")
+
+func (o *Other) noSuchSplit() error { return fmt.Errorf("%w: %s", ErrNoSplit, o.Part) }
 
 // OtherAt returns a spec for the labeled data at path: a directory or archive with one folder per class, or a table with the same
 // columns as the training table. Unreadable files and rows are skipped. job is the spec that the model was trained on.
@@ -141,7 +148,7 @@ func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windo
 		return train, test, noChats
 	}
 	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
-	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like}).openCorpus(ctx, env, documents, model); err != nil {
+	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like, Required: o.Required}).openCorpus(ctx, env, documents, model); err != nil {
 		err = fmt.Errorf("%w; as documents: %w", noChats, err)
 	}
 	return train, test, err
@@ -160,6 +167,9 @@ func (w *Windows) evaluated() int {
 // openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
 // text is one shorter window.
 func (o *Other) openCorpus(ctx context.Context, env Env, c Corpus, model *Windows) (train, test Dataset, err error) {
+	if o.Required { // all of its text is read
+		return nil, nil, o.noSuchSplit()
+	}
 	c.SequenceLength = model.evaluated()
 	if model.Model == nil {
 		c.EndToken = model.EndToken
@@ -194,10 +204,17 @@ func (o *Other) openRaw(ctx context.Context, env Env) (Dataset, Dataset, error) 
 	if err := o.fits(train.Info()); err != nil {
 		return nil, nil, errors.Join(err, Close(train, test))
 	}
-	if o.Part == "test" && test != nil {
+	switch cut := train.Len() - HeldOut(train); {
+	case o.Part == "test" && test != nil:
 		return test, nil, Close(train)
+	case !o.Required:
+		return train, nil, Close(test)
+	case o.Part == "train":
+		return Slice(train, 0, cut), nil, Close(test)
+	case o.Part == "validation" && cut < train.Len():
+		return Slice(train, cut, train.Len()), nil, Close(test)
 	}
-	return train, nil, Close(test)
+	return nil, nil, errors.Join(o.noSuchSplit(), Close(train, test))
 }
 
 // fits returns an error if the samples do not match the model.

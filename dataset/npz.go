@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/arrays"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -110,7 +111,8 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 		}
 		id += uint64(x.Shape[0])
 	}
-	return nil
+	record.Number(w.inputs)
+	return w.writeKeys(record.List{Scheme: record.Array, Keys: w.inputs})
 }
 
 // labelsSteps reports whether y holds one class ID for each time step of x. If there are as many steps as classes, y is one-hot or
@@ -182,6 +184,7 @@ func (z *NPZ) samples(ctx context.Context, w *setWriter, p *part, x, y *arrays.R
 		if err != nil {
 			return fmt.Errorf("%s: sample %d: %w", x.Name, i, err)
 		}
+		w.inputs = append(w.inputs, record.OfBytes(x.Sample))
 		id++
 		w.progress(i+1, x.Shape[0])
 	}

@@ -65,6 +65,7 @@ func openRemote(ctx context.Context, env Env, src pack.Source, text []byte, at f
 	if err != nil {
 		return nil, nil, err
 	}
+	s.dir, s.remote = keep(s.Train).Dir, src
 	return s.open(func(name string, want manifestPart) (*packed, error) {
 		part := pack.Sub(src, at(name, want))
 		r, err := pack.OpenFrom(ctx, part, want.Index, keep(want))
@@ -91,6 +92,9 @@ func Pack(ctx context.Context, spec Spec, env Env, dir string) error {
 	defer Close(train, test) // only read from
 	return writeSet(spec, dir, "packing", env, func(w *setWriter) error {
 		w.manifest.describe(train)
+		if err := w.copyKeys(ctx, train); err != nil {
+			return err
+		}
 		all := splits(train, test)
 		metas := make([]packMeta, len(all))
 		records := make([]pack.Records, len(all))
@@ -177,6 +181,7 @@ func Verify(ctx context.Context, dir string, env Env) (samples int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	_, err = manifestOf(train).readKeys(ctx)
 	for _, d := range mapped(splits(train, test), packedBelow) {
 		samples += d.Len()
 		err = errors.Join(err, d.verify(ctx, func(done, total int64) {

@@ -14,6 +14,7 @@ import (
 // manifestName is the manifest of a packed dataset:
 //
 //	DIR/dataset.json   kind, fields, and digests of the packs
+//	DIR/records.bin    the keys of the records, if the data has any
 //	DIR/train/         a pack
 //	DIR/test/          a pack, if there is a test set
 const manifestName = "dataset.json"
@@ -36,6 +37,10 @@ type manifest struct {
 	Groups       split.Groups    `json:"groups,omitempty"`     // of the samples of Train
 	Train        manifestPart    `json:"train"`
 	Test         *manifestPart   `json:"test,omitempty"`
+	Keys         *manifestKeys   `json:"records,omitempty"`
+
+	dir    string // has the file of Keys, or a copy of it
+	remote Source // has the files; nil if they are local
 }
 
 // manifestPart identifies a pack.
@@ -90,6 +95,7 @@ func (s *manifest) describe(train Dataset) {
 	s.Unused = from.Unused
 	s.Validation = HeldOut(train)
 	s.Groups = from.Groups
+	s.Keys = from.Keys
 }
 
 // sameAs returns an error if the dataset was packed from a different spec. Fields that are newer than the manifest count with their

@@ -30,6 +30,7 @@ type packed struct {
 
 	counts   []int     // samples per class; nil if unknown
 	manifest *manifest // the manifest, for a training set; nil for a test set
+	set      *manifest // the manifest, for both
 	remote   bool      // samples are downloaded on demand
 	inUse    io.Closer // see markInUse; nil if remote
 }
@@ -227,6 +228,7 @@ func openSet(dir string) (train, test Dataset, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
+	s.dir = dir
 	return s.open(func(name string, want manifestPart) (*packed, error) { return openPart(filepath.Join(dir, name), want) })
 }
 
@@ -236,7 +238,7 @@ func (s *manifest) open(part func(name string, want manifestPart) (*packed, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	train.manifest = s
+	train.manifest, train.set = s, s
 	if s.Test == nil {
 		return train, nil, nil
 	}
@@ -244,6 +246,7 @@ func (s *manifest) open(part func(name string, want manifestPart) (*packed, erro
 	if err != nil {
 		return nil, nil, errors.Join(err, train.Close())
 	}
+	test.set = s
 	return train, test, nil
 }
 

@@ -13,8 +13,10 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
@@ -29,6 +31,7 @@ type setWriter struct {
 	validationFrom uint64         // training samples from this ID onward are the validation set; 0 for none
 	numerics       int            // numerics version whose reading rules apply
 	fitted         *Preprocessing // as in Env; nil if everything is fitted to the data
+	inputs         []record.Key   // digests of the samples that were written for shuffled, by ID
 	budget         imagefile.Budget
 	progress       func(done, total int)
 }
@@ -105,6 +108,11 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 		return err
 	}
 	order := split.Permutation(key, 0, first.n)
+	if !numerics.SplitByPosition.In(w.numerics) {
+		keys := slices.Clone(w.inputs)
+		record.Number(keys)
+		record.Shuffle(key, order, func(i int) record.Key { return keys[i] })
+	}
 	rec := make([]byte, r.RecordLen())
 	for _, i := range order {
 		payload, e := r.Read(i, rec)

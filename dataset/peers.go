@@ -19,6 +19,7 @@ type Source = pack.Source
 // Share serves a dataset to other nodes, as these files:
 //
 //	dataset.json        the manifest, as in a packed dataset
+//	records.bin         likewise
 //	INDEX/index.json    and the other files of a pack, under the SHA-256 of its index
 //
 // For a packed dataset it serves the blocks that this node has. For any other dataset it generates the blocks that [Pack] would
@@ -26,6 +27,7 @@ type Source = pack.Source
 type Share struct {
 	manifest *manifest
 	text     []byte
+	original *manifest              // of the dataset, which locates its keys
 	parts    map[string]pack.Source // by the SHA-256 of the index
 }
 
@@ -37,7 +39,7 @@ func NewShare(ctx context.Context, spec Spec, train, test Dataset) (*Share, erro
 		return nil, err
 	}
 	m.describe(baseOf(train))
-	s := &Share{manifest: m, parts: map[string]pack.Source{}}
+	s := &Share{manifest: m, original: manifestOf(train), parts: map[string]pack.Source{}}
 	for i, d := range splits(train, test) {
 		p, err := s.add(ctx, baseOf(d))
 		if err != nil {
@@ -78,6 +80,13 @@ func (s *Share) String() string { return "this node's data" }
 func (s *Share) Whole(ctx context.Context, name string, limit int64, check func([]byte) error) ([]byte, error) {
 	if name == manifestName {
 		return s.text, check(s.text)
+	}
+	if name == keysName {
+		keys, err := s.original.readKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return keys, check(keys)
 	}
 	part, file, err := s.part(name)
 	if err != nil {

@@ -1,12 +1,16 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"hash"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
@@ -20,7 +24,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	if other != nil {
 		spec = other.Spec
 	}
-	table := func(t Table, order RowOrder, roles RowRoles) (source.Source, error) {
+	table := func(t Table, order RowOrder, roles RowRoles, used ...string) (source.Source, error) {
 		if roles.SplitByTime != "" || roles.SplitByGroup != "" { // the rows are split after they have been sorted
 			t.TestSplit = 0
 		}
@@ -33,13 +37,16 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		}
 		src, err := open(env)
 		src.Format.Lenient = other != nil
+		src.SplitColumns = slices.DeleteFunc(slices.Clone(src.SplitColumns), func(name string) bool {
+			return match.Column(slices.Concat(used, modelColumns(other, env), []string{roles.SplitByGroup}), name) >= 0
+		})
 		return src, err
 	}
 	switch s := spec.(type) {
 	case *CSV:
-		return table(s.Table, s.RowOrder, s.RowRoles)
+		return table(s.Table, s.RowOrder, s.RowRoles, slices.Concat(s.ToPredict(), s.Categorical, s.Names)...)
 	case *TextCSV:
-		return table(s.Table, s.RowOrder, s.RowRoles)
+		return table(s.Table, s.RowOrder, s.RowRoles, s.Label)
 	case *Chats:
 		return table(s.table(), s.RowOrder, RowRoles{})
 	case folderSpec:
@@ -51,6 +58,18 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		return src, err
 	}
 	return nil, nil
+}
+
+// modelColumns returns the features of the trained model for which a table is read, if there is one. other may be nil.
+func modelColumns(other *Other, env Env) []string {
+	steps := cmp.Or(env.Fitted, &Preprocessing{}).Preprocess
+	if other != nil {
+		steps = other.Like.Preprocess
+	}
+	if steps == nil || steps.Table == nil {
+		return nil
+	}
+	return tabular.Fields(steps.Table)
 }
 
 // decodeRecords calls fill to pack the records of a spec, unless their samples are cached. If the samples of a table depend on more than
@@ -78,11 +97,37 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 		}
 		return src.With(ctx, func(r *source.Records) error {
 			w.manifest.Notes, w.manifest.Unused = r.Notes, r.Unused
-			err := fill(ctx, w, r)
+			if err := prepareRecords(ctx, env, spec, src, r); err != nil {
+				return err
+			}
+			if err := fill(ctx, w, r); err != nil {
+				return err
+			}
 			w.validationFrom = r.ValidationID
-			return err
+			return w.writeKeys(record.List{Scheme: r.Scheme, Keys: r.Keys, Files: r.Files()})
 		})
 	})
+}
+
+// prepareRecords decides whether the records are split by their keys, and does so for a folder. The rows of a table are identified by
+// their encoder, which knows the inputs.
+func prepareRecords(ctx context.Context, env Env, spec Spec, src source.Source, r *source.Records) error {
+	if other, ok := spec.(*Other); ok && other.Required && !r.Has(other.Part) {
+		return other.noSuchSplit()
+	}
+	_, notBuiltIn := lookup(spec.Kind())
+	if notBuiltIn == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change
+		r.Order = source.Order{}
+	}
+	folder, ok := src.(*source.Folder)
+	if !ok {
+		return nil
+	}
+	if err := folder.IdentifyFiles(ctx, r); err != nil {
+		return err
+	}
+	r.Arrange()
+	return nil
 }
 
 // Origins maps the ID of each sample to the file, or the line of a table, that it was read from. It lists the files or reads the

@@ -14,7 +14,8 @@ import (
 // before the first step. Title lines above the header, and rows of units or totals, are detected and skipped.
 //
 // A table may consist of several files with the same columns. Files that are named after splits, such as train-00000-of-00002.parquet,
-// validation.jsonl and test/part-0.csv, form the training, validation and test sets.
+// validation.jsonl and test/part-0.csv, form the training, validation and test sets. So do the rows of a table with a column
+// such as "split", whose values are such names.
 //
 // A sample's ID is its row number, not counting headers, with training rows first.
 type Table struct {
@@ -44,9 +45,13 @@ func (t *Table) check() error {
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
-	return &source.Table{
+	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
-	}, err
+	}
+	if !numerics.SplitByPosition.In(env.Numerics) {
+		src.SplitColumns = source.SplitColumns
+	}
+	return src, err
 }
 
 // records is like source, for records whose fields are JSON and may be absent.

@@ -32,6 +32,9 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Rec
 	if err != nil {
 		return err
 	}
+	if err := r.IdentifyBy(ctx, []string{t.Text}); err != nil {
+		return err
+	}
 	c := &labeledTexts{name: "text_csv", classes: classes, options: t.Options}
 	c.read = func(fields [][]byte) (string, int, error) {
 		label := strings.TrimSpace(string(fields[labelAt]))

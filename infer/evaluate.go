@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"cmp"
 	"context"
 	"os"
 
@@ -16,7 +17,7 @@ type Evaluation struct {
 	Metrics map[string]float64
 	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
 	Confusion [][]uint64
-	// Warnings describes problems in the data, such as skipped samples and unknown classes.
+	// Warnings describes problems in the data, such as skipped samples, unknown classes, and samples that the model was trained on.
 	Warnings []string
 }
 
@@ -34,6 +35,10 @@ func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) 
 		return nil, err
 	}
 	defer dataset.Close(data.Data) // only read
+	known, err := m.run.Ledger()
+	if err := cmp.Or(err, data.CountTrained(ctx, known)); err != nil {
+		return nil, err
+	}
 	scores, err := m.run.Evaluate(ctx, data)
 	if err != nil {
 		return nil, err

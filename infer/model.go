@@ -111,7 +111,7 @@ func LoadContext(ctx context.Context, path string) (*Model, error) {
 func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
 	var err error
 	m := &Model{Checkpoint: path, Step: snap.Step}
-	m.run = &predict.Run{Path: path, Snapshot: &checkpoint.Snapshot{Job: snap.Job, Data: snap.Data, Model: snap.Model}}
+	m.run = &predict.Run{Path: path, Snapshot: &checkpoint.Snapshot{Job: snap.Job, Meta: snap.Meta, Data: snap.Data, Model: snap.Model}}
 	if m.pre, err = m.run.Preprocessing(); err != nil {
 		return nil, err
 	}
@@ -198,7 +198,7 @@ func (m *Model) networkFor(shape []int) (*inference.Predictor, error) {
 		return nil, inference.Incompatible(err)
 	}
 	if m.options.Threshold != 0 && !p.TakesThreshold() {
-		return nil, inference.Incompatible(fmt.Errorf("Options.Threshold requires a binary or multi-label classifier, but %s is neither", m.name()))
+		return nil, inference.Incompatible(fmt.Errorf("Options.Threshold requires a binary or multi-label classifier with a built-in loss, but %s is neither", m.name()))
 	}
 	m.networks = append([]network{{shape, p}}, m.networks[:min(len(m.networks), maxNetworks-1)]...)
 	return p, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -142,7 +143,7 @@ func printParts(out *printer, train, test dataset.Dataset) error {
 		if err != nil {
 			return err
 		}
-		row := []any{splits[i], d.Len()}
+		row := []any{predict.Splits[i], d.Len()}
 		for c := range classes {
 			row = append(row, counts[c])
 		}

@@ -2,23 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/predict"
-	"github.com/dlnode/dlnode/job"
 )
 
 func newEvalCommand(m *Main) *cobra.Command {
@@ -28,7 +19,8 @@ func newEvalCommand(m *Main) *cobra.Command {
 		SuggestFor: []string{"evaluate", "test", "validate"},
 		Short:      "Compute loss and metrics of a checkpoint",
 		Long: "Compute the loss and the metrics of a checkpoint on the data of its job. The paths of local data\n" +
-			"files are taken from the job file that started the run, or from --job.\n\n" +
+			"files are taken from the job file that started the run, or from --job. Records that the model was\n" +
+			"trained on are left out of the validation and test sets, also after the data has changed.\n\n" +
 			"--on evaluates on other labeled data: a directory or an archive with one folder per class, a table\n" +
 			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
@@ -65,7 +57,7 @@ func checkThreshold(x float64, given bool) error {
 }
 
 func (cmd *evalCommand) run(ctx context.Context, args []string) error {
-	if err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, splits...), field.AtLeast("--worst", cmd.worst, 0)); err != nil {
+	if err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, predict.Splits...), field.AtLeast("--worst", cmd.worst, 0)); err != nil {
 		return err
 	}
 	if cmd.on == "" && predict.IsPublished(args[0]) {
@@ -83,6 +75,9 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	data, err := open(ctx, run)
 	if err != nil {
 		return err
+	}
+	for _, n := range data.Notes {
+		cmd.notef("%s", noteLine(n))
 	}
 	if cmd.threshold != 0 {
 		if data.Task, err = data.Task.WithThreshold(cmd.threshold); err != nil {
@@ -104,79 +99,6 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// splits are the values of --split.
-var splits = []string{"train", "validation", "test"}
-
-// jobData opens one split of the data of the run's job. A run that may have started from a trained model gets its preprocessing from
-// the checkpoint. Any other run fits it again, which reveals files that have changed.
-func (cmd *evalCommand) jobData(ctx context.Context, run *predict.Run) (*predict.Labeled, error) {
-	versions, err := run.Checkpoints.Store.Versions(run.Snapshot.Trajectory) // none if the checkpoint was copied out of its run
-	if err != nil {
-		return nil, exit(codeData, err)
-	}
-	data := &predict.Labeled{}
-	data.Task, err = cmd.taskOf(ctx, run, cmd.jobFile, cmd.dataEnv(), func(l startup.Loader, j *job.Job) (*step.Task, error) {
-		var from *checkpoint.Snapshot
-		if !mayHaveLostPath(j) && (j.Weights != nil || len(versions) == 0 || slices.Contains(versions, 0)) { // only forks store version 0
-			from = run.Snapshot
-		}
-		return l.TaskWithoutWeights(ctx, j, from)
-	})
-	if err != nil {
-		return nil, err
-	}
-	t := data.Task
-	data.Spec, _ = t.Job.Data.(dataset.Spec)
-	parts := map[string]dataset.Dataset{"train": t.Train, "validation": t.Validation, "test": t.Test}
-	if parts[cmd.part] == nil {
-		have := slices.DeleteFunc(slices.Clone(splits), func(name string) bool { return parts[name] == nil })
-		if cmd.given("split") {
-			return nil, usage("the job has no %s data (use --split %s)", cmd.part, strings.Join(have, " or --split "))
-		}
-		if cmd.part = have[len(have)-1]; cmd.part == "train" {
-			cmd.notef("warning: the job has no test or validation data; the results on its training data are too optimistic (use --on with other data)")
-		} else {
-			cmd.notef("the job has no test data; evaluating on the validation data")
-		}
-	}
-	data.Data = parts[cmd.part]
-	return data, nil
-}
-
-// otherData opens the data that --on names.
-func (cmd *evalCommand) otherData(ctx context.Context, run *predict.Run) (*predict.Labeled, error) {
-	spec, err := specOn(cmd.on)
-	if err != nil {
-		return nil, err
-	}
-	data, err := run.OpenOther(ctx, predict.Other{Path: cmd.on, Spec: spec, Split: cmd.part, JobFile: cmd.jobFile}, cmd.dataEnv())
-	if err != nil {
-		return nil, dataError(ctx, err)
-	}
-	for _, n := range data.Notes {
-		cmd.notef("%s", noteLine(n))
-	}
-	return data, nil
-}
-
-// specOn returns the dataset that --on names, or nil if it is a path.
-func specOn(on string) (dataset.Spec, error) {
-	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
-		return nil, nil
-	}
-	if files, err := source.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
-		return nil, nil
-	}
-	arg, err := parseSpec(on)
-	if err == nil {
-		return arg.spec, nil
-	}
-	if e, ok := errors.AsType[*job.Error](err); ok && e.Field == "data" && !isJobFile(on) && !strings.Contains(on, ":") { // a path, not an invalid spec
-		return nil, usage("--on: %s is neither a file nor the name of a dataset", on)
-	}
-	return nil, usage("--on: %w", err)
-}
-
 // evaluate computes all that the command prints.
 func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *predict.Labeled) (*evalResult, error) {
 	e, err := run.Evaluate(ctx, data)
@@ -186,6 +108,7 @@ func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *pr
 	t := e.Task
 	r := &evalResult{
 		Checkpoint: run.Path, Step: run.Snapshot.Step, Epoch: run.Snapshot.Epoch, Data: cmd.part, On: cmd.on, Samples: data.Data.Len(),
+		LeftOut: data.LeftOut, Trained: data.Trained,
 		Values: e.Values, Confusion: e.Confusion, ClassNames: t.ClassNames(), Positives: t.Positives(), Threshold: cmd.threshold,
 		PerClass: metricsOf(e.Confusion, t.ClassNames(), t.Job.Numerics), PerTarget: perTarget(t, e.Evaluation),
 	}

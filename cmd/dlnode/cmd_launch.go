@@ -17,12 +17,14 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -104,9 +106,6 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		return err
 	}
 	defer lock.Release() // also released when the process exits
-	if err := rememberJobFile(cmd.dir, path); err != nil {
-		return err
-	}
 	dir := fleet.Layout(cmd.dir).Checkpoints()
 	_, cmd.checkpoints.bucket = cmd.checkpoints.of(j, cmd.dir)
 	cmd.uploads, err = openUploads(ctx, cmd.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
@@ -118,6 +117,11 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	data, err := cmd.prepareData(ctx, j)
 	if err = errors.Join(err, cmd.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
+	}
+	if !data.foreign {
+		if err := locate.RememberJob(cmd.dir, path); err != nil {
+			return err
+		}
 	}
 	debug.FreeOSMemory() // the model that prepareData has loaded; an idle process would keep it for minutes
 	if data.forked {
@@ -300,6 +304,7 @@ type preparedData struct {
 	train   dataset.Dataset // closed; nil if the data was not opened
 	notes   []dataset.Note
 	skipped string // files or rows that were skipped, "" if none
+	foreign bool   // the directory holds another run, which the nodes report
 	forked  bool   // the run is a fork, and the nodes find its starting state without --fork
 }
 
@@ -324,11 +329,14 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	}
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	t, err := l.Task(ctx, j, from)
+	t, records, err := l.Begin(ctx, j, existing, from, cmd.fork)
 	if err != nil {
 		return data, loadError(ctx, err)
 	}
-	data.notes, err = t.Notes()
+	data.foreign = !existing.Accepts(t)
+	if data.notes, err = t.Notes(); err == nil && !data.foreign {
+		err = startup.KeepLedger(ctx, fleet.Layout(cmd.dir).Checkpoints(), t, records)
+	}
 	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
 		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)

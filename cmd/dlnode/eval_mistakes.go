@@ -54,6 +54,7 @@ func (cmd *evalCommand) describe(ctx context.Context, data *predict.Labeled, wor
 	var sources map[uint64]string
 	if data.Spec != nil && len(worst) > 0 {
 		env := task.DataEnv(data.Task.Job, cmd.dataEnv())
+		env.Dir = data.Dir
 		env.Progress = nil // it was shown when the data was opened
 		var err error
 		if sources, err = dataset.Origins(ctx, data.Spec, env); err != nil && ctx.Err() == nil { // the samples may have come from a cache or a peer

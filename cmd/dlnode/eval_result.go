@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/train"
 )
@@ -21,6 +22,8 @@ type evalResult struct {
 	Data       string         `json:"data"`
 	On         string         `json:"on,omitempty"` // the value of --on
 	Samples    int            `json:"samples"`
+	LeftOut    int            `json:"left_out,omitempty"`        // further samples of the split, on which the model was trained
+	Trained    int            `json:"trained_samples,omitempty"` // those of Samples on which it was trained, with --on
 	Values     []train.Value  `json:"values"`
 	Confusion  [][]uint64     `json:"confusion_matrix,omitempty"` // [true class][predicted class]
 	Worst      []mistake      `json:"worst,omitempty"`
@@ -45,6 +48,9 @@ func (r *evalResult) print(out *printer, positiveClass string) {
 		t.add("weights", fmt.Sprintf("restored from epoch %d", r.Restored))
 	}
 	t.add("data", fmt.Sprintf("%s, %d samples", cmp.Or(r.On, r.Data), r.Samples))
+	if r.LeftOut > 0 {
+		t.add("left out", ui.Plural(r.LeftOut, "sample")+" that the model was trained on")
+	}
 	if positiveClass != "" {
 		t.add("positive class", positiveClass)
 	}

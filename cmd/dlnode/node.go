@@ -244,8 +244,8 @@ func (n *node) observer() train.Observer {
 				if n.jobFile == "" {
 					return
 				}
-				if err := rememberJobFile(n.cfg.Dir, n.jobFile); err != nil {
-					log.Warn("cannot record the path of the job file in the run directory", "err", err)
+				if err := locate.RememberJob(n.cfg.Dir, n.jobFile); err != nil {
+					log.Warn("cannot record the job file in the run directory", "err", err)
 				}
 			case l.Result != nil:
 				_ = os.Remove(roster) // a killed node leaves it behind too
@@ -317,12 +317,4 @@ func logKernels(log *slog.Logger, quiet bool) {
 	} else if !quiet {
 		log.Info("kernels: " + kernels())
 	}
-}
-
-func rememberJobFile(dir, path string) error {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, locate.JobPointerName), []byte(path+"\n"), 0o644)
 }

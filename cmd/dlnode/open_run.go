@@ -143,23 +143,20 @@ func (m *Main) openModel(ctx context.Context, path string) (*infer.Model, error)
 	return model, exit(codeData, err)
 }
 
-// taskOf opens the job and the data of a run, and checks that the data are preprocessed as in training. jobFile is the flag --job.
-// build opens the data of the job with the given loader.
-func (m *Main) taskOf(ctx context.Context, run *predict.Run, jobFile string, env dataset.Env, build func(startup.Loader, *job.Job) (*step.Task, error)) (*step.Task, error) {
-	j, err := run.Job(jobFile, loadJob)
+// withDataOf calls open with the places where the data of a run may be, and gives its error an exit code. jobFile is the flag --job.
+func (m *Main) withDataOf(ctx context.Context, run *predict.Run, jobFile string, env dataset.Env, open func(startup.Loader, []predict.Place) error) error {
+	places, err := run.Places(jobFile, loadJob)
 	if err != nil {
-		return nil, exit(codeData, err)
+		return exit(codeData, err)
 	}
+	j := places[0].Job
 	env.Offline = mayHaveLostPath(j) && env.Packed == ""
-	t, err := build(m.loader(env, uploads{}), j)
+	err = open(m.loader(env, uploads{}), places)
 	if env.Offline && errors.Is(err, dataset.ErrOffline) {
-		return nil, usage("%s does not store whether it was trained on the published %s or on local files: "+
+		return usage("%s does not store whether it was trained on the published %s or on local files: "+
 			"specify the job file with --job, or download the dataset with: dlnode data get %[2]s", run.Path, j.Data.Kind())
 	}
-	if err != nil {
-		return nil, loadError(ctx, err)
-	}
-	return t, exit(codeData, run.CheckPreprocessing(t))
+	return loadError(ctx, err)
 }
 
 // mayHaveLostPath reports whether j was restored without its file, and names a published dataset that a local path can replace.

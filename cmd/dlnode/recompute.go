@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -74,27 +75,40 @@ func (r *recompute) open(ctx context.Context) error {
 	if r.log, err = r.openLog(r.runDir(), runlog.Open); err != nil {
 		return err
 	}
-	there := run.Snapshot.Trajectory
-	r.task, err = r.taskOf(ctx, run, r.jobFile, r.data.env(r.dataEnv(), r.log.Dir), func(l startup.Loader, j *job.Job) (*step.Task, error) {
-		from, err := r.initialState(there)
-		if err != nil {
-			return nil, err
-		}
-		return l.Task(ctx, j, from)
+	err = r.withDataOf(ctx, run, r.jobFile, r.data.env(r.dataEnv(), r.log.Dir), func(l startup.Loader, places []predict.Place) (err error) {
+		r.task, err = l.First(places, func(l startup.Loader, j *job.Job) (*step.Task, error) { return r.taskOf(ctx, run, l, j) })
+		return err
 	})
 	if err != nil {
 		return err
 	}
 	here := r.task.Trajectory
-	if here != there {
-		return exit(codeForeign, fmt.Errorf("%s belongs to the run with fingerprint %x, but its job with the local data has fingerprint %x: "+
-			"the data, the numerics version or the initial state (--fork) differ", run.Path, there[:8], here[:8]))
-	}
 	if r.log.Fingerprint != "" && r.log.Fingerprint != fmt.Sprintf("%x", here[:]) {
 		return exit(codeForeign, fmt.Errorf("the journals in %s belong to the run with fingerprint %.16s, but the checkpoints have fingerprint %x: specify the run directory with --run",
 			r.log.Dir, r.log.Fingerprint, here[:8]))
 	}
 	return nil
+}
+
+// taskOf builds the task of a job, and fails unless it is that of a run.
+func (r *recompute) taskOf(ctx context.Context, run *predict.Run, l startup.Loader, j *job.Job) (*step.Task, error) {
+	there := run.Snapshot.Trajectory
+	from, err := r.initialState(there)
+	if err != nil {
+		return nil, err
+	}
+	t, _, err := l.Begin(ctx, j, startup.Existing{}, from, r.fork)
+	if err != nil {
+		return nil, err
+	}
+	if err := run.CheckPreprocessing(t); err != nil {
+		return t, exit(codeData, err)
+	}
+	if t.Trajectory != there {
+		return t, exit(codeForeign, fmt.Errorf("%s belongs to the run with fingerprint %x, but its job with the local data has fingerprint %x: "+
+			"the data, the numerics version or the initial state (--fork) differ", run.Path, there[:8], t.Trajectory[:8]))
+	}
+	return t, nil
 }
 
 // initialState returns the checkpoint that the run was forked from, or nil if it is not a fork.

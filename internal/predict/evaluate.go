@@ -3,10 +3,13 @@ package predict
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -21,14 +24,20 @@ type Labeled struct {
 	Data  dataset.Dataset // one of the datasets of Task
 	Spec  dataset.Spec    // from which Data was read; nil if a Go program supplied it
 	Notes []dataset.Note  // how data other than the job's were parsed, and what was skipped
+	Dir   string          // from which the relative paths of Spec start
+
+	Trained int // samples of Data that the model is known to have been trained on
+	LeftOut int // samples of the split that are not in Data for that reason
 }
 
 // Other names labeled data other than that of the run's job.
 type Other struct {
-	Path    string       // a file or a directory, if Spec is nil
-	Spec    dataset.Spec // a dataset as written in a job file
-	Split   string       // "train", "validation" or "test", for data that have splits
-	JobFile string       // replaces the job file of the run, which may name the base directory of image paths in tables
+	Path       string          // a file or a directory, if Spec is nil
+	Spec       dataset.Spec    // a dataset as written in a job file
+	Split      string          // "train", "validation" or "test", for data that have splits
+	Required   bool            // it is an error if the data has no such split
+	Validation *job.Validation // of the job file that has Spec; may be nil
+	JobFile    string          // replaces the job file of the run, which may name the base directory of image paths in tables
 }
 
 // OpenOther opens other data, preprocessed as in training. Classes are matched by name. The caller closes Data.
@@ -39,9 +48,13 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 	}
 	j := job.Default()
 	j.Maths = *maths
-	// These may need more samples than the data have.
-	j.Validation, j.EarlyStopping, j.ReduceOnPlateau, j.Augment, j.Sync = nil, nil, nil, nil, nil
-	spec := &dataset.Other{Spec: o.Spec, Part: o.Split, Directory: locate.ImageDir(cmp.Or(o.JobFile, locate.JobFile(r.Path)))}
+	if o.isCut() {
+		j.Data, j.Validation = o.Spec, o.Validation
+		return r.openCut(ctx, j, o.Split, env)
+	}
+	j.Validation = nil
+	withoutTraining(j)
+	spec := &dataset.Other{Spec: o.Spec, Part: o.Split, Required: o.Required, Directory: locate.ImageDir(cmp.Or(o.JobFile, locate.JobFile(r.Path)))}
 	if spec.Like, err = r.sampleInfo(); err != nil {
 		return nil, err
 	}
@@ -61,11 +74,81 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 	if err != nil {
 		return nil, inference.Incompatible(errors.Join(err, dataset.Close(data)))
 	}
-	l := &Labeled{t, t.Train, spec, dataset.Notes(data)} // t.Train has the labels in the form that the loss requires
+	l := &Labeled{Task: t, Data: t.Train, Spec: spec, Notes: dataset.Notes(data)} // t.Train has the labels in the form that the loss requires
 	if s := dataset.SkippedText(data); s != "" {
 		l.Notes = append(l.Notes, dataset.Note{Warning: true, Text: s})
 	}
 	return l, nil
+}
+
+// withoutTraining removes the fields of a job that may need more samples than some data has, and that an evaluation doesn't use.
+func withoutTraining(j *job.Job) {
+	j.EarlyStopping, j.ReduceOnPlateau, j.Augment, j.Sync = nil, nil, nil, nil
+}
+
+// isCut reports whether the split is a fraction of the data, and not a part that its files name.
+func (o Other) isCut() bool {
+	var spec struct {
+		TestSplit float64 `json:"test_split"`
+	}
+	fields, err := json.Marshal(o.Spec)
+	cutsTest := err == nil && json.Unmarshal(fields, &spec) == nil && spec.TestSplit > 0
+	return cutsTest || o.Validation != nil && o.Split != "test"
+}
+
+// openCut is OpenOther for such a split.
+func (r *Run) openCut(ctx context.Context, j *job.Job, split string, env dataset.Env) (*Labeled, error) {
+	t, err := r.OpenSplits(ctx, j, env)
+	if err != nil {
+		return nil, err
+	}
+	data := SplitOf(t, split)
+	if data == nil {
+		return nil, errors.Join(fmt.Errorf("%w: %s", dataset.ErrNoSplit, split), dataset.Close(t.Train, t.Test))
+	}
+	return &Labeled{Task: t, Data: data, Spec: j.Data.(dataset.Spec)}, nil
+}
+
+// OpenSplits opens the data of a job that has the model's layers. The data is split as a run of that job would split it, but has the
+// preprocessing of the model. The caller closes the datasets of the task.
+func (r *Run) OpenSplits(ctx context.Context, j *job.Job, env dataset.Env) (t *step.Task, err error) {
+	if env.Fitted, err = r.Preprocessing(); err != nil {
+		return nil, err
+	}
+	withoutTraining(j)
+	spec, published := j.Data.(dataset.Spec), j.Pretrained != nil || r.Checkpoints == nil
+	if steps := cmp.Or(env.Fitted, &dataset.Preprocessing{}).Preprocess; published && steps != nil && steps.Image != nil {
+		if spec, err = dataset.WithImageSteps(spec, *steps.Image); err != nil {
+			return nil, inference.Incompatible(err)
+		}
+	}
+	train, test, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
+	if err != nil {
+		return nil, err
+	}
+	if t, err = step.NewTask(j, train, test); err == nil {
+		err = r.checkMeaning(t, env.Fitted)
+	}
+	if err != nil {
+		return nil, inference.Incompatible(errors.Join(err, dataset.Close(train, test)))
+	}
+	return t, nil
+}
+
+// checkMeaning fails if the samples of a task mean something else than those of the model, whose preprocessing may be nil. That happens
+// if the data has other classes, or brings a preprocessing of its own.
+func (r *Run) checkMeaning(t *step.Task, model *dataset.Preprocessing) error {
+	own := dataset.PreprocessingOf(t.Train.Info())
+	if model == nil || own == nil {
+		return nil
+	}
+	if !slices.Equal(own.ClassNames, model.ClassNames) && model.ClassNames != nil {
+		return fmt.Errorf("the data has the classes %s, but the model has %s", diag.List(own.ClassNames), diag.List(model.ClassNames))
+	}
+	if !task.SameInputs(model, own) {
+		return r.CheckPreprocessing(t)
+	}
+	return nil
 }
 
 // sampleInfo describes the inputs and labels that the model was trained on.

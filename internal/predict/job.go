@@ -1,7 +1,12 @@
 package predict
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -14,11 +19,36 @@ import (
 // UnknownDataError reports that a run does not store where its data is. Its text names the flag that specifies it.
 type UnknownDataError struct{ error }
 
-// Job returns the job of the run. The paths of local data files come from file, or by default from the job file that started the run.
-// load reads a job file.
-func (r *Run) Job(file string, load func(path string) (*job.Job, error)) (*job.Job, error) {
+// A Place is where the data of a run may be.
+type Place struct {
+	Job *job.Job // that of the run, with the paths of local files
+	Dir string   // from which relative paths start
+}
+
+// Places returns where to look for the data of the run, the most likely place first. The paths come from file, or by default from the job
+// file that started the run. load reads a job file.
+func (r *Run) Places(file string, load func(path string) (*job.Job, error)) (all []Place, err error) {
+	jobs, err := r.jobs(file, load)
+	dirs := locate.WorkDirs(r.Path)
 	if file != "" {
-		return r.jobFrom(file, load)
+		dirs = slices.Compact([]string{".", filepath.Dir(file)})
+	}
+	for _, j := range jobs {
+		for _, dir := range dirs {
+			all = append(all, Place{j, dir})
+		}
+	}
+	return all, err
+}
+
+// jobs returns the job of the run, once for each set of paths that is known for it.
+func (r *Run) jobs(file string, load func(path string) (*job.Job, error)) (all []*job.Job, err error) {
+	if file != "" {
+		j, err := r.jobFrom(file, load, nil)
+		if err != nil {
+			return nil, err
+		}
+		return []*job.Job{j}, nil
 	}
 	maths, err := r.Maths()
 	if err != nil {
@@ -27,27 +57,30 @@ func (r *Run) Job(file string, load func(path string) (*job.Job, error)) (*job.J
 	if maths.Data == nil {
 		return nil, UnknownDataError{fmt.Errorf("%s was trained by a Go program on in-memory data, which it does not store: specify other data with --on, or call Task.Evaluate in Go", r.Path)}
 	}
-	file, downloadable := locate.JobFile(r.Path), maths.Data.Validate() == nil
-	if file == "" && !downloadable {
-		return nil, UnknownDataError{fmt.Errorf("%s does not store the paths of its data files: specify the job file with --job", r.Path)}
-	}
-	if file != "" {
-		j, err := r.jobFrom(file, load)
-		if err == nil {
-			return j, nil
-		}
-		if !downloadable {
-			return nil, fmt.Errorf("the job file that started the run can't be used; specify another one with --job: %w", err)
+	var unusable error
+	for _, file := range locate.JobFiles(r.Path) {
+		j, err := r.jobFrom(file, load, maths)
+		unusable = cmp.Or(unusable, err)
+		if err == nil && !slices.ContainsFunc(all, func(other *job.Job) bool { return reflect.DeepEqual(j.Data, other.Data) }) {
+			all = append(all, j)
 		}
 	}
-	j := job.Default() // a built-in dataset, which is downloaded unless it is cached
-	j.Maths = *maths
-	return j, nil
+	switch {
+	case all != nil:
+		return all, nil
+	case maths.Data.Validate() == nil: // a built-in dataset, which is downloaded unless it is cached
+		j := job.Default()
+		j.Maths = *maths
+		return []*job.Job{j}, nil
+	case unusable != nil:
+		return nil, fmt.Errorf("the job file that started the run can't be used; specify another one with --job: %w", unusable)
+	}
+	return nil, UnknownDataError{fmt.Errorf("%s does not store the paths of its data files: specify the job file with --job", r.Path)}
 }
 
 // jobFrom loads a job file. It must match the job of the checkpoint in all fields that affect the result, except for when the
-// run ends: the file may already have been edited to extend the run.
-func (r *Run) jobFrom(file string, load func(path string) (*job.Job, error)) (*job.Job, error) {
+// run ends. If own, that job, is given, only the data must match, since the file may have been edited for another run.
+func (r *Run) jobFrom(file string, load func(path string) (*job.Job, error), own *job.Maths) (*job.Job, error) {
 	j, err := load(file)
 	if err != nil {
 		return nil, err
@@ -55,6 +88,11 @@ func (r *Run) jobFrom(file string, load func(path string) (*job.Job, error)) (*j
 	stored := r.Snapshot.Job
 	j.Resume(job.NumericsOf(stored))
 	j.Maths = j.ExpandedAs(stored).EndingAs(stored)
+	if own != nil && !bytes.Equal(j.Canonical(), stored) {
+		data := j.Data
+		j.Maths = *own
+		j.Data = data
+	}
 	if diff := job.Diff(j.Canonical(), stored); len(diff) > 0 {
 		return nil, inference.Incompatible(fmt.Errorf("%s (here) does not match the job of %s (there):\n  %s", file, r.Path, strings.Join(diff, "\n  ")))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
 )
 
 // Archive is an open directory, or a tar, tar.gz or zip file.
@@ -109,6 +110,9 @@ func (f *Folder) records(t *folder.Tree) *Records {
 		Path: t.Files.Path, Classes: t.Classes, Failures: &diag.Failures{Skip: f.Skip, Total: len(all)},
 		parts: []part{{rowReader: &members{t.Files, all, t.Classes, f.Kind.MaxBytes}}},
 	}
+	if f.Model == nil {
+		r.Order = Order{Seed: f.Shuffle, CutTest: f.TestSplit > 0}
+	}
 	rowsOf := func(samples []folder.Sample) (rows []int) {
 		for _, s := range samples {
 			row, _ := slices.BinarySearchFunc(all, s, byID)
@@ -142,4 +146,12 @@ func (m *members) file(i int) (path, name string) {
 func (m *members) Row(i int, dst [][]byte) ([][]byte, error) {
 	content, err := m.files.Read(m.samples[i].Member, m.maxBytes)
 	return append(dst[:0], content, []byte(m.classes[m.samples[i].Class])), err
+}
+
+// IdentifyFiles is [Records.Identify] for the files of a folder, which are identified by their content and not by their names.
+func (f *Folder) IdentifyFiles(ctx context.Context, r *Records) error {
+	if f.Kind.Noun != folder.Images.Noun {
+		return r.IdentifyBy(ctx, []string{r.Header[ContentField]})
+	}
+	return r.Identify(ctx, record.Image, func(_ []byte, fields [][]byte) []byte { return fields[ContentField] })
 }

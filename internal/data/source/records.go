@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/record"
 )
 
 // Source is a set of files that hold records.
@@ -36,7 +37,7 @@ type Source interface {
 }
 
 // Records are the rows of a table or the files of a folder. Each has one field per column of the header. They are numbered from 0 in
-// the order of their IDs: first those of the training files, then the validation files, then the test files.
+// the order of their files: first those of the training files, then the validation files, then the test files.
 type Records struct {
 	Header       []string
 	Train, Test  []int          // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
@@ -50,11 +51,18 @@ type Records struct {
 	Classes []string // names of its class folders, in the order of their class IDs
 	Deep    []int    // its rows that may be 16-bit grayscale images
 
+	Order       Order
+	Scheme      record.Scheme // of Keys
+	Keys        []record.Key  // by ID; nil until the records are identified
+	SplitColumn string        // the column that named the splits, and is hidden; "" if there is none
+
 	// Clean, if set, changes the fields of each row before they are returned. It must be safe for concurrent use.
 	Clean func(fields [][]byte)
 
 	parts   []part
-	several bool // the path of a table matched several files
+	ids     []uint64 // by row, if a column has changed them
+	inputs  []int    // the columns from which Keys were computed
+	several bool     // the path of a table matched several files
 }
 
 // part is a run of consecutive rows: a file of a table, or a whole folder.
@@ -212,6 +220,9 @@ func (r *Records) Column(field, name string) (int, error) {
 
 // ID returns the sample ID of a row.
 func (r *Records) ID(row int) uint64 {
+	if r.ids != nil {
+		return r.ids[row]
+	}
 	p, at := r.locate(row)
 	return p.firstID + uint64(p.Number(at))
 }

@@ -19,13 +19,14 @@ import (
 
 // Table is the [Source] of the rows of one or more files with the same columns.
 type Table struct {
-	Path, Test string // as in [FindFiles]; Test may be empty
-	Format     reader.Options
-	Shuffle    uint64  // seed for the order of the rows; 0 keeps the file order
-	TestSplit  float64 // fraction of the training rows, from the end, for the test set
-	Skip       bool    // skip invalid rows instead of failing
-	AnyKeys    bool    // the files may have different columns; a field that a file lacks is empty
-	TempDir    string
+	Path, Test   string // as in [FindFiles]; Test may be empty
+	Format       reader.Options
+	Shuffle      uint64   // seed for the order of the rows; 0 keeps the file order
+	TestSplit    float64  // fraction of the training rows, from the end, for the test set
+	Skip         bool     // skip invalid rows instead of failing
+	AnyKeys      bool     // the files may have different columns; a field that a file lacks is empty
+	SplitColumns []string // the columns that may name the split of each row
+	TempDir      string
 
 	// Extra, if set, adds to the digest what else the samples depend on.
 	Extra func(h hash.Hash) error
@@ -174,10 +175,19 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	} else if err != nil {
 		return err
 	}
+	if held, err = g.obeySplitColumn(ctx, s.SplitColumns, held); err != nil {
+		return err
+	}
 	if g.Failures.Count > 0 && !g.Failures.Skip && !s.Format.Released {
 		return g.Failures.Err(0)
 	}
-	cut, err := split.TrainSize(len(g.Train), s.TestSplit)
+	testSplit := s.TestSplit
+	if testSplit > 0 && g.Test != nil {
+		g.Notes.Note("test_split is ignored because column %s names the test rows", g.SplitColumn)
+		testSplit = 0
+	}
+	g.Order = Order{Seed: s.Shuffle, CutTest: testSplit > 0}
+	cut, err := split.TrainSize(len(g.Train), testSplit)
 	if err != nil {
 		return err
 	}

@@ -88,23 +88,36 @@ type Fitted struct {
 	Table
 	log *diag.Log
 
-	surveys []column.Survey  // of the training rows; empty for an ignored column
-	labels  []*column.Survey // distinct values of each target in all training rows; nil for a regression target
-	comma   []bool           // for each column, whether its decimal separator is a comma; nil until that is known
-	open    []bool           // for each column, whether no row shows its decimal separator
-	keys    []float64        // time or group of each row; nil without a Grouping
-	adapted []Column         // the given targets and features, with the decimal separators of this table
-	target  target
-	images  rowImages
-	broken  []rejected    // invalid rows, other than those that cannot be parsed
-	dropped []rejected    // rows skipped by missing: drop
-	drops   diag.Failures // the report of dropped
+	features []string         // the columns that identify a row; nil until they are selected
+	surveys  []column.Survey  // of the training rows; empty for an ignored column
+	labels   []*column.Survey // distinct values of each target in all training rows; nil for a regression target
+	comma    []bool           // for each column, whether its decimal separator is a comma; nil until that is known
+	open     []bool           // for each column, whether no row shows its decimal separator
+	keys     []float64        // time or group of each row; nil without a Grouping
+	adapted  []Column         // the given targets and features, with the decimal separators of this table
+	target   target
+	images   rowImages
+	broken   []rejected    // invalid rows, other than those that cannot be parsed
+	dropped  []rejected    // rows skipped by missing: drop
+	drops    diag.Failures // the report of dropped
 }
 
 // Fit fits the preprocessing to the training rows of t, and records its decisions in log.
 func Fit(ctx context.Context, t *source.Records, o Options, budget *imagefile.Budget, log *diag.Log) (*Fitted, error) {
-	r := &Fitted{Options: o, Table: Table{t}, log: log, images: rowImages{room: budget}, drops: diag.Failures{Skip: true, Total: t.Failures.Total}}
-	return r, r.fit(ctx)
+	attempt := func(features []string) (*Fitted, error) {
+		r := &Fitted{Options: o, Table: Table{t}, log: log, features: features, images: rowImages{room: budget}}
+		r.drops = diag.Failures{Skip: true, Total: t.Failures.Total}
+		return r, r.fit(ctx)
+	}
+	before, failures, notes := *t, *t.Failures, len(*log)
+	r, err := attempt(nil)
+	if !errors.Is(err, errOtherFeatures) {
+		return r, err
+	}
+	t.Train, t.Test, t.Clean = before.Train, before.Test, before.Clean
+	*t.Failures = failures
+	*log = (*log)[:notes]
+	return attempt(r.features)
 }
 
 func (r *Fitted) fit(ctx context.Context) error {
@@ -134,6 +147,9 @@ func (r *Fitted) fit(ctx context.Context) error {
 	}
 	plans, err := r.plan(ctx)
 	if err == nil {
+		err = r.confirmFeatures(ctx, plans)
+	}
+	if err == nil {
 		err = r.warnAboutMarkers(ctx, plans)
 	}
 	if err != nil {
@@ -162,6 +178,9 @@ func (r *Fitted) selectColumns(ctx context.Context) ([]use, error) {
 		return nil, err
 	}
 	if err := errors.Join(r.applyMarkers(), r.adoptFeatures(uses)); err != nil {
+		return nil, err
+	}
+	if err := r.splitByRecord(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.arrange(ctx); err != nil {
@@ -200,6 +219,9 @@ func (r *Fitted) spell() {
 		for i, name := range *list {
 			(*list)[i] = one(name)
 		}
+	}
+	if r.SplitColumn != "" {
+		spec.Ignore = slices.DeleteFunc(spec.Ignore, func(name string) bool { return match.SameColumn(name, r.SplitColumn) })
 	}
 	spec.NAValues = slices.Clone(spec.NAValues)
 	for i := range spec.NAValues {

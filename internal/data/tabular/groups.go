@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -49,7 +51,7 @@ func (r *Fitted) arrange(ctx context.Context) error {
 	slices.SortStableFunc(r.Train, func(a, b int) int { return cmp.Compare(r.keys[a], r.keys[b]) })
 	n := len(r.Train)
 	cut, err := split.TrainSize(n, by.TestSplit)
-	if err != nil || cut == n {
+	if err != nil || cut == n || r.SplitColumn != "" && r.Test != nil {
 		return err
 	}
 	if cut = r.groupsOf(r.Train).Cut(cut, n); cut == n {
@@ -126,6 +128,11 @@ func (r *Fitted) groupKeys(ctx context.Context, at int) (leakTest, error) {
 		return leakTest{}, err
 	}
 	rank := split.Permutation(r.Grouping.Shuffle, 0, len(groups))
+	if seed := record.Key(r.Grouping.Shuffle); seed != 0 && !numerics.SplitByPosition.In(r.Numerics) {
+		for name, number := range groups {
+			rank[number-1] = int(record.OfBytes([]byte(name)).With(seed) >> 11) // exact in float64
+		}
+	}
 	for _, row := range r.Train {
 		r.keys[row] = float64(rank[int(r.keys[row])-1])
 	}

@@ -12,7 +12,7 @@ import (
 
 // Snapshot returns what a checkpoint of the state holds. It shares the vectors with the state.
 func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
-	b, err := json.Marshal(s.Meta)
+	b, err := json.Marshal(storedMeta{s.Meta, t.DataUse()})
 	if err != nil {
 		panic(fmt.Sprintf("step: the state cannot be encoded: %v", err))
 	}

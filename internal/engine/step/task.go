@@ -17,7 +17,8 @@ type Task struct {
 	Trajectory [32]byte // the run fingerprint; nodes with a different one are rejected
 
 	canonical       []byte               // the job fields that affect the result
-	dataFingerprint [32]byte             // of Train and Validation
+	dataFingerprint [32]byte             // of Train and HeldOut
+	leftOut         []byte               // as in DataUse
 	preprocessing   []byte               // input preprocessing and class names, encoded as in checkpoints; may be nil
 	from            *checkpoint.Snapshot // the checkpoint that the run was forked from, or nil
 	start           *State               // the initial state, version 0; without vectors if redrawsStart
@@ -52,11 +53,14 @@ func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot,
 // taskOf adds the scheme, the metrics and the initial state to a task.
 func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
 	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from}
+	t.dataFingerprint = t.fingerprintData()
+	if err := t.adoptLeftOut(); err != nil {
+		return nil, err
+	}
 	t.setMetrics()
 	if err := t.setScheme(); err != nil {
 		return nil, err
 	}
-	t.dataFingerprint = t.fingerprintData()
 	t.preprocessing = dataset.PreprocessingOf(t.Train.Info()).Encode()
 	if err := t.checkStartFits(); err != nil {
 		return nil, err

@@ -24,6 +24,10 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 	if counts != nil {
 		notes = append(notes, dataset.Note{Text: classList(t.Train.Info(), counts)})
 	}
+	if n := t.LeftOut(); n > 0 {
+		text := fmt.Sprintf("validation samples that are left out, because the run that this one starts from was trained on them: %d", n)
+		notes = append(notes, dataset.Note{Warning: n > t.EvalPlan.N, Text: text})
+	}
 	notes = append(notes, t.metricNotes(counts)...)
 	if t.Job.Validation != nil && dataset.HeldOut(t.AllData) > 0 {
 		notes = append(notes, dataset.Note{Text: "validation.split is ignored because the dataset has its own validation set"})

@@ -23,7 +23,7 @@ import (
 // Task is a job with its data, model and optimizer. It is immutable and safe for concurrent use.
 type Task struct {
 	Job        *job.Job        // with the full names of losses and metrics
-	AllData    dataset.Dataset // Train followed by Validation
+	AllData    dataset.Dataset // Train followed by HeldOut
 	Train      dataset.Dataset // the training set, without the validation samples
 	Validation dataset.Dataset // nil if none
 	Test       dataset.Dataset // nil if none; it does not affect the run
@@ -86,6 +86,28 @@ func (t *Task) splitValidation() error {
 		t.Train, t.Validation = dataset.Slice(all, 0, cut), dataset.Slice(all, cut, n)
 	}
 	return t.checkMonitors()
+}
+
+// HeldOut returns the validation samples including those that are left out, or nil if there are none.
+func (t *Task) HeldOut() dataset.Dataset {
+	if t.Train.Len() == t.AllData.Len() {
+		return nil
+	}
+	return dataset.Slice(t.AllData, t.Train.Len(), t.AllData.Len())
+}
+
+// LeftOut returns the number of validation samples that are not used, because the initial weights were trained on them.
+func (t *Task) LeftOut() int { return t.AllData.Len() - t.Train.Len() - t.EvalPlan.N }
+
+// LeaveOut removes such samples from Validation. It must be called before the task is used.
+func (t *Task) LeaveOut(trained func(i int) bool) error {
+	t.Validation = dataset.Filter(t.Validation, func(i int) bool { return !trained(i) })
+	t.EvalPlan = shard.EvalPlan{}
+	if t.checkMonitors() != nil {
+		return t.Job.Blame("validation", fmt.Errorf("the run that this one starts from was trained on all %d validation samples, so no validation "+
+			"metric can be monitored (add new records, or remove early_stopping and reduce_on_plateau)", t.LeftOut()))
+	}
+	return t.buildModel()
 }
 
 // checkMonitors returns an error if the job monitors a validation metric without a validation set. Package job can't check this for

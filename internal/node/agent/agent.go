@@ -35,6 +35,8 @@ import (
 type Config struct {
 	Task      *step.Task // nil if FromPeers is set
 	FromPeers *FromPeers
+	// Accepted is called when the checkpoint directory is known to hold no other run than that of the task. It is optional.
+	Accepted func(context.Context, *step.Task)
 	// Reopen builds Task again for the initial state of a fork that has a different preprocessing. It is optional.
 	Reopen func(context.Context, *checkpoint.Snapshot) (*step.Task, error)
 

@@ -57,10 +57,14 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 			a.Record(e)
 		}
 	})
-	if err == nil {
-		a.keepStart()
+	if err != nil {
+		return nil, err
 	}
-	return state, err
+	if a.cfg.Accepted != nil {
+		a.cfg.Accepted(ctx, a.task)
+	}
+	a.keepStart()
+	return state, nil
 }
 
 // keepStart writes the initial state of a fork, unless the store has it.

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -28,29 +29,9 @@ func withDataLabels(m *dataset.Preprocessing) *dataset.Preprocessing {
 	return m
 }
 
-// inputCoding returns the part of m that gives the input values their meaning, or nil if there is none. It leaves out the sizes of
-// images and the lengths of sequences, and is the same for a subword tokenizer in a corpus and in labeled texts.
-func inputCoding(m *dataset.Preprocessing) any {
-	switch p := m.WithoutLabels().Preprocess; {
-	case p.Table != nil:
-		return p.Table
-	case p.Windows != nil:
-		return p.Windows.Tokenizer
-	case p.Text != nil && p.Text.Subwords != nil:
-		return p.Text.Subwords
-	case p.Text != nil:
-		words := *p.Text
-		words.MaxLen = 0
-		return words
-	case p.Image != nil && p.Image.Levels != 0:
-		return p.Image.Levels
-	}
-	return nil
-}
-
 // keepsInputs reports whether data with the preprocessing own has the inputs that the source was trained on.
 func (s *source) keepsInputs(own *dataset.Preprocessing) bool {
-	return inputCoding(s.pre) == nil || sameJSON(inputCoding(s.pre), inputCoding(own))
+	return task.SameInputs(s.pre, own)
 }
 
 // keepsTargets reports whether the targets of own have the class IDs and the scales that the source was trained on.

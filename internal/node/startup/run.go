@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -47,6 +48,7 @@ func Numbered(name string, i int) string { return fmt.Sprintf("%s-%d", name, i) 
 type node struct {
 	Config
 	opened []dataset.Dataset
+	ledger *ledger.Ledger // of a run that begins from another run
 }
 
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
@@ -131,6 +133,11 @@ func (n *node) setDefaults() error {
 	if n.Loader.Notify == nil {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}
+	n.Accepted = func(ctx context.Context, t *step.Task) {
+		if err := KeepLedger(ctx, n.Checkpoints, t, n.ledger); err != nil && ctx.Err() == nil {
+			n.Log.Warn("cannot store the list of the trained records; dlnode eval will need the unchanged data", "error", err)
+		}
+	}
 	n.Loader.Fits = n.Config.CheckJobMemory
 	n.Loader.Env = DataEnv(n.Loader.Env, n.Dir, n.DataFromPeers)
 	if err := adoptOldCopy(n.Dir, n.Loader.Env.KeepDir); err != nil {
@@ -179,16 +186,16 @@ func (n *node) setTask(ctx context.Context) error {
 	awaits := awaitsWeights(n.Job, from, n.Gossip.Join)
 	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 		if !awaits {
-			return n.open(ctx, others, from)
+			return n.open(ctx, others, existing, from, n.Fork)
 		}
 		start, err := agent.CopyStart(ctx, others)
 		if err != nil {
 			return nil, err
 		}
-		return n.open(ctx, others, start)
+		return n.open(ctx, others, existing, start, "")
 	}
 	n.Reopen = func(ctx context.Context, start *checkpoint.Snapshot) (*step.Task, error) {
-		return n.open(ctx, nil, start)
+		return n.open(ctx, nil, existing, start, "")
 	}
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
@@ -213,13 +220,12 @@ func (n *node) setTask(ctx context.Context) error {
 }
 
 // open builds and announces the task of the node. others serves the dataset if the node has none.
-func (n *node) open(ctx context.Context, others dataset.Source, from *checkpoint.Snapshot) (*step.Task, error) {
+func (n *node) open(ctx context.Context, others dataset.Source, e Existing, from *checkpoint.Snapshot, fork string) (t *step.Task, err error) {
 	l := n.Loader
 	if n.DataFromPeers {
 		l.Env.Peers = others
 	}
-	t, err := l.Task(ctx, n.Job, from)
-	if err != nil {
+	if t, n.ledger, err = l.Begin(ctx, n.Job, e, from, fork); err != nil {
 		return nil, err
 	}
 	n.opened = append(n.opened, t.Train, t.Test)

@@ -20,6 +20,8 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/old_numerics", "UncheckedChats ApproximateTemplates SameRecordKeys RecordsAsText NoDefaultEndToken DistantTestCut"},
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
+	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
+	{"internal/node/startup", "CheckpointsIdentifyTheData", "UntrackedData"},
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},
 	{"job", "LeadingZeros", "OctalNumbers"},

@@ -1,0 +1,110 @@
+package dataset
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// keysName is the file of a packed dataset that holds the key of each record, indexed by sample ID.
+const keysName = "records.bin"
+
+// manifestKeys describes that file.
+type manifestKeys struct {
+	Scheme record.Scheme `json:"scheme"`
+	Files  []string      `json:"files,omitempty"` // as in record.List
+	Bytes  int64         `json:"bytes"`
+	Sum    pack.Sum      `json:"sum"`
+}
+
+// writeKeys stores the keys of the records, which are indexed by sample ID.
+func (w *setWriter) writeKeys(all record.List) error {
+	content := record.AppendKeys(nil, all.Keys)
+	w.manifest.Keys = &manifestKeys{all.Scheme, all.Files, int64(len(content)), sha256.Sum256(content)}
+	return files.Replace(filepath.Join(w.dir, keysName), content)
+}
+
+// copyKeys stores the keys of a packed training set, if it has any.
+func (w *setWriter) copyKeys(ctx context.Context, train Dataset) error {
+	content, err := manifestOf(train).readKeys(ctx)
+	if err != nil || content == nil {
+		return err
+	}
+	return files.Replace(filepath.Join(w.dir, keysName), content)
+}
+
+// readKeys returns the verified content of the file of keys, or nil if there is none. That of a remote dataset is downloaded when it is
+// first needed, and kept with its blocks.
+func (m *manifest) readKeys(ctx context.Context) ([]byte, error) {
+	if m.Keys == nil {
+		return nil, nil
+	}
+	path := filepath.Join(m.dir, keysName)
+	check := func(content []byte) error {
+		if sha256.Sum256(content) != m.Keys.Sum {
+			return fmt.Errorf("%s is corrupt: it does not have the checksum in %s", path, manifestName)
+		}
+		return nil
+	}
+	content, err := files.ReadFile(path, m.Keys.Bytes)
+	if err == nil {
+		err = check(content)
+	}
+	if err == nil || m.remote == nil {
+		return content, err
+	}
+	if content, err = m.remote.Whole(ctx, keysName, m.Keys.Bytes, check); err != nil {
+		return nil, fmt.Errorf("%v: %s: %w", m.remote, keysName, err)
+	}
+	return content, files.Replace(path, content)
+}
+
+// RecordKeys identifies the samples of a dataset by the records that they were read from. Keys holds a digest for each sample, which
+// stays the same when other records or the labels are edited. Digests can be compared only if their Scheme is equal.
+type RecordKeys = record.List
+
+// KeysOf returns the keys of a training set, a test set, or a part of one.
+//
+// Tables, chats, folders and arrays have records. The keys of other data, such as the windows of a corpus, are only the sample IDs, so their
+// scheme includes the fingerprint of all samples.
+func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
+	keys := make([]record.Key, d.Len())
+	p := packedBelow(wholeOf(d))
+	if p == nil || p.set.Keys == nil {
+		all := wholeOf(d).Fingerprint()
+		first := record.OfBytes(all[:])
+		for i := range keys {
+			keys[i] = first + record.Key(d.ID(i))
+		}
+		return RecordKeys{Scheme: record.Scheme(fmt.Sprintf("%s: %x", d.Info().Name, all[:8])), Keys: keys}, nil
+	}
+	content, err := p.set.readKeys(ctx)
+	if err != nil {
+		return RecordKeys{}, err
+	}
+	byID := record.DecodeKeys(content)
+	for i := range keys {
+		id := d.ID(i)
+		if id >= uint64(len(byID)) {
+			return RecordKeys{}, fmt.Errorf("%s has no key for the sample with ID %d", keysName, id)
+		}
+		keys[i] = byID[id]
+	}
+	return RecordKeys{Scheme: p.set.Keys.Scheme, Keys: keys, Files: p.set.Keys.Files}, nil
+}
+
+// wholeOf returns the dataset that d is a view of.
+func wholeOf(d Dataset) Dataset {
+	switch d := d.(type) {
+	case *subset:
+		return wholeOf(d.base)
+	case interface{ viewed() *view }:
+		return wholeOf(d.viewed().base)
+	}
+	return d
+}

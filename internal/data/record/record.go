@@ -1,0 +1,145 @@
+// Package record identifies the records of a dataset by their content. A record is its inputs, without the label, and its number among
+// records with equal inputs. Its [Key] decides on which side of a split it falls, and tells later whether a run was trained on it.
+//
+// Keys are stored and determine results, so how they are computed is part of the numerics.
+package record
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/dlnode/dlnode/dataset/column"
+)
+
+// A Key is a 64-bit digest of a record, or of its inputs.
+type Key uint64
+
+// A Scheme says what was hashed, as a kind of data and, after a colon, any details: "chat", or "table: age, town". Keys can be compared
+// only within one scheme.
+type Scheme string
+
+// The schemes without details.
+const (
+	Text  Scheme = "text"
+	Image Scheme = "image"
+	Chat  Scheme = "chat"
+	Array Scheme = "array"
+)
+
+// Kind returns the scheme without its details.
+func (s Scheme) Kind() string {
+	kind, _, _ := strings.Cut(string(s), ":")
+	return kind
+}
+
+// A List holds the key of each sample of a dataset.
+type List struct {
+	Scheme Scheme
+	Keys   []Key
+	Files  []string // the names of the files of a table
+}
+
+// OfBytes returns the digest of binary content.
+func OfBytes(b []byte) Key { return Key(xxhash.Sum64(b)) }
+
+// With returns the digest of k followed by another value.
+func (k Key) With(next Key) Key {
+	var b [16]byte
+	binary.LittleEndian.PutUint64(b[:], uint64(k))
+	binary.LittleEndian.PutUint64(b[8:], uint64(next))
+	return OfBytes(b[:])
+}
+
+// AppendText appends a text in a form that an editor doesn't change: without ASCII whitespace and with ASCII letters in lower case.
+func AppendText[T string | []byte](dst []byte, text T) []byte {
+	for i := range len(text) {
+		switch c := text[i]; {
+		case 'A' <= c && c <= 'Z':
+			dst = append(dst, c+'a'-'A')
+		case c > ' ':
+			dst = append(dst, c)
+		}
+	}
+	return append(dst, 0)
+}
+
+// AppendField is like AppendText for a field of a table. All spellings of a missing value are the same, and so are 1.5, 1.50 and 1,5.
+func AppendField(dst, field []byte) []byte {
+	field = column.Trim(field)
+	if mayBeNumber(field) {
+		if n, ok := column.Parse(field); ok {
+			value := float32(n.Value(n.Mark == column.CommaOrGroup)) // the only separator counts as the decimal one
+			return binary.LittleEndian.AppendUint32(append(dst, 1), math.Float32bits(value))
+		}
+	}
+	if column.IsMissing(field) {
+		field = nil
+	}
+	return AppendText(dst, field)
+}
+
+// mayBeNumber reports whether a field begins with a digit, a sign or a separator, and ends with a digit.
+func mayBeNumber(field []byte) bool {
+	return len(field) > 0 && '+' <= field[0] && field[0] <= '9' && field[len(field)-1]-'0' <= 9
+}
+
+// Number converts the digests of inputs, in file order, to the keys of records. The first of equal inputs keeps its digest.
+func Number(keys []Key) {
+	// A map of all keys would take longer than hashing them, so two bit sets first find the few that may be repeated.
+	words := Key(len(keys)/4 + 1)
+	once, twice := make([]uint64, words), make([]uint64, words)
+	for _, k := range keys {
+		word, bit := k/64%words, uint64(1)<<(k%64)
+		twice[word] |= once[word] & bit
+		once[word] |= bit
+	}
+	seen := map[Key]Key{}
+	for i, k := range keys {
+		if twice[k/64%words]>>(k%64)&1 == 0 {
+			continue
+		}
+		if before := seen[k]; before > 0 {
+			keys[i] = k.With(before)
+		}
+		seen[k]++
+	}
+}
+
+// Shuffle sorts rows by a random function of their keys, so that no row changes the order of the others. Seed 0 keeps the order.
+func Shuffle(seed uint64, rows []int, key func(row int) Key) {
+	if seed == 0 || len(rows) == 0 {
+		return
+	}
+	low := uint64(1)<<bits.Len(uint(slices.Max(rows))) - 1 // these bits hold the row, since integers sort fastest
+	ranked := make([]uint64, len(rows))
+	for i, row := range rows {
+		ranked[i] = uint64(key(row).With(Key(seed)))&^low | uint64(row)
+	}
+	slices.Sort(ranked)
+	for i, rank := range ranked {
+		rows[i] = int(rank & low)
+	}
+}
+
+// AppendKeys appends keys in little-endian byte order.
+func AppendKeys(dst []byte, keys []Key) []byte {
+	dst = slices.Grow(dst, 8*len(keys))
+	for _, k := range keys {
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(k))
+	}
+	return dst
+}
+
+// DecodeKeys is the inverse of AppendKeys.
+func DecodeKeys(b []byte) []Key {
+	keys := make([]Key, len(b)/8)
+	for i := range keys {
+		keys[i] = Key(binary.LittleEndian.Uint64(b[8*i:]))
+	}
+	return keys
+}

@@ -1,0 +1,60 @@
+package tabular
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// The split of a row follows from its features, but which columns are features is decided on the training rows. So the rows are first split
+// by the likely features. If the actual ones differ, fitting starts again with those.
+
+// errOtherFeatures ends the first attempt of [Fit].
+var errOtherFeatures = errors.New("the rows were not split by their features")
+
+// likelyFeatures returns the columns that become features unless their values turn out to be uninformative.
+func (r *Fitted) likelyFeatures() []string {
+	if r.Given.Features != nil {
+		return Fields(r.Given.Features)
+	}
+	names := slices.Concat(r.Numeric, r.Categorical, r.Names, r.Pictures, r.Texts)
+	for _, name := range r.Header {
+		unused := r.listed() || r.hasRole(name) || slices.Contains(r.Ignore, name)
+		if !unused && !IsID(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// splitByRecord identifies the rows by their features, as far as these are known, and orders them by that.
+func (r *Fitted) splitByRecord(ctx context.Context) error {
+	names := r.features
+	if names == nil {
+		names = r.likelyFeatures()
+	}
+	if err := r.IdentifyBy(ctx, names); err != nil {
+		return err
+	}
+	r.Arrange()
+	return nil
+}
+
+// confirmFeatures identifies the rows by the features that were selected. In the first attempt, it fails if that changes their order.
+func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error {
+	if r.Given.Features != nil {
+		return nil
+	}
+	first, assumed := r.features == nil, r.Keys
+	r.features = slices.Concat(r.Pictures, r.Texts)
+	for _, p := range plans {
+		r.features = append(r.features, r.Header[p.at])
+	}
+	if err := r.IdentifyBy(ctx, r.features); err != nil {
+		return err
+	}
+	if first && r.Order.Seed != 0 && !slices.Equal(assumed, r.Keys) {
+		return errOtherFeatures
+	}
+	return nil
+}

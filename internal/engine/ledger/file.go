@@ -1,0 +1,67 @@
+package ledger
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Own, Held and
+// Inherited, and then the SHA-256 of all that.
+const Name = "ledger.bin"
+
+type header struct {
+	Version int `json:"version"`
+	*Ledger
+	OwnKeys  uint32 `json:"own"`
+	HeldKeys uint32 `json:"held"`
+}
+
+const version = 1
+
+// Write replaces the ledger in a directory of checkpoints, which it creates if necessary.
+func (l *Ledger) Write(dir string) error {
+	content, err := json.Marshal(header{version, l, uint32(len(l.Own)), uint32(len(l.Held))})
+	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return err
+	}
+	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Own, l.Held, l.Inherited))
+	sum := sha256.Sum256(content)
+	return files.Replace(filepath.Join(dir, Name), append(content, sum[:]...))
+}
+
+// Read returns the ledger in a directory of checkpoints, or nil if there is none.
+func Read(dir string) (*Ledger, error) {
+	path := filepath.Join(dir, Name)
+	if !files.Exists(path) {
+		return nil, nil
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	end := len(content) - sha256.Size
+	if end < 0 || sha256.Sum256(content[:end]) != [sha256.Size]byte(content[end:]) {
+		return nil, fmt.Errorf("%s is corrupt: its checksum does not match", path)
+	}
+	line, rest, _ := bytes.Cut(content[:end], []byte("\n"))
+	h := header{Ledger: &Ledger{}}
+	if err := json.Unmarshal(line, &h); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	keys, own := record.DecodeKeys(rest), int(h.OwnKeys)
+	held := own + int(h.HeldKeys)
+	if h.Version != version || held > len(keys) || len(h.Schemes) == 0 {
+		return nil, fmt.Errorf("%s is not a ledger of version %d", path, version)
+	}
+	h.Own, h.Held, h.Inherited = keys[:own:own], keys[own:held:held], keys[held:]
+	return h.Ledger, nil
+}

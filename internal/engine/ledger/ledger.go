@@ -1,0 +1,130 @@
+// Package ledger records which records a model was trained on, in its own run and in the runs that it started from, so that none of them
+// is scored as held out. A run stores its ledger once, beside its checkpoints, with 8 bytes per record. Exports don't have it.
+package ledger
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/engine/step"
+)
+
+// A Ledger lists the records of a run.
+type Ledger struct {
+	Data    string          `json:"data,omitempty"`    // step.DataUse.Fingerprint of the run
+	Schemes []record.Scheme `json:"schemes"`           // of the keys; the first is that of Own
+	Files   []string        `json:"files,omitempty"`   // of the run's table
+	Partial bool            `json:"partial,omitempty"` // the records of some earlier run are unknown
+
+	Own       []record.Key `json:"-"` // the training set
+	Held      []record.Key `json:"-"` // the validation and test sets
+	Inherited []record.Key `json:"-"` // other records, on which earlier runs were trained
+}
+
+// Of returns the ledger of a task that starts from no other run.
+func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
+	all, err := dataset.KeysOf(ctx, t.AllData)
+	if err != nil {
+		return nil, err
+	}
+	cut := t.Train.Len()
+	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{all.Scheme}, Files: all.Files, Own: all.Keys[:cut:cut], Held: all.Keys[cut:]}
+	if t.Test == nil {
+		return l, nil
+	}
+	test, err := dataset.KeysOf(ctx, t.Test)
+	if err != nil {
+		return nil, err
+	}
+	l.Held = append(l.Held, test.Keys...)
+	l.addScheme(test.Scheme)
+	return l, nil
+}
+
+func (l *Ledger) addScheme(s record.Scheme) {
+	if !slices.Contains(l.Schemes, s) {
+		l.Schemes = append(l.Schemes, s)
+	}
+}
+
+// Inherit adds the trained records of the run that l's run starts from.
+func (l *Ledger) Inherit(earlier *Ledger) {
+	l.Inherited = without(slices.Concat(earlier.Own, earlier.Inherited), l.Own)
+	l.Partial = !earlier.Covers(l.Schemes[0])
+	for _, s := range earlier.Schemes {
+		l.addScheme(s)
+	}
+}
+
+// Trained returns the indices of those keys that the model was trained on.
+func (l *Ledger) Trained(keys []record.Key) (indices []int) {
+	trained := among(keys, l.Own, l.Inherited)
+	for i, k := range keys {
+		if trained[k] {
+			indices = append(indices, i)
+		}
+	}
+	return indices
+}
+
+// Covers reports whether Trained finds all trained records of a scheme. It doesn't if the model has seen data of the same kind whose keys
+// can't be compared: a table with other features, or another corpus.
+func (l *Ledger) Covers(s record.Scheme) bool {
+	sameKind := slices.ContainsFunc(l.Schemes, func(known record.Scheme) bool { return known.Kind() == s.Kind() })
+	return !l.Partial && (!sameKind || slices.Contains(l.Schemes, s))
+}
+
+// Compare counts the records that the data of now has gained and lost, and those that remain.
+func (l *Ledger) Compare(now *Ledger) (added, removed, kept int) {
+	added = len(without(slices.Concat(now.Own, now.Held), l.Own, l.Held))
+	kept = len(now.Own) + len(now.Held) - added
+	return added, len(l.Own) + len(l.Held) - kept, kept
+}
+
+// Changes describes how the data of a task differs from that of the run in a directory of checkpoints. It returns nil if the records
+// are the same, or can't be compared.
+func Changes(ctx context.Context, dir string, t *step.Task) (lines []string, err error) {
+	was, err := Read(dir)
+	if was == nil {
+		return nil, err
+	}
+	now, err := Of(ctx, t)
+	if err != nil || now.Schemes[0] != was.Schemes[0] {
+		return nil, err
+	}
+	added, removed, _ := was.Compare(now)
+	if added+removed == 0 {
+		return nil, nil
+	}
+	for _, name := range now.Files {
+		if !slices.Contains(was.Files, name) {
+			lines = append(lines, fmt.Sprintf("data: the file %s is new", name))
+		}
+	}
+	return append(lines, fmt.Sprintf("data: records added: %d, removed: %d", added, removed)), nil
+}
+
+// among reports for each of some keys whether it is in one of the lists.
+func among(keys []record.Key, lists ...[]record.Key) map[record.Key]bool {
+	found := make(map[record.Key]bool, len(keys))
+	for _, k := range keys {
+		found[k] = false
+	}
+	for _, list := range lists {
+		for _, k := range list {
+			if _, wanted := found[k]; wanted {
+				found[k] = true
+			}
+		}
+	}
+	return found
+}
+
+// without deletes the keys that are in one of the lists.
+func without(keys []record.Key, lists ...[]record.Key) []record.Key {
+	found := among(keys, lists...)
+	return slices.DeleteFunc(keys, func(k record.Key) bool { return found[k] })
+}

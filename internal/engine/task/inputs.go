@@ -1,0 +1,28 @@
+package task
+
+import "github.com/dlnode/dlnode/dataset"
+
+// SameInputs reports whether data with the preprocessing own has the inputs that a model was trained on.
+func SameInputs(model, own *dataset.Preprocessing) bool {
+	return inputCoding(model) == nil || sameJSON(inputCoding(model), inputCoding(own))
+}
+
+// inputCoding returns the part of m that gives the input values their meaning, or nil if there is none. It leaves out the sizes of
+// images and the lengths of sequences, and is the same for a subword tokenizer in a corpus and in labeled texts.
+func inputCoding(m *dataset.Preprocessing) any {
+	switch p := m.WithoutLabels().Preprocess; {
+	case p.Table != nil:
+		return p.Table
+	case p.Windows != nil:
+		return p.Windows.Tokenizer
+	case p.Text != nil && p.Text.Subwords != nil:
+		return p.Text.Subwords
+	case p.Text != nil:
+		words := *p.Text
+		words.MaxLen = 0
+		return words
+	case p.Image != nil && p.Image.Levels != 0:
+		return p.Image.Levels
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package startup
+
+import (
+	"context"
+	"encoding/json"
+	"path/filepath"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A run that starts from another run must not validate on records that the other was trained on. It looks them up once, when it begins.
+// The samples to leave out become a part of its initial state, and the records a part of its own ledger.
+
+// Begin is like [Loader.Task] for a run that may be starting now. from is the result of [Loader.InitialState] for fork. If the run begins
+// from another run, Begin also returns its ledger, for [KeepLedger].
+func (l Loader) Begin(ctx context.Context, j *job.Job, e Existing, from *checkpoint.Snapshot, fork string) (*step.Task, *ledger.Ledger, error) {
+	source := fork
+	switch {
+	case from != nil:
+	case j.Pretrained != nil:
+		source = j.Pretrained.From
+	case j.Weights != nil:
+		source = j.Weights.From
+	}
+	t, err := l.Task(ctx, j, from)
+	resumes := from != nil && slices.ContainsFunc(e.same, func(r checkpoint.Run) bool { return r.ID == from.Trajectory })
+	if err != nil || resumes || source == "" || numerics.UntrackedData.In(j.Numerics) {
+		return t, nil, err
+	}
+	fewer, own, err := l.holdOut(ctx, t, source, from)
+	if err != nil {
+		closeData(t)
+	}
+	return fewer, own, err
+}
+
+// holdOut leaves out the validation samples that the run at source was trained on. snap is a checkpoint of that run, or nil.
+func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *checkpoint.Snapshot) (*step.Task, *ledger.Ledger, error) {
+	if name := filepath.Base(source); name == modelFile || name == trainedFile {
+		source = filepath.Dir(source)
+	}
+	find := l.Find
+	if find == nil {
+		find = locate.FindRun
+	}
+	found, noRun := find(source)
+	if noRun != nil || found.Single && found.Entries[0].Err != nil { // a published model, or a weights file
+		return t, nil, nil
+	}
+	own, err := ledger.Of(ctx, t)
+	if err != nil {
+		return nil, nil, DataError{err}
+	}
+	earlier, unknown := l.ledgerOf(ctx, found, snap)
+	switch {
+	case unknown == nil:
+		own.Inherit(earlier)
+	case step.DataUseOf(snap).Fingerprint == own.Data: // the split is the same
+		own.Partial = descendsFromRun(t.Job, snap)
+	default:
+		own.Partial = true
+		l.notify("the records of %s are unknown: %v", source, unknown)
+	}
+	if t.HeldOut() == nil {
+		return t, own, nil
+	}
+	if own.Partial {
+		l.notify("warning: %s may have been trained on some validation samples of this run, so their scores may be too optimistic", source)
+	}
+	fewer, err := t.Without(own.Trained(own.Held[:t.HeldOut().Len()]))
+	if err != nil {
+		return nil, nil, &agent.ConfigError{Err: err}
+	}
+	return fewer, own, nil
+}
+
+// ledgerOf returns the ledger of a run. If it has none, as older runs don't, its data is read again. snap is one of its checkpoints, or nil.
+func (l Loader) ledgerOf(ctx context.Context, found *locate.Checkpoints, snap *checkpoint.Snapshot) (_ *ledger.Ledger, err error) {
+	run := &predict.Run{Path: found.Entries[0].Path, Snapshot: snap, Checkpoints: found}
+	if snap == nil {
+		if known, _ := ledger.Read(found.Store.Dir()); known != nil { // OpenOwn reports a corrupt one
+			return known, nil
+		}
+		if run.Snapshot, run.Path, err = found.LoadNewest(func(string, error) {}); err != nil { // loading the weights has reported corrupt ones
+			return nil, err
+		}
+	}
+	if known, _ := run.Ledger(); known != nil {
+		return known, nil
+	}
+	places, err := run.Places("", job.Load)
+	if err != nil {
+		return nil, err
+	}
+	reader := Loader{Env: dataset.Env{CacheDir: l.Env.CacheDir, Log: l.Env.Log, Offline: true}, Notify: l.Notify}
+	data, err := reader.OpenOwn(ctx, run, places)
+	if err != nil {
+		return nil, err
+	}
+	closeData(data.Task)
+	data.Ledger.Partial = data.Ledger.Partial || len(data.Notes) > 0
+	return data.Ledger, nil
+}
+
+// descendsFromRun reports whether a checkpoint shows that its run started from another run. snap may be nil.
+func descendsFromRun(j *job.Job, snap *checkpoint.Snapshot) bool {
+	if origin, err := family.OriginOf(&j.Maths); err == nil && origin.Merged {
+		return true
+	}
+	var meta step.Meta
+	return snap != nil && json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
+}
+
+// KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is from [Loader.Begin], or nil.
+func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledger) (err error) {
+	if own != nil {
+		return own.Write(dir)
+	}
+	if known, _ := ledger.Read(dir); known != nil && known.Data == t.DataUse().Fingerprint { // a corrupt one is replaced
+		return nil
+	}
+	if own, err = ledger.Of(ctx, t); err != nil {
+		return err
+	}
+	start := t.ForkStart()
+	own.Partial = descendsFromRun(t.Job, start) || start != nil && t.Job.Weights == nil
+	return own.Write(dir)
+}

@@ -1,0 +1,161 @@
+package startup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/job"
+)
+
+// OwnData is the data of a run's job, as it is now.
+type OwnData struct {
+	Task   *step.Task     // the caller closes its datasets
+	Dir    string         // from which the relative paths of its job start
+	Ledger *ledger.Ledger // of the run
+	Notes  []dataset.Note // whether the data has changed
+}
+
+// OpenOwn finds the data of a run in one of the places that its job may refer to. If the data has changed, it is read with the run's
+// preprocessing. That fails unless the run has a ledger, and some of its records remain.
+func (l Loader) OpenOwn(ctx context.Context, run *predict.Run, places []predict.Place) (*OwnData, error) {
+	known, err := run.Ledger()
+	if err != nil {
+		l.notify("warning: %v", err)
+	}
+	start, verifiable, err := startOf(run)
+	if err != nil {
+		return nil, err
+	}
+	own := &OwnData{Ledger: known}
+	t, failure := l.First(places, func(l Loader, j *job.Job) (*step.Task, error) {
+		own.Dir = l.Env.Dir
+		return l.unchanged(ctx, run, j, start, verifiable)
+	})
+	if failure != nil && known != nil {
+		return l.changed(ctx, run, places, known)
+	}
+	if failure != nil {
+		return nil, failure
+	}
+	own.Task = t
+	if !verifiable && t.Trajectory != run.Snapshot.Trajectory {
+		own.warn("the data may have changed since training, which %s is too old to tell; if so, the scores include trained records", run.Path)
+	}
+	if known == nil {
+		if own.Ledger, err = ledger.Of(ctx, t); err != nil {
+			closeData(t)
+			return nil, DataError{err}
+		}
+		own.Ledger.Partial = descendsFromRun(t.Job, run.Snapshot)
+	}
+	return own, nil
+}
+
+func (d *OwnData) warn(format string, args ...any) {
+	d.Notes = append(d.Notes, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
+}
+
+// First returns the task that open builds for the first of some places where it succeeds, or else the first error that is not about a
+// missing file. open may return a task with an error, which is then closed.
+func (l Loader) First(places []predict.Place, open func(Loader, *job.Job) (*step.Task, error)) (_ *step.Task, failure error) {
+	if l.Env.Packed != "" { // the user has named it, so it is relative to the working directory
+		places = []predict.Place{{Job: places[0].Job}}
+	}
+	for _, p := range places {
+		l.Env.Dir = p.Dir
+		t, err := open(l, new(*p.Job))
+		if err == nil {
+			return t, nil
+		}
+		closeData(t)
+		if failure == nil || errors.Is(failure, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotExist) {
+			failure = err
+		}
+	}
+	return nil, failure
+}
+
+// startOf returns the checkpoint with whose preprocessing a run has read its data, or nil if it has fitted its own. verifiable reports
+// whether a task that is built from it shows if the data is the same. An older run has only its run fingerprint for that, which also covers
+// the initial state.
+func startOf(run *predict.Run) (start *checkpoint.Snapshot, verifiable bool, err error) {
+	maths, err := run.Maths()
+	if err != nil {
+		return nil, false, err
+	}
+	store, snap := run.Checkpoints.Store, run.Snapshot
+	versions, err := store.Versions(snap.Trajectory) // none if the checkpoint was copied out of its run
+	if err != nil {
+		return nil, false, StateError{err}
+	}
+	tracked, forked := !numerics.UntrackedData.In(maths.Numerics), slices.Contains(versions, 0)
+	switch {
+	case forked && !tracked:
+		store.Decoder.Known = snap.Model
+		start, err = ForkStart(store, snap.Trajectory)
+		return start, true, err
+	case forked || maths.Weights != nil || len(versions) == 0:
+		return snap, tracked, nil
+	}
+	return nil, !numerics.ForkRestartsSteps.In(maths.Numerics), nil // such forks did not store their initial state
+}
+
+// unchanged opens the data of a job, and fails if it is not that of a run. start and verifiable are from startOf.
+func (l Loader) unchanged(ctx context.Context, run *predict.Run, j *job.Job, start *checkpoint.Snapshot, verifiable bool) (*step.Task, error) {
+	t, err := l.TaskWithoutWeights(ctx, j, start)
+	if err != nil {
+		return nil, err
+	}
+	same := t.Trajectory == run.Snapshot.Trajectory
+	if data := step.DataUseOf(run.Snapshot).Fingerprint; data != "" {
+		same = data == t.DataUse().Fingerprint
+	}
+	if err := run.CheckPreprocessing(t); err != nil || same || !verifiable {
+		return t, err
+	}
+	return t, changedError(run, "the run does not list the records that it was trained on")
+}
+
+// changed is OpenOwn for data that is nowhere as it was in training.
+func (l Loader) changed(ctx context.Context, run *predict.Run, places []predict.Place, known *ledger.Ledger) (own *OwnData, err error) {
+	own = &OwnData{Ledger: known}
+	own.Task, err = l.First(places, func(l Loader, j *job.Job) (*step.Task, error) {
+		own.Dir = l.Env.Dir
+		t, err := run.OpenSplits(ctx, j, l.Env)
+		if l.Opened != nil {
+			l.Opened()
+		}
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, dataset.ErrOffline) || ctx.Err() != nil {
+			return t, DataError{cmp.Or(err, ctx.Err())}
+		}
+		if err != nil {
+			return nil, changedError(run, "the model can't read it: "+err.Error())
+		}
+		now, err := ledger.Of(ctx, t)
+		if err != nil {
+			return t, DataError{err}
+		}
+		added, removed, kept := known.Compare(now)
+		if kept == 0 {
+			return t, changedError(run, "none of the run's records can be recognized in it")
+		}
+		own.warn("the data has changed since training (records added: %d, removed: %d; labels and order are not compared)", added, removed)
+		return t, nil
+	})
+	return own, err
+}
+
+func changedError(run *predict.Run, why string) error {
+	return inference.Incompatible(fmt.Errorf("the data has changed since %s was trained, and %s\nRestore the data, or evaluate on other data with --on", run.Path, why))
+}
