@@ -112,8 +112,8 @@ goamd64: ## check the golden results when compiled for amd64 processors with fus
 	GOAMD64=v3 go test -short $(RECORDED) ./shard
 
 .PHONY: traps
-traps: ## introduce each bug of docs/design/numerics.md and check that its test fails; takes minutes
-	go test ./internal/testutil/arch -count=1 -v -timeout 0 -run '^TestEachTrapHasATestThatFailsInIt$$' -traps
+traps: ## introduce each bug of docs/design/numerics.md, flip each rule, and check that its test fails; takes minutes
+	go test ./internal/testutil/arch -count=1 -v -timeout 0 -run 'EachTrap|Flipping' -traps
 
 # go tool ignores the build flags in GOFLAGS, and would compile the standard library again.
 .PHONY: bin/staticcheck

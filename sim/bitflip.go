@@ -215,8 +215,10 @@ func (c *Cluster) planFlip() {
 // flipIn flips a bit of a node's state or gradients if the flip is due and two other nodes hold the same state.
 // Otherwise no node could detect it. Nor could it in memory that is being written to a checkpoint, which a large state itself is.
 func (c *Cluster) flipIn(p *process) {
-	undetectable := c.replicasOf(p) < 3 || c.opt.Large && p.saving
-	if !c.flipDue || c.checks.flipped != nil || undetectable {
+	if !c.flipDue || c.checks.flipped != nil {
+		return
+	}
+	if c.replicasOf(p) < 3 || c.opt.Large && p.saving {
 		return
 	}
 	c.flipState(p)

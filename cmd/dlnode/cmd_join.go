@@ -182,7 +182,7 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 			err = errors.New("the run there is finished")
 		}
 		if text := fmt.Sprintf("a run at %s (%s)", j.addr, wire.Reason(err)); waiting.Swap(text) != text {
-			j.log.Info("waiting for " + text + "; start one there with: dlnode run --listen JOB")
+			j.log.Info("waiting for " + text + "; start one there with: dlnode train --listen JOB")
 		}
 	}
 	if j.stay {

@@ -66,7 +66,7 @@ func scriptOfPage(t *testing.T, page string) string {
 	return strings.Join(script, "\n") + "\n"
 }
 
-// commandsOfPage returns the commands in the sh blocks of a page, without comments and with the quotes of test scripts.
+// commandsOfPage returns the commands in the sh blocks of a page, with the quotes of test scripts.
 func commandsOfPage(t *testing.T, page string) (commands []string) {
 	text := readCheckout(t, page)
 	if command := indentedCommand.FindString(text); command != "" {
@@ -74,8 +74,10 @@ func commandsOfPage(t *testing.T, page string) (commands []string) {
 	}
 	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 		for line := range strings.Lines(strings.NewReplacer("\\\n", "", `"`, "'").Replace(block[1])) {
-			command, _, _ := strings.Cut(line, "#")
-			if command = strings.TrimSpace(command); command != "" {
+			if strings.Contains(line, "#") {
+				t.Errorf("%s: %q has a comment, which zsh takes for arguments when it is pasted", page, line)
+			}
+			if command := strings.TrimSpace(line); command != "" {
 				commands = append(commands, command)
 			}
 		}

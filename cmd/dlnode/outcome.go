@@ -92,11 +92,10 @@ func (o outcome) print(w *printer) {
 // printUses prints the commands that use the model of a finished run.
 func (o outcome) printUses(w *printer) {
 	maths := &o.job.Named().Maths
-	samples := recipe.Samples(maths, nil)
+	use := recipe.OfJob(maths).Usage()
 	if o.data != nil {
-		samples = o.data.Info()
+		use = recipe.Of(maths, o.data.Info()).Usage()
 	}
-	use := recipe.Of(maths, samples).Usage()
 	model := shellText([]string{o.model})
 	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+use.Command+"\n", o.model, use.Purpose, model)
 	if !o.solo {

@@ -216,7 +216,7 @@ func (s *clusterSecret) save(log *slog.Logger) {
 
 // remedy says what to do if the cluster rejects the secret.
 func (s *clusterSecret) remedy() string {
-	const where = "'dlnode run --listen' logs which file has the cluster's secret."
+	const where = "'dlnode train --listen' logs which file has the cluster's secret."
 	if s.file != "" {
 		return "This node's secret is in " + s.file + ". " + where
 	}

@@ -79,7 +79,7 @@ func FitHead(j *job.Job, data dataset.Info) *job.Job {
 		return j
 	}
 	fitted, top := *j, *published
-	top.Activation, top.KernelRegularizer.L2 = recipe.HeadOf(j.Loss).Activation, j.Pretrained.HeadL2
+	top.Activation, top.KernelRegularizer.L2 = recipe.Outputs(&j.Maths, data, nil)[0].Head().Activation, j.Pretrained.HeadL2
 	if j.Weights != nil && j.Weights.From != "" {
 		top.Units = data.Target
 		if top.Activation == "softmax" {

@@ -41,7 +41,7 @@ func (r *Run) config(dtype string) (string, error) {
 	}
 	if r.Head == Classifier && r.Preprocessing.Preprocess.Tokenizer() != nil {
 		edits[oldActivationKey], edits["sentence_transformers"] = nil, nil
-		if recipe.HeadOf(r.Job.Loss).Activation == "linear" { // a cross-encoder applies a sigmoid by default
+		if r.output().Kind == recipe.Regression { // a cross-encoder applies a sigmoid by default
 			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
 		}
 	}
@@ -54,6 +54,11 @@ func (r *Run) config(dtype string) (string, error) {
 	}
 	edits["dtype"], edits["torch_dtype"] = dtype, dtype
 	return edited(r.Files[ConfigFile], edits)
+}
+
+// output returns the output of the trained model.
+func (r *Run) output() recipe.Output {
+	return recipe.Outputs(r.Job, recipe.Samples(r.Job, r.Preprocessing), nil)[0]
 }
 
 // labels returns the values of config.json that describe the trained output layer. Those that are nil must be removed.
@@ -76,7 +81,7 @@ func (r *Run) labels() map[string]any {
 	for i, label := range labels {
 		names[strconv.Itoa(i)], ids[label] = label, i
 	}
-	return map[string]any{"id2label": names, "label2id": ids, "problem_type": recipe.HeadOf(r.Job.Loss).ProblemType, "num_labels": nil, "_num_labels": nil}
+	return map[string]any{"id2label": names, "label2id": ids, "problem_type": r.output().Head().ProblemType, "num_labels": nil, "_num_labels": nil}
 }
 
 // addInputFiles adds the files that a model and its adapter have in common: all but the weights and config.json.

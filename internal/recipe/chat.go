@@ -60,6 +60,9 @@ const EndProbability = "end_token_probability"
 // Baseline is the share of the end token among the labels, since any pretrained language model beats the most frequent token.
 func (k chat) Baseline(o Output) *Baseline {
 	b := k.corpus.Baseline(o)
+	if o.loss.Custom { // the probability is read from a cross-entropy
+		return b
+	}
 	b.Metric, b.Alias, b.Rule = EndProbability, "", "token frequency"
 	return b
 }

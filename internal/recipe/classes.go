@@ -54,6 +54,9 @@ func (classes) Check(o Output) error {
 func (classes) Baseline(o Output) *Baseline { return mostFrequentClass(o, 1) }
 
 func (classes) Decode(o Output, values []float32, top int) Answer {
+	if top == 0 {
+		return Answer{}
+	}
 	all := o.ranking(values)
 	if len(all) == 2 && all[0].Class != o.class(values) {
 		slices.Reverse(all)

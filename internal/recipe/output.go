@@ -29,7 +29,7 @@ type Output struct {
 // Outputs returns the outputs of a job's model for some samples, with the default Decision. The job has the full names of its losses.
 // model may be nil.
 func Outputs(m *job.Maths, info dataset.Info, model *nn.Model) (all []Output) {
-	language := isLanguage(m.Data) || info.Preprocess != nil && info.Preprocess.Windows != nil
+	language := info.Preprocess != nil && info.Preprocess.Windows != nil
 	for i, objective := range m.Objectives() {
 		o := Output{
 			Name: objective.Layer, lossName: objective.Loss, loss: nn.LossOf(objective.Loss),
@@ -59,6 +59,15 @@ func valuesOf(model *nn.Model, layer string) (at, n int) {
 // Of returns the task of a job's first output.
 func Of(m *job.Maths, info dataset.Info) Kind { return Outputs(m, info, nil)[0].Kind }
 
+// OfJob is like Of for a job whose data is not open.
+func OfJob(m *job.Maths) Kind {
+	var pre *dataset.Preprocessing
+	if isLanguage(m.Data) {
+		pre = &dataset.Preprocessing{Sequence: true, Preprocess: &dataset.Preprocess{Windows: &dataset.Windows{}}}
+	}
+	return Of(m, Samples(m, pre))
+}
+
 // OfLoss returns the task of an output that has several units and one answer for each sample.
 func OfLoss(loss string) Kind { return Of(&job.Maths{Loss: loss}, dataset.Info{}) }
 
@@ -81,7 +90,7 @@ func Samples(m *job.Maths, pre *dataset.Preprocessing) dataset.Info {
 	pre = cmp.Or(pre, &dataset.Preprocessing{})
 	return dataset.Info{
 		Input: pre.Input, Inputs: pre.Inputs, Labels: pre.Labels, ClassNames: pre.ClassNames, Preprocess: pre.Preprocess,
-		Sequence: pre.Sequence || isLanguage(m.Data), Padded: is[*dataset.Chats](m.Data),
+		Sequence: pre.Sequence, Padded: pre.Sequence && is[*dataset.Chats](m.Data),
 	}
 }
 

@@ -43,7 +43,7 @@ func TestTheTaskFollowsFromTheLabelsOfTheLossAndFromTheData(t *testing.T) {
 	}
 	for spec, want := range map[dataset.Spec]Kind{&dataset.Chats{}: Chat, &dataset.Corpus{}: Corpus, &dataset.CSV{}: Classes} {
 		m := &job.Maths{Loss: classLoss, Data: spec}
-		if got := Of(m, Samples(m, nil)); got != want {
+		if got := OfJob(m); got != want {
 			t.Errorf("a job on %s: got %v, want %v", spec.Kind(), got, want)
 		}
 	}

@@ -121,14 +121,17 @@ func (o *output) sequence(y []float32, steps []recipe.Choice) (label string, pre
 	var have, want []string
 	right := 0
 	for i, c := range steps {
+		if y[i] == dataset.Padding {
+			continue
+		}
 		if c.Class == int(y[i]) {
 			right++
 		}
-		if i >= len(steps)-maxSteps {
-			want, have = append(want, o.className(int(y[i]))), append(have, o.className(c.Class))
-		}
+		want = append(want, o.className(int(y[i])))
+		have = append(have, o.className(c.Class))
 	}
-	return strings.Join(want, " "), []observe.Choice{{Class: strings.Join(have, " "), Value: rounded(float32(right) / float32(len(steps)))}}
+	first, accuracy := max(0, len(want)-maxSteps), float32(right)/float32(max(1, len(want)))
+	return strings.Join(want[first:], " "), []observe.Choice{{Class: strings.Join(have[first:], " "), Value: rounded(accuracy)}}
 }
 
 // label formats a regression target, or the tags of a multi-label target.

@@ -25,7 +25,7 @@ type rounds struct {
 	moments moments
 }
 
-// The constants of rounds. They are part of the numerics version; docs/results.md has the measurements behind them.
+// The constants of rounds. They are part of the numerics version.
 const (
 	outerMomentum = 0.8
 
