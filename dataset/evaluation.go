@@ -114,7 +114,14 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 		if images := kind.Noun == folder.Images.Noun; images && steps.Image == nil || !images && steps.Text == nil {
 			return nil, nil, o.wrongKind(kind.Noun)
 		}
+		var decode func(file []byte) (string, error)
+		if steps.Text != nil {
+			decode = steps.decode
+		}
 		return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, r *source.Records) error {
+			if err := arrangeFiles(ctx, r, decode); err != nil {
+				return err
+			}
 			return w.writeFiles(ctx, r, o.info())
 		})
 	case *Corpus:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -107,5 +108,23 @@ func (w *setWriter) writeFiles(ctx context.Context, r *source.Records, info Info
 	for _, text := range slices.Sorted(maps.Keys(warned)) {
 		w.Warn("%s (%s; such files: %d)", text, r.Position(warned[text][0]), len(warned[text]))
 	}
+	return err
+}
+
+// arrangeFiles identifies the files of a folder by their content, and orders them by that. decode returns the text of a file, and is nil
+// for images.
+func arrangeFiles(ctx context.Context, r *source.Records, decode func(file []byte) (string, error)) error {
+	scheme := record.Text
+	if decode == nil {
+		scheme = record.Image
+	}
+	err := r.Identify(ctx, scheme, func(dst []byte, fields [][]byte) []byte {
+		if decode == nil {
+			return fields[source.ContentField]
+		}
+		text, _ := decode(fields[source.ContentField]) // the error recurs when the file is encoded
+		return record.AppendField(dst, []byte(text))
+	})
+	r.Arrange()
 	return err
 }

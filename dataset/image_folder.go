@@ -66,6 +66,9 @@ func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, e
 
 // fill decodes all images.
 func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records) (err error) {
+	if err := arrangeFiles(ctx, r, nil); err != nil {
+		return err
+	}
 	if err := w.fitted.adoptClasses(r); err != nil {
 		return err
 	}

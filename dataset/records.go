@@ -97,7 +97,7 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 		}
 		return src.With(ctx, func(r *source.Records) error {
 			w.manifest.Notes, w.manifest.Unused = r.Notes, r.Unused
-			if err := prepareRecords(ctx, env, spec, src, r); err != nil {
+			if err := prepareRecords(env, spec, r); err != nil {
 				return err
 			}
 			if err := fill(ctx, w, r); err != nil {
@@ -109,9 +109,8 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 	})
 }
 
-// prepareRecords decides whether the records are split by their keys, and does so for a folder. The rows of a table are identified by
-// their encoder, which knows the inputs.
-func prepareRecords(ctx context.Context, env Env, spec Spec, src source.Source, r *source.Records) error {
+// prepareRecords decides whether the records are split by their keys. They are identified by their encoder, which knows the inputs.
+func prepareRecords(env Env, spec Spec, r *source.Records) error {
 	if other, ok := spec.(*Other); ok && other.Required && !r.Has(other.Part) {
 		return other.noSuchSplit()
 	}
@@ -119,14 +118,6 @@ func prepareRecords(ctx context.Context, env Env, spec Spec, src source.Source, 
 	if notBuiltIn == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change
 		r.Order = source.Order{}
 	}
-	folder, ok := src.(*source.Folder)
-	if !ok {
-		return nil
-	}
-	if err := folder.IdentifyFiles(ctx, r); err != nil {
-		return err
-	}
-	r.Arrange()
 	return nil
 }
 

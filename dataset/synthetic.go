@@ -159,7 +159,8 @@ func (t *teacher) toTokens(row []float32, draw rng.Stream) {
 	below := func(u uint32, n int) int { return int(uint64(u) * uint64(n) >> 32) }
 	there := 1 + below(draw.Uint32(uint64(len(row))), len(row))
 	for j := range row {
-		if row[j] = 0; j < there {
+		row[j] = 0
+		if j < there {
 			row[j] = float32(1 + below(draw.Uint32(uint64(j)), t.spec.Vocabulary-1))
 		}
 	}

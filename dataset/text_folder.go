@@ -80,6 +80,9 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, r *source.Records) 
 		}
 		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
 	}
+	if err := arrangeFiles(ctx, r, decode); err != nil {
+		return err
+	}
 	classes := match.NewClasses(r.Classes, 0)
 	c := &labeledTexts{name: "text_folder", classes: r.Classes, options: f.Options, encoding: usual}
 	c.read = func(fields [][]byte) (string, int, error) {

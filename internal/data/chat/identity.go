@@ -6,7 +6,7 @@ import "github.com/dlnode/dlnode/internal/data/record"
 func (c *Chat) AppendInputs(dst []byte) []byte {
 	for i := range c.messages {
 		if c.role(i) != assistant {
-			dst = record.AppendText(dst, c.content(i))
+			dst = record.AppendText(dst, []byte(c.content(i)))
 		}
 	}
 	return dst

@@ -93,7 +93,8 @@ func (t *Transfer) Run(ctx context.Context) error {
 
 // complete receives what follows the first bytes of the partial file, and verifies it.
 func (t *Transfer) complete(ctx context.Context, part *os.File, have int64) error {
-	if t.Progress(have); have < t.Size {
+	t.Progress(have)
+	if have < t.Size {
 		body, done, err := t.Open(have)
 		if err != nil {
 			return err
@@ -101,7 +102,9 @@ func (t *Transfer) complete(ctx context.Context, part *os.File, have int64) erro
 		defer body.Close() // only read from
 		for err = part.Truncate(done); err == nil && done <= t.Size; t.Progress(done) {
 			n, failed := io.CopyN(io.NewOffsetWriter(part, done), body, min(t.Size+1-done, 256<<10))
-			if done, err = done+n, failed; ctx.Err() != nil {
+			done += n
+			err = failed
+			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
 		}

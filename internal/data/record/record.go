@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/dlnode/dlnode/dataset/column"
 )
@@ -55,10 +56,11 @@ func (k Key) With(next Key) Key {
 	return OfBytes(b[:])
 }
 
-// AppendText appends a text in a form that an editor doesn't change: without ASCII whitespace and with ASCII letters in lower case.
-func AppendText[T string | []byte](dst []byte, text T) []byte {
-	for i := range len(text) {
-		switch c := text[i]; {
+// AppendText appends a text in a form that an editor doesn't change: in NFC, without ASCII whitespace, and with ASCII letters in lower
+// case.
+func AppendText(dst, text []byte) []byte {
+	for _, c := range norm.NFC.Bytes(text) {
+		switch {
 		case 'A' <= c && c <= 'Z':
 			dst = append(dst, c+'a'-'A')
 		case c > ' ':

@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/record"
 )
 
 // Archive is an open directory, or a tar, tar.gz or zip file.
@@ -146,12 +145,4 @@ func (m *members) file(i int) (path, name string) {
 func (m *members) Row(i int, dst [][]byte) ([][]byte, error) {
 	content, err := m.files.Read(m.samples[i].Member, m.maxBytes)
 	return append(dst[:0], content, []byte(m.classes[m.samples[i].Class])), err
-}
-
-// IdentifyFiles is [Records.Identify] for the files of a folder, which are identified by their content and not by their names.
-func (f *Folder) IdentifyFiles(ctx context.Context, r *Records) error {
-	if f.Kind.Noun != folder.Images.Noun {
-		return r.IdentifyBy(ctx, []string{r.Header[ContentField]})
-	}
-	return r.Identify(ctx, record.Image, func(_ []byte, fields [][]byte) []byte { return fields[ContentField] })
 }

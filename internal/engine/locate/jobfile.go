@@ -16,7 +16,7 @@ import (
 
 // A run directory says with these files how its run was last started. Older runs have only the first.
 const (
-	jobPointerName = "job-file"            // the absolute path of the job file
+	JobPointerName = "job-file"            // the absolute path of the job file
 	jobCopyName    = "job-as-started.yaml" // its content
 	workDirName    = "work-dir"            // the working directory: on one line relative to the run directory, and on the next absolute
 )
@@ -45,7 +45,7 @@ func RememberJob(dir, file string) error {
 		return err
 	}
 	return errors.Join(
-		files.Replace(filepath.Join(dir, jobPointerName), []byte(absolute(file)+"\n")),
+		files.Replace(filepath.Join(dir, JobPointerName), []byte(absolute(file)+"\n")),
 		files.Replace(filepath.Join(dir, jobCopyName), text),
 		files.Replace(filepath.Join(dir, workDirName), []byte(filepath.ToSlash(relative)+"\n"+work+"\n")))
 }
@@ -57,7 +57,7 @@ func runDirOf(checkpoint string) string {
 	}
 	dir := checkpoint
 	for range 4 { // the levels of RUN/checkpoints/FINGERPRINT/VERSION
-		if files.Exists(filepath.Join(dir, jobPointerName)) || files.Exists(filepath.Join(dir, TrialJobName)) {
+		if files.Exists(filepath.Join(dir, JobPointerName)) || files.Exists(filepath.Join(dir, TrialJobName)) {
 			return dir
 		}
 		dir = filepath.Join(dir, "..")
@@ -81,7 +81,7 @@ func JobFiles(checkpoint string) []string {
 	if dir == "" {
 		return nil
 	}
-	original := lines(dir, jobPointerName)
+	original := lines(dir, JobPointerName)
 	if original == nil {
 		return []string{filepath.Join(dir, TrialJobName)}
 	}
@@ -109,15 +109,14 @@ func WorkDirs(checkpoint string) []string {
 	if all = existing(all); all != nil {
 		return all
 	}
-	all = []string{"."}
-	for _, file := range lines(dir, jobPointerName) {
-		all = append(all, filepath.Dir(file))
+	for _, file := range lines(dir, JobPointerName) {
+		all = append(all, filepath.Dir(file), filepath.Dir(filepath.Dir(file)))
 	}
 	for up := 0; up < 4 && dir != ""; up++ { // as far as from runs/SEARCH/trials/NUMBER
 		dir = filepath.Join(dir, "..")
 		all = append(all, dir)
 	}
-	return existing(all)
+	return existing(append(all, "."))
 }
 
 // existing returns the paths that exist, each file once.

@@ -121,12 +121,9 @@ func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) 
 	if r.Local && !filepath.IsAbs(name) {
 		name = "./" + name
 	}
-	// A path is relative to the working directory of the training, which is usually that of the job file or one above it.
-	for dir := file; dir != filepath.Dir(dir) && file != "" && !filepath.IsAbs(name); {
-		dir = filepath.Dir(dir)
-		if path := filepath.Join(dir, name); files.Exists(path) {
+	for _, dir := range WorkDirs(checkpoint) {
+		if path := filepath.Join(dir, name); !filepath.IsAbs(name) && files.Exists(path) {
 			name = path
-		} else if hub.IsName(name, dir) {
 			break
 		}
 	}

@@ -7,7 +7,6 @@ import (
 )
 
 func TestCheckpointsIdentifyTheDataAndWhatIsLeftOut(t *testing.T) {
-	t.Parallel()
 	w := newFineTuning(t, "bert")
 	lines := []string{labeled("known"), pretrained, classLoss, "validation: {split: 0.5}"}
 	if use := step.DataUseOf(w.task(nil, append(lines, "numerics: 5")...).ForkStart()); use.Fingerprint != "" {
