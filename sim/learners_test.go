@@ -92,3 +92,23 @@ func TestALearnerFollowsItsDonorToANewAddress(t *testing.T) {
 		})
 	})
 }
+
+// A member loses power while the group stops to admit a learner. No connection breaks, so only the failed ping can end the group.
+func TestALossEndsAGroupThatStopsForALearner(t *testing.T) {
+	forSeeds(t, 4, func(t *testing.T, seed uint64) {
+		mustRun(t, quietOptions(seed, mediumWorkload(t), 2), func(c *Cluster) {
+			c.begin(2)
+			victim := c.process(c.running()[0].view().Members[1].ID)
+			c.observe(func(p *process, e any) {
+				if a, is := e.(*step.Attempt); is && a.Kind == step.Farewell && p == victim {
+					p.kill(powerLoss)
+				}
+			})
+			c.startLate("late")
+			c.await(10*time.Second, "the closing all-reduce", func() bool { return !victim.alive })
+			if !c.until(5*time.Second, c.inOneView) {
+				c.checks.fail("liveness", "no view of the other nodes within 5s after the loss: %s", c.status())
+			}
+		})
+	})
+}

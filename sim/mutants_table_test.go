@@ -12,6 +12,7 @@ type edit struct{ old, new string }
 
 // directedTests names the directed schedule for each mutant whose situation the random schedules rarely reach.
 var directedTests = map[string]string{
+	"loss-ignored-while-stopping": "TestALossEndsAGroupThatStopsForALearner",
 	"piece-of-a-repeated-attempt": "TestALearnerDiscardsThePiecesOfAFailedAttempt",
 	"serves-missing-log-entries":  "TestANewMemberDoesNotOfferTheLogEntriesThatItCopied",
 }
