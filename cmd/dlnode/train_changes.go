@@ -35,7 +35,7 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 		return err
 	}
 	c := cmd.loader(cmd.dataEnv(), uploads{}).Changes(ctx, n.job, dir)
-	lines := slices.Concat(c.Base, c.Fields, c.Data)
+	lines := slices.Concat(c.Base, c.Fields, c.Records, c.Classes)
 	switch {
 	case rejected && other.Reason != "":
 		lines = append(lines, "the end of the run: "+other.Reason)
@@ -43,9 +43,9 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 		lines = []string{"data: its records, their labels or their order"}
 	case rejected && lines == nil:
 		lines = other.Differences
-	case c.Misfits && c.Data == nil && by != "":
+	case c.Misfits && c.Classes == nil && by != "":
 		return fmt.Errorf("%w\nIf the data has changed since %s was written, write and train a new job:\n  %s", err, n.jobFile, cmd.newJobCommand(by, n.jobFile))
-	case !rejected && c.Data == nil && (lines == nil || !c.Restarts && !c.Forks):
+	case !rejected && c.Classes == nil && (lines == nil || !c.Restarts && !c.Forks):
 		return err
 	}
 

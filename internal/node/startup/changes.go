@@ -11,15 +11,17 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/job"
 )
 
 // Changes describes how a job, its data and its base differ from those of a run, and which ways to continue have been found to work.
 type Changes struct {
-	Base   []string
-	Fields []string // of the job
-	Data   []string // empty if nothing has changed, or if the run doesn't record enough to tell
+	Base    []string
+	Fields  []string // of the job
+	Classes []string
+	Records []string // empty if nothing has changed, or if the run doesn't record enough to tell
 
 	Samples int // in the data as it is now; 0 unless the job restarts
 
@@ -61,6 +63,11 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string) (c Changes)
 		return c
 	}
 	c.Base, c.Fields = l.baseChanges(ctx, j, run.Job), l.fieldChanges(ctx, *j, run.Job)
+	if c.Restarts {
+		if c.Records, err = ledger.Changes(ctx, dir, now); err != nil {
+			c.Records = []string{"data: its records can't be compared: " + err.Error()}
+		}
+	}
 	last, err := store.Load(run.Newest.Path)
 	if err != nil {
 		return c
@@ -69,14 +76,14 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string) (c Changes)
 	if before, _ := dataset.DecodePreprocessing(last.Data); before != nil && data != nil { // otherwise the classes are unknown
 		before = withDataLabels(before)
 		if added = classesOnlyIn(data, before); added != nil {
-			c.Data = append(c.Data, "data: new classes: "+diag.List(added))
+			c.Classes = append(c.Classes, "data: new classes: "+diag.List(added))
 		}
 		if gone := classesOnlyIn(before, data); gone != nil {
-			c.Data = append(c.Data, "data: classes that no longer occur: "+diag.List(gone))
+			c.Classes = append(c.Classes, "data: classes that no longer occur: "+diag.List(gone))
 		}
 	}
 	if c.Base == nil && added == nil {
-		fork, err := l.TaskWithoutWeights(ctx, new(*j), last)
+		fork, _, err := l.Begin(ctx, new(*j), Existing{}, last, dir)
 		closeData(fork)
 		c.Forks = err == nil
 	}
