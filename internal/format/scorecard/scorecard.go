@@ -1,0 +1,74 @@
+// Package scorecard defines the scores of a model beside those of another one on the same records, and the file in which dlnode train
+// stores them.
+package scorecard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// File is the name of a run's Card in its directory.
+const File = "scores.json"
+
+// A Card holds the scores of a model on some records.
+type Card struct {
+	Model   string   `json:"model_sha256,omitempty"` // as in the result of the run; the card of another model is outdated
+	Base    string   `json:"base,omitempty"`         // what the model is compared with, as in "base" or "most frequent class"
+	Split   string   `json:"split,omitempty"`        // from which the records are taken
+	Records int      `json:"records"`
+	Of      int      `json:"of"`              // the number of records from which they were chosen
+	Scores  []Score  `json:"scores"`          // the most important one first
+	Notes   []string `json:"notes,omitempty"` // what limits the scores, such as cut answers
+}
+
+// A Score is one row of a Card.
+type Score struct {
+	Name    string   `json:"name"`    // as in "exact_match"
+	Title   string   `json:"title"`   // as in "exact match"
+	Records int      `json:"records"` // those to which the score applies
+	Tuned   Estimate `json:"model"`
+
+	// The other fields are empty if the model is compared with nothing.
+	Base       *Estimate `json:"base,omitempty"`
+	Difference *Estimate `json:"difference,omitempty"` // Tuned minus Base
+	Verdict    Verdict   `json:"verdict,omitempty"`
+}
+
+// An Estimate is a value with its 95 % confidence interval. All three numbers are finite.
+type Estimate struct {
+	Value float64 `json:"value"`
+	Low   float64 `json:"low"`
+	High  float64 `json:"high"`
+}
+
+// A Verdict interprets a difference. Its text can be shown as it is.
+type Verdict string
+
+// The verdicts.
+const (
+	Better Verdict = "better"
+	Worse  Verdict = "worse"
+	Chance Verdict = "may be chance" // the interval of the difference includes 0
+	Same   Verdict = "same"          // on every record
+)
+
+// Read returns the card in a run directory, or nil if there is none.
+func Read(dir string) (*Card, error) {
+	path := filepath.Join(dir, File)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	card := &Card{}
+	if err := json.Unmarshal(text, card); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return card, nil
+}
