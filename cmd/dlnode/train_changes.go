@@ -56,6 +56,7 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 	}
 	if grown := cmd.outgrown(n.jobFile, c.Samples); grown != "" {
 		text += "\n" + grown
+		again = cmd.again(n, "--dir", unusedPath(filepath.Clean(n.dir)+"-again", "")) // the new job takes the next number
 	} else if c.Misfits && by != "" {
 		offer("To start again with a new job", cmd.newJobCommand(by, n.jobFile))
 	}
