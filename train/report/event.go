@@ -53,6 +53,7 @@ const (
 
 // Training events.
 const (
+	EventBase        EventKind = "base"       // the initial weights of a fine-tuning were validated
 	EventEpoch       EventKind = "epoch"      // an epoch ended
 	EventEarlyStop   EventKind = "early stop" // early stopping ended training
 	EventFinished    EventKind = "finished"   // the run is finished, and the node stays up to serve the final state

@@ -25,6 +25,7 @@ type Progress struct {
 	Samples     uint64  `json:"samples"`           // number of samples that all nodes have trained on since step 0
 	Values      []Value `json:"values"`            // running means of loss and metrics in this epoch, followed by the last validation results
 	Waiting     string  `json:"waiting,omitempty"` // what the node is waiting for; absent if it is not waiting
+	Tokens      bool    `json:"tokens,omitempty"`  // Values are means over the tokens of a language model
 	Activity
 }
 
@@ -47,4 +48,6 @@ type EpochEnd struct {
 	Step   uint64  `json:"step"`   // number of completed steps
 	Steps  uint64  `json:"steps"`  // total number of steps
 	Values []Value `json:"values"` // mean training loss and metrics, followed by the validation results
+
+	Tokens bool `json:"tokens,omitempty"` // as in Progress
 }

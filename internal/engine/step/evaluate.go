@@ -24,23 +24,29 @@ import (
 //
 // The first samples predict the exponents of the fixed-point sums. Without them, or if others don't fit, the dataset is read twice.
 func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Dataset) (*Evaluation, error) {
+	return t.EvaluateWithProgress(ctx, params, data, nil)
+}
+
+// EvaluateWithProgress is like Evaluate. After each microbatch it calls progress, unless that is nil, with the number of samples that are
+// done. The calls don't overlap. The number starts again if the dataset is read twice.
+func (t *Task) EvaluateWithProgress(ctx context.Context, params []float32, data dataset.Dataset, progress func(done, total int)) (*Evaluation, error) {
 	if err := t.checkShapes(data); err != nil {
 		return nil, err
 	}
 	exps := t.startExponents(Evaluate)
 	if n := data.Len() / 32; n > 0 && !numerics.DefaultEvalRanges.In(t.Job.Numerics) {
 		seen := exact.StartExponents(len(exps))
-		if _, err := t.evaluateFirst(ctx, params, data, n, seen); err != nil {
+		if _, err := t.evaluateFirst(ctx, params, data, n, seen, nil); err != nil {
 			return nil, err
 		}
 		exact.Commit(exps, seen)
 		debug.FreeOSMemory() // the next workers are allotted what is free
 	}
-	return t.evaluateFirst(ctx, params, data, data.Len(), exps)
+	return t.evaluateFirst(ctx, params, data, data.Len(), exps, progress)
 }
 
 // evaluateFirst evaluates the first n samples. It raises exps until they fit.
-func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset.Dataset, n int, exps []int16) (*Evaluation, error) {
+func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset.Dataset, n int, exps []int16, progress func(done, total int)) (*Evaluation, error) {
 	e := t.withoutBackbone()
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: n, Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
@@ -49,15 +55,33 @@ func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset
 	memory.quantized = 0 // only training reads them
 	p := newPool(newEngine(e, workers, memory), team.Config{Threads: threads})
 	defer p.Close()
-	a := &Attempt{Kind: Evaluate, ScalarExps: exps}
+	return p.evaluate(ctx, params, exps, progress)
+}
+
+// Validate returns the loss and the metrics of a state's parameters on the validation set, without a state change. It uses the memory and
+// the cached features of training, so no other computation may be running. progress is as in [Task.EvaluateWithProgress].
+func (p *Pool) Validate(ctx context.Context, params []float32, progress func(done, total int)) (*Evaluation, error) {
+	// Usual losses fit the grid of counts, so the samples are read once.
+	return p.evaluate(ctx, params, slices.Repeat([]int16{exact.CountExponent}, len(p.engine.task.metrics)), progress)
+}
+
+// evaluate evaluates the validation set of the pool's task. It raises exps until they fit.
+func (p *Pool) evaluate(ctx context.Context, params []float32, exps []int16, progress func(done, total int)) (*Evaluation, error) {
+	t, a := p.engine.task, &Attempt{Kind: Evaluate, ScalarExps: exps}
+	plan := t.EvalPlan
+	p.team.Linger(true)
 	for {
-		c, err := p.computeAndWait(ctx, a, shard.Range{Hi: e.EvalPlan.Microbatches()}, params)
+		running, workers := p.begin(ctx, a, shard.Range{Hi: plan.Microbatches()}, params, nil)
+		if progress != nil {
+			running.progress = func(units int) { progress(min(units*plan.Micro, plan.N), plan.N) }
+		}
+		c, err := p.run(running, workers)
 		if err != nil {
 			return nil, err
 		}
 		seen, bad := splitNonFinite(c.Scalars.Seen())
 		if !exact.Overflow(a.ScalarExps, seen) {
-			return t.evaluationOf(a, c.Scalars.Acc(), c.Scalars.Bits(), c.Count, t.Model.Penalty(params), bad), nil
+			return t.evaluationOf(a, c.Scalars.Acc(), c.Scalars.Bits(), c.Count, t.Trained.Penalty(params), bad), nil
 		}
 		exact.Raise(a.ScalarExps, seen)
 		a.Retries++

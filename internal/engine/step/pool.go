@@ -37,7 +37,9 @@ type computation struct {
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
 	checks      []int        // spot checks outside these microbatches
 	checksTaken atomic.Int32
-	mu          sync.Mutex // guards err
+	progress    func(units int) // receives unitsDone; may be nil
+	mu          sync.Mutex      // guards unitsDone and err
+	unitsDone   int
 	err         error
 	failed      atomic.Bool // err is set
 }
@@ -135,6 +137,7 @@ func (p *Pool) work(w *worker, c *computation) {
 			c.fail(err)
 			break
 		}
+		c.countUnit()
 	}
 	for i := int(c.checksTaken.Add(1)) - 1; i < len(c.checks) && !c.failed.Load(); i = int(c.checksTaken.Add(1)) - 1 {
 		if err := w.spotCheck(c.ctx, c.attempt, c.checks[i], c.params); err != nil {
@@ -188,6 +191,17 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 		return microbatch{}
 	}
 	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
+}
+
+// countUnit reports the progress after a unit of work.
+func (c *computation) countUnit() {
+	if c.progress == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unitsDone++
+	c.progress(c.unitsDone)
 }
 
 func (c *computation) fail(err error) {

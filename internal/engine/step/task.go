@@ -108,3 +108,9 @@ func (t *Task) fingerprintData() [32]byte {
 
 // Scalars returns the names of the scalar results of an epoch: "loss", then the job's metrics except confusion_matrix.
 func (t *Task) Scalars() []string { return t.scalarNames }
+
+// PredictsTokens reports whether the model is a language model, whose loss and metrics are means over tokens.
+func (t *Task) PredictsTokens() bool {
+	p := t.Train.Info().Preprocess
+	return p != nil && p.Windows != nil
+}

@@ -2,7 +2,10 @@ package step
 
 import (
 	"errors"
+	"path"
+	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/task"
 )
 
@@ -30,4 +33,28 @@ func (t *Task) LoadWeights(path string) (*Task, error) {
 	}
 	loaded.startNotes = notes
 	return loaded, nil
+}
+
+// StartsTrained reports whether the initial weights can already do the task, as those of a fork, a language model or a classifier that
+// keeps its head. A new head is recognized by its values, which are those that the seed draws, so the answer is the same for a task that
+// was rebuilt from the stored initial state. It is false as long as the task [Task.LacksWeights].
+func (t *Task) StartsTrained() bool {
+	if t.from == nil {
+		return false
+	}
+	if t.Job.Weights == nil || t.Job.Pretrained != nil && t.PredictsTokens() { // nothing is drawn, and the head may be large
+		return true
+	}
+	for i, x := range slices.Backward(t.Model.Tensors()) {
+		if path.Base(x.Name) != "kernel" {
+			continue
+		}
+		drawn := checkpoint.Tensor{Data: make([]float32, x.Len)}
+		for _, draw := range t.Model.InitTensor(t.Job.Seed, i, drawn.Data) {
+			draw()
+		}
+		head, _ := checkpoint.Find(t.from.Model, x.Name) // it has all tensors of the model
+		return !head.Values().Equal(drawn.Values())
+	}
+	return true
 }

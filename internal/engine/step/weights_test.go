@@ -2,6 +2,7 @@ package step
 
 import (
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -100,5 +101,43 @@ func TestMismatchedWeightsAreRejected(t *testing.T) {
 		if _, err := task.LoadWeights(path); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: got %v, want %q", c.w, err, c.want)
 		}
+	}
+}
+
+func TestOnlyALoadedHeadStartsTrained(t *testing.T) {
+	t.Parallel()
+	task, head := pretrainedTask(t, job.Weights{From: "w"})
+	body := saveWeights(t, "dense/kernel", task.Model.Tensors()[0].Shape...)
+	for path, want := range map[string]bool{head: true, body: false} {
+		loaded := must(task.LoadWeights(path))(t)
+		resumed := must(task.WithStart(loaded.ForkStart()))(t)
+		if loaded.StartsTrained() != want || resumed.StartsTrained() != want {
+			t.Errorf("got %v, and %v from the stored state; want %v", loaded.StartsTrained(), resumed.StartsTrained(), want)
+		}
+	}
+	if simTask(t).StartsTrained() {
+		t.Error("random weights count as trained")
+	}
+}
+
+func TestAForkValidatesLikeItsSourceInOnePass(t *testing.T) {
+	t.Parallel()
+	task := simTask(t)
+	final := finalState(t, task)
+	fork := must(task.WithStart(Snapshot(task, final)))(t)
+	if !fork.StartsTrained() {
+		t.Error("a fork doesn't count as trained")
+	}
+	p := NewPool(NewEngine(fork, 2))
+	defer p.Close()
+	var progress []int
+	got := must(p.Validate(t.Context(), fork.Start().params, func(done, _ int) { progress = append(progress, done) }))(t)
+	for i, want := range final.History[final.Stopping.BestEpoch-1].Validation {
+		if !(math.Abs(got.Scalars[i]-float64(want)) < 1e-9) {
+			t.Errorf("%s is %v, want %v", task.Scalars()[i], got.Scalars[i], want)
+		}
+	}
+	if n := fork.EvalPlan.Microbatches(); len(progress) != n || progress[n-1] != fork.EvalPlan.N {
+		t.Errorf("the progress of %+v is %v", fork.EvalPlan, progress)
 	}
 }
