@@ -85,7 +85,10 @@ func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
 
 // Rows starts reading a table with the settings of t and the rules of a numerics version. The caller should close the result.
 func (t *Table) Rows(ctx context.Context, in io.Reader, version int) (*Rows, error) {
-	o := t.options(version)
+	return newRows(ctx, in, t.options(version))
+}
+
+func newRows(ctx context.Context, in io.Reader, o reader.Options) (*Rows, error) {
 	o.Lenient = true
 	stream := reader.NewStream(ctx, in, os.TempDir(), o)
 	r := &Rows{stream: stream, nextBlock: func() (*reader.Table, error) { return stream.Next(ctx) }}

@@ -102,13 +102,17 @@ func (r request) write(ctx context.Context, w io.Writer, s Sampling) (FinishReas
 		_, notWritten = io.WriteString(w, piece)
 		return notWritten == nil
 	})
-	switch err = cmp.Or(err, notWritten); {
-	case err != nil:
+	if err := cmp.Or(err, notWritten); err != nil {
 		return "", err
-	case ended:
-		return FinishStop, nil
 	}
-	return FinishLength, nil
+	return finishReason(ended), nil
+}
+
+func finishReason(ended bool) FinishReason {
+	if ended {
+		return FinishStop
+	}
+	return FinishLength
 }
 
 // language returns the preprocessing of a language model.
@@ -146,7 +150,7 @@ func (m *Model) checkLength(what string, ids []int32) []string {
 	return nil
 }
 
-// neutralSettings holds generation settings of Transformers that are not implemented, with the values at which they have no effect.
+// neutralSettings holds generation settings of Transformers that are not applied, with the values at which they have no effect.
 var neutralSettings = map[string]any{
 	"repetition_penalty": 1.0, "length_penalty": 1.0, "typical_p": 1.0, "num_beams": 1.0, "num_return_sequences": 1.0,
 	"no_repeat_ngram_size": 0.0, "min_length": 0.0, "min_p": 0.0,
@@ -179,7 +183,11 @@ func (m *Model) DefaultSampling() (s Sampling, warnings []string) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		if v := config[key]; v != nil && v != neutralSettings[key] && !slices.Contains(knownSettings, key) && !strings.HasPrefix(key, "_") {
-			warnings = append(warnings, fmt.Sprintf("generation_config.json: %s (%v) is not supported and is not applied", key, v))
+			status := "is not supported and is not applied"
+			if key == "repetition_penalty" { // as a default, it would change the texts of earlier releases
+				status = "is applied only if you set it"
+			}
+			warnings = append(warnings, fmt.Sprintf("generation_config.json: %s (%v) %s", key, v, status))
 		}
 	}
 	return s, warnings

@@ -9,7 +9,7 @@
 //
 // A checkpoint stores the architecture, the weights, the preprocessing and the class names, so neither the job file nor the
 // training data are needed. [Model.Predict], [Model.PredictBatch] and [Model.PredictFiles] serve classifiers and regression
-// models, [Model.Generate] and [Model.Stream] language models, and [Model.Evaluate] computes metrics on labeled data.
+// models, [Model.Generate], [Model.Stream] and [Model.ChatBatch] language models, and [Model.Evaluate] computes metrics on labeled data.
 // [Load] also loads published classifiers and language models. [LoadEncoder] loads a Hugging Face text encoder, whose
 // [Encoder.Embed] computes embeddings.
 //

@@ -22,6 +22,8 @@ type Prediction struct {
 	Output
 	// Outputs has the results of a model with several outputs, in the order of the job. It is nil otherwise.
 	Outputs []Output
+	// Completion is a language model's answer to a prompt in a file, in place of Output. It is nil otherwise.
+	Completion *Completion
 	// Warnings describes input that was accepted but may degrade the prediction, such as an unseen category, a value far outside
 	// the training range, or a truncated text.
 	Warnings []string
@@ -131,7 +133,8 @@ type FileOptions struct {
 	//	npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples
 	//	json   one array of numbers per sample, nested to match the input shape; or one object per row of a table
 	Kind string
-	// Column is the name of the text column in tables, for a text model. The default is that of the job, or else "text".
+	// Column is the name of the text column in tables, for a text model. The default is that of the job, or else "text". For a
+	// language model, it is the column of the prompts; the default is that of the training data, or one with a usual name.
 	Column string
 	// Decimal is the decimal separator in tables: "point", "comma", or "auto" (the default) to detect it.
 	Decimal string
@@ -148,6 +151,10 @@ type FileOptions struct {
 	Stdin io.Reader
 	// Note, if not nil, is called with remarks on how a table was parsed, such as its detected encoding.
 	Note func(file, text string)
+	// Sampling configures a language model's answers. Here, a MaxTokens of 0 means 256.
+	Sampling Sampling
+	// Answered, if not nil, is called after each answer with the numbers of prompts that have been answered and read so far.
+	Answered func(answered, read int)
 }
 
 // errStopped ends reading when the caller breaks out of the loop.
@@ -155,6 +162,9 @@ var errStopped = errors.New("stopped")
 
 // PredictFiles predicts every sample in the given files and directory trees. It yields the predictions batch by batch, in input
 // order, and keeps only one batch of decoded samples in memory.
+//
+// A language model answers prompts, as in [Model.ChatBatch]: the lines of a text file, or the records of a table of chats, whose last
+// answers are optional and ignored. It continues them as plain text if it has no chat template or was trained on a corpus.
 //
 // A sample or a file that can't be read doesn't end the iteration: it is reported in its place, as a [Prediction] with Err set.
 // Errors and warnings start with the file and the line. The iteration ends with a non-nil error if the options are invalid, ctx is
@@ -181,7 +191,7 @@ func (m *Model) predictFiles(ctx context.Context, paths []string, opts FileOptio
 	if err != nil {
 		return err
 	}
-	b := &batcher{model: m, topK: opts.TopK, emit: emit}
+	b := &promptBatcher{batcher: &batcher{model: m, topK: opts.TopK, emit: emit}, options: opts}
 	r.Use = func(s samples.Sample) error {
 		if s.Err != nil && ctx.Err() != nil { // the cancellation may have caused it
 			return context.Cause(ctx)
@@ -201,7 +211,7 @@ func (m *Model) reader(o FileOptions) *samples.Reader {
 	r := &samples.Reader{
 		ModelName: m.name(), Job: m.job, Preprocessing: m.pre,
 		Kind: o.Kind, Column: o.Column, Decimal: cmp.Or(o.Decimal, "auto"), ImageDir: o.ImageDir, Stdin: o.Stdin, Note: o.Note,
-		Keep: o.Keep, BlankLines: o.BlankLines,
+		Keep: o.Keep, BlankLines: o.BlankLines, Chat: dataset.ChatOptions{Tools: m.options.Tools, NoThinking: m.options.NoThinking},
 	}
 	if r.Note == nil {
 		r.Note = func(string, string) {}

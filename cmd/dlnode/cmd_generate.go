@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,12 +52,15 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.sampling.Temperature, "temperature", 1, "sampling temperature: 0 always picks the most probable token, 1 samples from the unmodified distribution")
 	fl.IntVar(&cmd.sampling.TopK, "top-k", 0, "sample from this `number` of most probable tokens; 0 is all")
 	fl.Float64Var(&cmd.sampling.TopP, "top-p", 1, "sample from the most probable tokens that reach this cumulative `probability`")
+	fl.Float64Var(&cmd.sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.IntVar(&cmd.sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens to generate; 0 is no limit")
 	fl.Uint64Var(&cmd.sampling.Seed, "seed", 1, "random `seed` for sampling")
 	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt, text and finish_reason (stop or length)")
 	return c
 }
+
+const repetitionHelp = "`factor` that lowers the logits of tokens in the prompt and the text so far, such as 1.1"
 
 func (cmd *generateCommand) check() error {
 	switch err := inference.Sampling(cmd.sampling).Validate(); {
@@ -98,21 +102,31 @@ func (cmd *generateCommand) useDefaults(model infer.Sampling) {
 
 // open opens a model with the options of --chat.
 func (cmd *generateCommand) open(ctx context.Context, name string) (*infer.Model, error) {
-	options := infer.Options{NoThinking: cmd.noThinking}
-	if cmd.tools != "" {
-		file, err := os.ReadFile(cmd.tools)
-		if err == nil {
-			options.Tools, err = dataset.DecodeText(file, "")
-		}
-		if err != nil {
-			return nil, usage("--tools: %w", err)
-		}
+	tools, err := readTools(cmd.tools)
+	if err != nil {
+		return nil, err
 	}
+	options := infer.Options{Tools: tools, NoThinking: cmd.noThinking}
 	model, err := cmd.openModel(ctx, name)
 	if err != nil || options == (infer.Options{}) {
 		return model, err
 	}
 	return model.With(options)
+}
+
+// readTools returns the text of the file of --tools, if there is one.
+func readTools(path string) (tools string, err error) {
+	if path == "" {
+		return "", nil
+	}
+	file, err := os.ReadFile(path)
+	if err == nil {
+		tools, err = dataset.DecodeText(file, "")
+	}
+	if err != nil {
+		return "", usage("--tools: %w", err)
+	}
+	return tools, nil
 }
 
 // messages returns the chat of --chat.
@@ -164,6 +178,9 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	}
 	defaults, ignored := model.DefaultSampling()
 	cmd.useDefaults(defaults)
+	if cmd.given("repetition-penalty") {
+		ignored = slices.DeleteFunc(ignored, func(text string) bool { return strings.Contains(text, " repetition_penalty ") })
+	}
 	for _, text := range append(warnings, ignored...) {
 		cmd.notef("warning: %s", text)
 	}

@@ -14,8 +14,10 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 )
 
 // predictCommand is dlnode predict.
@@ -23,6 +25,7 @@ type predictCommand struct {
 	*Main
 	format string
 	pair   []string
+	tools  string
 	infer.Options
 	infer.FileOptions
 	given func(flag string) bool
@@ -37,7 +40,7 @@ func newPredictCommand(m *Main) *cobra.Command {
 	c := &cobra.Command{
 		Use:        "predict CHECKPOINT FILE...",
 		SuggestFor: []string{"infer", "classify"},
-		Short:      "Run inference on images, texts, tables or numeric arrays",
+		Short:      "Run inference on images, texts, tables, numeric arrays or prompts",
 		Long: "Run inference with the model in a checkpoint, which also stores the preprocessing and the class\n" +
 			"names. FILE is a file, a directory, or - for standard input. Kinds of files:\n\n" +
 			"  image  one image, EXIF-rotated and resized as in training\n" +
@@ -48,6 +51,8 @@ func newPredictCommand(m *Main) *cobra.Command {
 			"  idx    8-bit images in IDX format, scaled to [0, 1]; may be compressed (.gz)\n" +
 			"  npy    a NumPy array (.npy, .npz) for a model trained on arrays; the first axis indexes the samples\n" +
 			"  json   one array of numbers per sample, nested to match the input shape; or one object per table row\n\n" +
+			"A language model answers prompts by greedy decoding: each line of a text file, or each record of a table\n" +
+			"of chats as for training. A record's last answer is optional and is ignored.\n\n" +
 			"Files and samples that can't be read are reported and skipped; the exit code is then 3. In CSV\n" +
 			"output, they and blank lines keep their place as rows without a prediction.\n" +
 			modelHelp,
@@ -61,12 +66,16 @@ func newPredictCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.Missing, "missing", "", "`action` for a missing value in a column that had none in training: error, or median to impute it (default: that of the job)")
 	fl.IntVar(&cmd.TopK, "top-k", 1, "`number` of most probable classes to print")
 	fl.StringVar(&cmd.Kind, "as", "", "`kind` of all files (default: inferred from the file name, the first bytes, or the training data)")
-	fl.StringVar(&cmd.Column, "column", "", "`name` of the text column in tables (default: that of the job, or else text)")
+	fl.StringVar(&cmd.Column, "column", "", "`name` of the text or prompt column in tables (default: that of the job, or else text)")
 	fl.StringSliceVar(&cmd.pair, "pair", nil, "two comma-separated text `columns` that a published model reads as a pair, such as query,passage")
 	fl.StringVar(&cmd.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
 	alias(fl, "top-k", "top")
 	alias(fl, "image-dir", "directory")
 	fl.StringVar(&cmd.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
+	fl.IntVar(&cmd.Sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens in a language model's answer")
+	fl.Float64Var(&cmd.Sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
+	fl.StringVar(&cmd.tools, "tools", "", "JSON `file` with the definitions of tools for all prompts")
+	fl.BoolVar(&cmd.NoThinking, "no-thinking", false, "answer without reasoning first, if the chat template has enable_thinking")
 	return c
 }
 
@@ -75,8 +84,7 @@ const maxReported = 20
 
 // commandTerms translates the names in the messages of package infer to commands and flags.
 var commandTerms = strings.NewReplacer("FileOptions.Column", "--column", "FileOptions.Decimal", "--decimal",
-	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing", "Options.Pair", "--pair",
-	"Model.Generate", "dlnode generate", "Model.Evaluate on", "dlnode eval --on")
+	"FileOptions.Keep", "--keep", "Options.Threshold", "--threshold", "Options.Missing", "--missing", "Options.Pair", "--pair")
 
 func (cmd *predictCommand) check() error {
 	if cmd.TopK > 1 && cmd.format == "csv" {
@@ -86,6 +94,8 @@ func (cmd *predictCommand) check() error {
 		checkThreshold(cmd.Threshold, cmd.given("threshold")),
 		field.OneOf("--format", cmd.format, "table", "csv", "json"),
 		field.Check(len(cmd.pair) == 0 || len(cmd.pair) == 2, "--pair", cmd.pair, "two columns"),
+		field.AtLeast("--max-tokens", cmd.Sampling.MaxTokens, 1),
+		inference.CheckPenalty("--repetition-penalty", cmd.Sampling.RepetitionPenalty),
 		field.AtLeast("--top-k", cmd.TopK, 1),
 		field.OneOf("--missing", cmp.Or(cmd.Missing, "error"), "error", "median"),
 		field.OneOf("--decimal", cmd.Decimal, "auto", "point", "comma"),
@@ -99,6 +109,9 @@ func (cmd *predictCommand) run(ctx context.Context, args []string) error {
 	}
 	model, err := cmd.openModel(ctx, args[0])
 	if err != nil {
+		return err
+	}
+	if cmd.Tools, err = readTools(cmd.tools); err != nil {
 		return err
 	}
 	copy(cmd.Pair[:], cmd.pair)
@@ -122,7 +135,12 @@ func (cmd *predictCommand) printAll(ctx context.Context, model *infer.Model, fil
 		return err
 	}
 	out := predictionWriters[cmd.format](cmd.stdout, cmd.Keep)
+	meter := &progressMeter{out: cmd.stderr}
+	cmd.Answered = func(answered, read int) {
+		meter.show(dataset.Progress{Doing: "answering", File: "prompts", Done: int64(answered), Total: int64(read)})
+	}
 	for batch, err := range model.PredictFiles(ctx, files, cmd.FileOptions) {
+		meter.end()
 		if err != nil {
 			return err
 		}
@@ -151,7 +169,12 @@ func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 		if cmd.skipped++; cmd.skipped <= maxReported {
 			cmd.notef("%s", commandTerms.Replace(suggestStdin(one.Err, "predict", files).Error()))
 		}
-	case one.Values == nil && cmd.format == "table":
+	case one.Completion != nil && one.Completion.Reason == infer.FinishLength:
+		cmd.warnings.add("cut", at, func() string {
+			return fmt.Sprintf("%sthe answer was cut after %s (--max-tokens sets the limit)",
+				samples.Sample{File: one.File, Line: one.Line}.Prefix(), ui.Plural(cmd.Sampling.MaxTokens, "token"))
+		})
+	case !hasResult(one) && cmd.format == "table":
 		cmd.warnings.add("blank", at, func() string {
 			return fmt.Sprintf("%s: line %d has no sample and is skipped (--format csv keeps its place)", one.File, one.Line)
 		})

@@ -35,7 +35,10 @@ func (w *csvWriter) write(p *infer.Prediction) error {
 	for _, o := range p.Outputs {
 		w.addResults(o)
 	}
-	if p.Outputs == nil {
+	if c := p.Completion; c != nil {
+		w.results = appendCell(w.cell("predicted_text"), c.Text)
+		w.results = appendCell(w.cell("finish_reason"), string(c.Reason))
+	} else if p.Outputs == nil {
 		w.addResults(p.Output)
 	}
 	switch {
@@ -81,7 +84,7 @@ func (w *csvWriter) addEmptyRow(origin []byte) {
 // appendOrigin appends the cells file, sample and line, and the kept fields.
 func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 	b = append(appendCell(b, p.File), ',')
-	if p.Values != nil {
+	if hasResult(p) {
 		b = strconv.AppendInt(b, int64(p.Index), 10)
 	}
 	b = append(b, ',')

@@ -23,7 +23,13 @@ type prediction struct {
 	Columns map[string]string `json:"columns,omitempty"` // the fields that --keep selects
 	answer
 	Outputs map[string]answer `json:"outputs,omitempty"` // by layer, if the model has several; Output then concatenates them
+
+	Text   *string            `json:"text,omitempty"` // a language model's answer to a prompt, in place of Output
+	Reason infer.FinishReason `json:"finish_reason,omitempty"`
 }
+
+// hasResult reports whether a prediction is that of a valid sample.
+func hasResult(p *infer.Prediction) bool { return p.Values != nil || p.Completion != nil }
 
 // answer is the printed form of an infer.Output.
 type answer struct {
@@ -33,7 +39,7 @@ type answer struct {
 	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
 	Steps       []choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
 	Labels      []choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
-	Output      []real          `json:"output"`            // of the model
+	Output      []real          `json:"output,omitempty"`  // of the model
 	Targets     map[string]real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
 }
 
@@ -81,6 +87,9 @@ func (r real) appendTo(b []byte) []byte {
 func predictionOf(p *infer.Prediction, keep []string) prediction {
 	line := prediction{File: p.File, Sample: p.Index, Line: p.Line, answer: answerOf(p.Output)}
 	line.Columns = byName(keep, p.Kept)
+	if c := p.Completion; c != nil {
+		line.Text, line.Reason = &c.Text, c.Reason
+	}
 	if p.Outputs != nil {
 		line.Outputs = map[string]answer{}
 	}
@@ -153,7 +162,7 @@ type jsonWriter struct {
 }
 
 func (w jsonWriter) write(p *infer.Prediction) error {
-	if p.Values == nil {
+	if !hasResult(p) {
 		return nil
 	}
 	return json.NewEncoder(w.out).Encode(predictionOf(p, w.keep))
@@ -172,7 +181,7 @@ type tableWriter struct {
 }
 
 func (w *tableWriter) write(p *infer.Prediction) error {
-	if p.Values == nil {
+	if !hasResult(p) {
 		return nil
 	}
 	w.head = append(append(w.head[:0], "file", "sample"), w.keep...)
@@ -190,6 +199,8 @@ func (w *tableWriter) write(p *infer.Prediction) error {
 func (w *tableWriter) addResults(p *infer.Prediction) {
 	add := func(name, cell string) { w.head, w.line = append(w.head, name), append(w.line, cell) }
 	switch {
+	case p.Completion != nil:
+		add("text", p.Completion.Text)
 	case p.Outputs != nil:
 		for _, o := range p.Outputs {
 			add(o.Layer, describeOutput(o))

@@ -23,6 +23,11 @@ func (e Encoder) Prompt(messages []byte, o Options) ([]int32, error) {
 	if err != nil {
 		return nil, err
 	}
+	return e.PromptOf(c, o)
+}
+
+// PromptOf is like Prompt for a chat, which it modifies.
+func (e Encoder) PromptOf(c *Chat, o Options) ([]int32, error) {
 	encode := e.Tokenizer.Encode
 	for i, m := range c.messages {
 		if escaped := e.Tokenizer.Escape(c.content(i)); escaped != c.content(i) && c.role(i) != assistant {

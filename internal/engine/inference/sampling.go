@@ -32,8 +32,13 @@ func (s Sampling) Validate() error {
 		field.Check(s.Temperature >= 0 && !math.IsInf(s.Temperature, 0), "temperature", s.Temperature, "a number above 0, or 0 for the most probable token"),
 		field.AtLeast("top_k", s.TopK, 0),
 		field.Check(s.TopP >= 0 && s.TopP <= 1, "top_p", s.TopP, "0 to 1"),
-		field.Check(s.RepetitionPenalty == 0 || s.RepetitionPenalty >= 0.01 && s.RepetitionPenalty <= 100, "repetition_penalty", s.RepetitionPenalty, "0.01 to 100; 1 is no penalty"),
+		CheckPenalty("repetition_penalty", s.RepetitionPenalty),
 		field.AtLeast("max_tokens", s.MaxTokens, 0))
+}
+
+// CheckPenalty returns an error for an invalid repetition penalty in the named field.
+func CheckPenalty(name string, penalty float64) error {
+	return field.Check(penalty == 0 || penalty >= 0.01 && penalty <= 100, name, penalty, "0.01 to 100; 1 is no penalty")
 }
 
 // penalize applies the repetition penalty (Keskar et al. 2019) to the logits after some tokens, once for each distinct token.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kvcache"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -21,11 +22,16 @@ type sequence struct {
 	cache kvcache.Sequence
 }
 
-func (p *Predictor) newSequence(prompt []int32, maxTokens int) (*sequence, error) {
+// CheckPrompt returns an error if a language model can't continue some tokens.
+func CheckPrompt(text *dataset.Windows, prompt []int32) error {
 	if len(prompt) == 0 {
-		return nil, errors.New("the prompt is empty, or all its tokens are out of vocabulary")
+		return errors.New("the prompt is empty, or all its tokens are out of vocabulary")
 	}
-	if err := errors.Join(p.text.CheckTokens(prompt), field.AtLeast("max_tokens", maxTokens, 0)); err != nil {
+	return text.CheckTokens(prompt)
+}
+
+func (p *Predictor) newSequence(prompt []int32, maxTokens int) (*sequence, error) {
+	if err := errors.Join(CheckPrompt(p.text, prompt), field.AtLeast("max_tokens", maxTokens, 0)); err != nil {
 		return nil, err
 	}
 	q := &sequence{ids: slices.Clone(prompt), prompt: len(prompt), maxTokens: maxTokens}

@@ -30,10 +30,7 @@ func (r *Reader) lines(path string, b *bufio.Reader) error {
 		if text := bytes.Clone(s.Bytes()); len(bytes.TrimSpace(text)) == 0 {
 			err = r.blank(path, line)
 		} else {
-			decode := func(x []float32, warn func(dataset.Warning)) error {
-				return r.Preprocessing.EncodeTextFile(text, x, warn)
-			}
-			err = r.Use(Sample{File: path, Index: n, Line: line, Shape: r.Preprocessing.Input, Decode: decode})
+			err = r.Use(r.withText(Sample{File: path, Index: n, Line: line}, text))
 			n++
 		}
 		if err != nil {
@@ -44,6 +41,18 @@ func (r *Reader) lines(path string, b *bufio.Reader) error {
 		return r.skipf(path, "%w", err)
 	}
 	return nil
+}
+
+// withText returns s with a text as its input.
+func (r *Reader) withText(s Sample, text []byte) Sample {
+	if isLanguage(r.Preprocessing) {
+		return s.prompted(r.textPrompt(text))
+	}
+	s.Shape = r.Preprocessing.Input
+	s.Decode = func(x []float32, warn func(dataset.Warning)) error {
+		return r.Preprocessing.EncodeTextFile(text, x, warn)
+	}
+	return s
 }
 
 // blank reports a line that holds no record.

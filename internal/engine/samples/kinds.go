@@ -41,6 +41,8 @@ func (r *Reader) sniff(b *bufio.Reader) string {
 		return trained
 	case len(head) > 2 && (head[0] == 0 && head[2] != 0 || head[0] == 0x1f): // IDX, gzip
 		return source.IDX
+	case isLanguage(r.Preprocessing) && !startsWith(b, "{", "["):
+		return linesKind
 	case len(head) > 0 && trained == source.Image && !bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")):
 		return source.Image // the image decoder reports the error
 	}
@@ -56,7 +58,7 @@ func startsWith(b *bufio.Reader, prefixes ...string) bool {
 
 // takesTables reports whether the model accepts the rows of a table.
 func (r *Reader) takesTables() bool {
-	return trainedOn(r.Preprocessing) == source.CSV || trainedOn(r.Preprocessing) == source.Text
+	return trainedOn(r.Preprocessing) == source.CSV || trainedOn(r.Preprocessing) == source.Text || isLanguage(r.Preprocessing)
 }
 
 // noColumns returns the error for Reader.Keep with a file that is not a table.
@@ -82,12 +84,6 @@ func isLanguage(p *dataset.Preprocessing) bool {
 	return p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil
 }
 
-// needsTokens returns the error for a file of texts or chats, since a language model predicts only from token IDs.
-func (r *Reader) needsTokens(path string) error {
-	return inference.Incompatible(fmt.Errorf("%s: %s is a language model: use Model.Generate, or Model.Evaluate on %[1]s to compute the loss",
-		path, r.ModelName))
-}
-
 // TrainingData names a model's training data for messages. p may be nil.
 func TrainingData(p *dataset.Preprocessing) string {
 	if isLanguage(p) {
@@ -110,6 +106,9 @@ func (r *Reader) checkKind(path, kind string) error {
 			accepted = append(accepted, source.Image)
 		}
 	}
+	if isLanguage(p) {
+		accepted = append(accepted, source.Text, linesKind, source.CSV, source.TSV)
+	}
 	if _, ok := r.Job.Data.(*dataset.NPZ); ok {
 		accepted = append(accepted, source.NPY)
 	}
@@ -118,8 +117,6 @@ func (r *Reader) checkKind(path, kind string) error {
 		return noColumns(path, kind)
 	case slices.Contains(accepted, kind):
 		return nil
-	case isLanguage(p):
-		return r.needsTokens(path)
 	}
 	return inference.Incompatible(fmt.Errorf("%s: the file is of kind %s, but %s was trained on %s (accepted kinds: %s)",
 		path, kind, r.ModelName, TrainingData(p), strings.Join(accepted, ", ")))

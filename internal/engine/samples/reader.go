@@ -35,7 +35,8 @@ type Sample struct {
 	Shape []int
 
 	Decode Decode
-	Err    error // why the record or the file can't be read; includes its origin
+	Prompt []int32 // in place of Shape and Decode, the tokens that a language model is to continue
+	Err    error   // why the record or the file can't be read; includes its origin
 }
 
 // A Decode function writes the model's input to x. It is called once, from any goroutine.
@@ -82,6 +83,9 @@ type Reader struct {
 	Stdin       io.Reader // is read for the path "-"; if nil, "-" is an ordinary file name
 	Keep        []string  // columns of tables whose fields are copied to Sample.Kept
 	BlankLines  bool      // pass the lines that hold no record to Use
+
+	Chat       dataset.ChatOptions   // for the prompts of a language model
+	encodeText dataset.PromptEncoder // of textPrompt; nil before its first call
 
 	Use  func(Sample) error      // receives each sample, and each record or file that can't be read; an error stops reading
 	Note func(file, text string) // receives notes on how a table was parsed
@@ -166,7 +170,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 	if err != nil || found > 0 {
 		return err
 	}
-	if _, err := source.FindFiles(dir); err == nil && r.Kind == "" && kind == source.Text {
+	if _, err := source.FindFiles(dir); err == nil && r.Kind == "" && (kind == source.Text || isLanguage(r.Preprocessing)) {
 		return r.tableFiles(ctx, dir)
 	}
 	return r.skipf(dir, "no files that end in %s", strings.Join(directoryExtensions(kind), ", "))
@@ -194,6 +198,9 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	kind, stdin := cmp.Or(r.Kind, source.KindOf(path)), r.isStdin(path)
 	if r.Kind == "" && kind == source.Text && trainedOn(r.Preprocessing) == source.CSV { // databases often export tables as .txt
 		kind = source.CSV
+	}
+	if r.Kind == "" && kind == source.Text && isLanguage(r.Preprocessing) {
+		kind = linesKind
 	}
 	texts, _ := r.Job.Data.(*dataset.TextCSV)
 	if r.Kind == "" && !stdin && texts != nil && (kind == source.Text || kind == "") && texts.IsIn(ctx, path, r.Job.Numerics) {
@@ -235,8 +242,6 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	switch {
 	case kind == source.CSV, kind == source.TSV, kind == source.JSON && r.takesTables() && startsWith(b, "{", "[{"):
 		return r.rows(ctx, path, kind, b)
-	case isLanguage(r.Preprocessing) && startsWith(b, "{", "[{"):
-		return r.needsTokens(path)
 	case kind == linesKind:
 		return r.lines(path, b)
 	case len(r.Keep) > 0:
@@ -249,6 +254,13 @@ func (r *Reader) file(ctx context.Context, path string) error {
 func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) error {
 	if err := r.checkKind(path, kind); err != nil {
 		return err
+	}
+	if isLanguage(r.Preprocessing) {
+		text, err := content()
+		if err != nil {
+			return r.skipf(path, "%w", err)
+		}
+		return r.Use(r.withText(Sample{File: path, Whole: true}, text))
 	}
 	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Decode: func(x []float32, warn func(dataset.Warning)) error {
 		b, err := content()

@@ -40,7 +40,7 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	if startsWith(b, "[{") { // the objects of a JSON array may span any number of lines
 		first = math.MaxInt
 	}
-	rows, err := table.Rows(ctx, b, r.Job.Numerics)
+	rows, err := r.openRows(ctx, table, b)
 	if err != nil {
 		return r.skipf(path, "%w", err)
 	}
@@ -53,7 +53,7 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 		}
 	}()
 	rows.FindPictures(r.Preprocessing, r.imageDirs(path)...)
-	encode, err := r.rowEncoder(ctx, rows, cmp.Or(r.Column, column))
+	fill, err := r.rowFiller(ctx, rows, cmp.Or(r.Column, column))
 	if err != nil {
 		return r.skipf(path, "%w", err)
 	}
@@ -61,22 +61,43 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 	if err != nil {
 		return r.skipf(path, "FileOptions.Keep: %w", err)
 	}
-	return r.eachRow(path, rows, keep, encode, first)
+	return r.eachRow(path, rows, keep, fill, first)
+}
+
+func (r *Reader) openRows(ctx context.Context, table dataset.Table, b *bufio.Reader) (*dataset.Rows, error) {
+	if isLanguage(r.Preprocessing) {
+		return r.promptRows(ctx, b, table.Delimiter)
+	}
+	return table.Rows(ctx, b, r.Job.Numerics)
+}
+
+// A rowFiller returns a sample with the input that a row holds, and the row's fields as plain texts.
+type rowFiller func(s Sample, fields []string) (Sample, []string)
+
+func (r *Reader) rowFiller(ctx context.Context, rows *dataset.Rows, column string) (rowFiller, error) {
+	if isLanguage(r.Preprocessing) {
+		return r.promptFiller(rows.Header)
+	}
+	encode, err := r.rowEncoder(ctx, rows, column)
+	return func(s Sample, fields []string) (Sample, []string) {
+		row := slices.Clone(fields)
+		s.Shape, s.Decode = r.Preprocessing.Input, func(x []float32, warn func(dataset.Warning)) error { return encode(row, x, warn) }
+		return s, fields
+	}, err
 }
 
 // eachRow passes the rows of a table to Use. The lines from next on that belong to no row are reported as blank. keep holds the
 // indices of the fields to keep.
-func (r *Reader) eachRow(path string, rows *dataset.Rows, keep []int, encode dataset.RowEncoder, next int) error {
+func (r *Reader) eachRow(path string, rows *dataset.Rows, keep []int, fill rowFiller, next int) error {
 	for n := 0; ; n++ {
 		fields, line, err := rows.Next()
 		s := Sample{File: path, Index: n, Line: line}
 		switch broken := (*dataset.BrokenRow)(nil); {
 		case err == nil:
-			row := slices.Clone(fields)
+			s, fields = fill(s, fields)
 			for _, i := range keep {
-				s.Kept = append(s.Kept, row[i])
+				s.Kept = append(s.Kept, fields[i])
 			}
-			s.Shape, s.Decode = r.Preprocessing.Input, func(x []float32, warn func(dataset.Warning)) error { return encode(row, x, warn) }
 		case err == io.EOF:
 			return nil
 		case errors.As(err, &broken):

@@ -1,0 +1,85 @@
+package samples
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+)
+
+// promptEncoder returns the encoder of a language model for rows with a header. A model that was last trained on a corpus continues
+// texts, even if it has a chat template.
+func (r *Reader) promptEncoder(header []string, column string) (dataset.PromptEncoder, error) {
+	w := *r.Preprocessing.Preprocess.Windows
+	if _, corpus := r.Job.Data.(*dataset.Corpus); corpus && w.Model != nil {
+		w.Model = new(*w.Model)
+		w.Model.Template = ""
+	}
+	if column != "" {
+		at, err := match.Columns(header, false, column)
+		if err != nil {
+			return nil, fmt.Errorf("FileOptions.Column: %w", err)
+		}
+		column = header[at[0]]
+	}
+	encode, err := w.PromptEncoder(header, column, r.Chat)
+	if errors.Is(err, chat.ErrNoPrompts) {
+		err = fmt.Errorf("%w (set FileOptions.Column to the name of the prompt column)", err)
+	}
+	return func(fields []string) ([]int32, error) {
+		ids, err := encode(fields)
+		return ids, cmp.Or(err, inference.CheckPrompt(&w, ids))
+	}, err
+}
+
+// promptRows starts reading a table of prompts.
+func (r *Reader) promptRows(ctx context.Context, b *bufio.Reader, delimiter string) (*dataset.Rows, error) {
+	own, _ := r.Job.Data.(*dataset.Chats)
+	chats := *cmp.Or(own, new(dataset.Chats))
+	if delimiter != "auto" {
+		chats.Delimiter = delimiter
+	}
+	return chats.Rows(ctx, b)
+}
+
+// promptFiller is Reader.rowFiller for the rows of promptRows.
+func (r *Reader) promptFiller(header []string) (rowFiller, error) {
+	encode, err := r.promptEncoder(header, r.Column)
+	return func(s Sample, fields []string) (Sample, []string) {
+		texts := slices.Clone(fields)
+		for i, f := range fields {
+			_ = json.Unmarshal([]byte(f), &texts[i]) // other values than strings stay JSON
+		}
+		return s.prompted(encode(fields)), texts
+	}, err
+}
+
+// textPrompt returns the tokens of a prompt that is a line or a whole file.
+func (r *Reader) textPrompt(content []byte) ([]int32, error) {
+	text, err := dataset.DecodeText(content, "")
+	if err == nil && r.encodeText == nil {
+		r.encodeText, err = r.promptEncoder([]string{"prompt"}, "prompt")
+	}
+	if err != nil {
+		return nil, err
+	}
+	field, _ := json.Marshal(text) // can't fail for a string
+	return r.encodeText([]string{string(field)})
+}
+
+// prompted returns s with a prompt, or with the reason why it has none.
+func (s Sample) prompted(ids []int32, err error) Sample {
+	if err != nil {
+		return s.failed(err)
+	}
+	s.Prompt = ids
+	return s
+}
