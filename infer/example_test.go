@@ -130,6 +130,23 @@ func ExampleModel_Generate() {
 	// Output: wo, three, four
 }
 
+func ExampleModel_GenerateBatch() {
+	model, err := infer.Load("runs/counting")
+	if err != nil {
+		log.Fatal(err)
+	}
+	all, err := model.GenerateBatch(context.Background(), []string{"one, two, th", "one, t"}, infer.Sampling{MaxTokens: 9})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, c := range all {
+		fmt.Printf("%q %s\n", c.Text, c.Reason)
+	}
+	// Output:
+	// "ree, four" length
+	// "wo, three" length
+}
+
 func ExampleEncoder_Embed() {
 	encoder, err := infer.LoadEncoder("tiny-bert")
 	if err != nil {

@@ -136,7 +136,7 @@ func (d *Decoder) Extend(ctx context.Context, params, x []float32, extensions []
 
 // Softmax applies the model's final softmax, if it has one, to outputs of [Decoder.Extend]. Calls may be concurrent.
 func (d *Decoder) Softmax(logits []float32) {
-	if d.classes > 0 {
+	if d.classes > 0 && len(logits) > 0 {
 		rows := len(logits) / d.classes
 		kernel.Softmax(logits, logits, make([]float32, rows), make([]float32, rows))
 	}

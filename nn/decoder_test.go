@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/compute/kvcache"
 )
 
 func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
@@ -62,7 +64,38 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 				again = -1
 			}
 		}
+		checkUneven(t, d, params, x, want, n)
 	})
+}
+
+// checkUneven extends each of the n sequences in x at its own pace, and compares some of the outputs with want.
+func checkUneven(t *rapid.T, d *Decoder, params, x, want []float32, n int) {
+	steps, width := len(x)/n, len(want)/len(x)
+	pool, all := d.NewCache(), make([]kvcache.Extension, n)
+	for left := len(x); left > 0; {
+		var pass []kvcache.Extension
+		var next, wanted []float32
+		for i := range all {
+			e := &all[i]
+			if e.Past == steps {
+				continue
+			}
+			e.Steps = rapid.IntRange(1, min(DecoderSteps, steps-e.Past)).Draw(t, "at once")
+			e.Outputs = rapid.IntRange(0, e.Steps).Draw(t, "outputs")
+			pool.Reserve(&e.Sequence, e.Past, e.Past+e.Steps)
+			pass = append(pass, *e)
+			e.Past += e.Steps
+			end := i*steps + e.Past
+			next = append(next, x[end-e.Steps:end]...)
+			wanted = append(wanted, rows(want, end-e.Outputs, end, width)...)
+		}
+		got, err := d.Extend(t.Context(), params, next, pass)
+		d.Softmax(got)
+		if err != nil || !slices.Equal(got, wanted) {
+			t.Fatalf("with %d steps left: %v, want %v (%v)", left, got, wanted, err)
+		}
+		left -= len(next)
+	}
 }
 
 func TestADecoderRejectsLayersThatLookAhead(t *testing.T) {

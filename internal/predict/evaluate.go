@@ -70,7 +70,7 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 	if err != nil {
 		return nil, err
 	}
-	t, err := step.NewTask(j, data, nil)
+	t, err := step.ForEvaluation(j, data, nil)
 	if err != nil {
 		return nil, inference.Incompatible(errors.Join(err, dataset.Close(data)))
 	}

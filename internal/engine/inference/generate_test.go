@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,14 +16,14 @@ import (
 )
 
 // writerModel trains a small language model on a text that repeats itself.
-func writerModel(t testing.TB) *inference.Predictor {
+func writerModel(t testing.TB, window int) *inference.Predictor {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "text.txt")
 	if err := os.WriteFile(path, []byte(strings.Repeat("Ein Männlein steht im Walde, ganz still und stumm.\n", 60)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	j, err := job.Parse("job.yaml", []byte(`
-data: {corpus: {path: '`+path+`', sequence_length: 16}}
+data: {corpus: {path: '`+path+`', sequence_length: `+strconv.Itoa(window)+`}}
 model:
   - embedding: {input_dim: 22, output_dim: 16}
   - residual: [multi_head_attention: {num_heads: 2, key_dim: 8, use_causal_mask: true, rotary: 100}]
@@ -67,21 +68,21 @@ func generated(t testing.TB, p *inference.Predictor, prompt string, how inferenc
 	return text.String()
 }
 
-// The text that is written token by token is the one that predictions for whole samples give.
 func TestInvalidSamplingIsNamed(t *testing.T) {
 	t.Parallel()
 	how := inference.Sampling{Temperature: -1}
 	var got error
-	for _, got = range writerModel(t).Generate(t.Context(), "Ein", how) {
+	for _, got = range writerModel(t, 16).Generate(t.Context(), "Ein", how) {
 	}
 	if want := "generate: " + how.Validate().Error(); got == nil || got.Error() != want {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
 
+// The text that is written token by token is the one that predictions for whole samples give.
 func TestGeneratedTextIsWhatTheModelPredicts(t *testing.T) {
 	t.Parallel()
-	p := writerModel(t)
+	p := writerModel(t, 16)
 	const prompt = "Ein"
 	length := p.Windows().Length
 	ids := p.Windows().Begin(prompt)

@@ -54,3 +54,20 @@ func TestChoicesAreTheRecordedOnes(t *testing.T) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
+
+func TestARepeatedTokenIsPenalizedOnce(t *testing.T) {
+	t.Parallel()
+	logits := []float32{4, -4, 4, -4}
+	Sampling{RepetitionPenalty: 2}.penalize(logits, []int32{1, 0, 1, 0})
+	if want := []float32{2, -8, 4, -4}; !slices.Equal(logits, want) {
+		t.Errorf("%v, want %v", logits, want)
+	}
+}
+
+func TestTopKKeepsTheFirstOfEqualTokens(t *testing.T) {
+	t.Parallel()
+	got := Sampling{TopK: 2}.candidates([]float32{1, 2, 2, 1, 2, 3, 5, 3, 3}, nil)
+	if want := []candidate{{6, 5}, {5, 3}}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}

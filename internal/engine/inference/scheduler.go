@@ -34,6 +34,7 @@ type scheduler struct {
 	waiting, active []*sequence
 	prefix          []int32 // what has been read of the latest prompt, whose sequence may have finished
 	prefixCache     kvcache.Sequence
+	computed        int // rows of all passes so far
 
 	// Of the next pass. Extension i belongs to active sequence i.
 	input      []float32
@@ -184,6 +185,7 @@ func (s *scheduler) forward(ctx context.Context) (ready []*sequence, err error) 
 	if err != nil {
 		return nil, err
 	}
+	s.computed += len(s.input)
 	for i, e := range s.extensions {
 		q := s.active[i]
 		if q.prefilling() && len(s.waiting) > 0 {

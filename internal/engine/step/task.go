@@ -36,6 +36,18 @@ func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 	return newTask(j, train, test, nil, nil)
 }
 
+// ForEvaluation is like NewTask, for a task that is only used through [Task.WithWeights]. It has no initial state, no fingerprint and no
+// gradient, so neither its time nor its memory grows with the parameters.
+func ForEvaluation(j *job.Job, train, test dataset.Dataset) (*Task, error) {
+	built, err := task.ForEvaluation(j, train, test)
+	if err != nil {
+		return nil, err
+	}
+	t := &Task{Task: *built, scheme: exactSteps{}}
+	t.setMetrics()
+	return t, nil
+}
+
 // Fork is like NewTask, but the run starts from the weights in a checkpoint of another run, and from its optimizer state if both use the
 // same optimizer. The tensor shapes must match. The task shares the memory of frozen tensors with the checkpoint.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {

@@ -26,7 +26,7 @@ import (
 // epoch, as with augmentation.
 func (t *Task) splitModel(spec nn.Spec) error {
 	t.Trained = t.Model
-	if !omitsFrozenLayers(t.Job) {
+	if t.evaluates || !omitsFrozenLayers(t.Job) {
 		return nil
 	}
 	spec.HoldFrozen = t.holdsFrozen()

@@ -39,16 +39,26 @@ type Task struct {
 	WeightBytes int // of a frozen pretrained weight that is not loaded yet; 0 if unknown
 
 	spec      nn.Spec       // of Model
+	evaluates bool          // see ForEvaluation
 	threshold float64       // of the metrics, as in nn.Decision
 	decisions []nn.Decision // by output
 }
 
 // New builds the model of a job and checks that it fits the data. test may be nil.
-func New(j *job.Job, train, test dataset.Dataset) (_ *Task, err error) {
+func New(j *job.Job, train, test dataset.Dataset) (*Task, error) {
+	return newTask(j, train, test, false)
+}
+
+// ForEvaluation is like New for a model that won't be trained. It may have more parameters than training allows.
+func ForEvaluation(j *job.Job, train, test dataset.Dataset) (*Task, error) {
+	return newTask(j, train, test, true)
+}
+
+func newTask(j *job.Job, train, test dataset.Dataset, evaluates bool) (_ *Task, err error) {
 	if j.NeedsExpansion() {
 		return nil, j.Blame("pretrained", errors.New("the job has no layers until OpenData has opened its data"))
 	}
-	t := &Task{Job: j.Named()}
+	t := &Task{Job: j.Named(), evaluates: evaluates}
 	if t.Train, t.Test, err = labelledParts(t.Job, train, test); err != nil {
 		return nil, err
 	}
@@ -145,6 +155,10 @@ func (t *Task) buildModel() error {
 		return err
 	}
 	model, err := t.build(spec)
+	if err != nil && t.evaluates { // frozen parameters have a higher limit, but hide the moving statistics from WithTensors
+		spec.Frozen = true
+		model, err = t.build(spec)
+	}
 	if layer := (*nn.LayerError)(nil); errors.As(err, &layer) {
 		return j.Blame("model"+layer.Path(), err)
 	}
