@@ -24,7 +24,10 @@ func (p *Predictor) CompleteWithin(ctx context.Context, requests []Request, samp
 	}
 	s.cacheBytes = cacheTokens * s.decoder.NewCache().StepBytes()
 	all, err := s.completeAll(ctx, requests, func(int) { u.Peak = max(u.Peak, s.pool.Steps()) })
+	if err != nil {
+		return nil, u, err
+	}
 	s.pool.Release(&s.prefixCache)
 	u.Computed, u.Leaked = s.computed, s.pool.Steps()
-	return all, u, err
+	return all, u, nil
 }

@@ -115,11 +115,8 @@ func (s *scheduler) fitDecoder(length int) (err error) {
 
 // plan chooses the rows of the next pass, for the oldest sequences first.
 func (s *scheduler) plan() {
-	for len(s.active) > 1 && s.cacheWith(0) > s.cacheBytes {
-		s.evict()
-	}
 	s.input, s.extensions = s.input[:0], s.extensions[:0]
-	for i := 0; len(s.input) < s.rows && (i < len(s.active) || s.admit()); i++ {
+	for i := 0; len(s.input) < s.rows && (i < len(s.active) || s.admit()) && s.makeRoom(i); i++ {
 		q := s.active[i]
 		unread := q.context()[q.read:]
 		e := kvcache.Extension{Past: q.read, Steps: min(len(unread), s.rows-len(s.input))}
@@ -159,6 +156,14 @@ func (s *scheduler) admit() bool {
 	q.cache, q.read = s.pool.Fork(s.prefixCache, cached), cached
 	s.waiting, s.active = s.waiting[1:], append(s.active, q)
 	return true
+}
+
+// makeRoom evicts sequences until active sequence i can grow by a page, and reports whether it is still active. The oldest always is.
+func (s *scheduler) makeRoom(i int) bool {
+	for len(s.active) > max(i, 1) && s.cacheWith(kernel.PageSteps) > s.cacheBytes {
+		s.evict()
+	}
+	return i < len(s.active)
 }
 
 // evict makes the newest sequence wait again. It keeps its tokens, and will read them like a prompt.

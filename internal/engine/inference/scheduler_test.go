@@ -28,7 +28,7 @@ func TestAnAnswerDependsOnlyOnItsPrompt(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	rapid.Check(t, func(t *rapid.T) {
 		upTo := func(n int, name string) int { return rapid.IntRange(1, n).Draw(t, name) }
-		tokens := func(n int) []int32 { return rapid.SliceOfN(rapid.Int32Range(0, 21), n, n).Draw(t, "tokens") }
+		tokens := func(n int) []int32 { return rapid.SliceOfN(rapid.Int32Range(0, 20), n, n).Draw(t, "tokens") }
 		prefixes := [][]int32{nil, tokens(upTo(40, "short")), tokens(30 + upTo(60, "long"))}
 		requests := make([]inference.Request, upTo(8, "requests"))
 		for i := range requests {
