@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/train"
 )
 
 // History is a run as recorded in the journals of its nodes. It can follow a run in progress, and needs a few hundred kilobytes
@@ -20,10 +21,11 @@ type History struct {
 // merged aggregates the records of all journals, and tracks what Poll has returned.
 type merged struct {
 	journals []*nodeJournal
-	start    journal.Record // the latest start record
-	newest   time.Time      // time of the latest record
-	over     bool           // the run is finished
-	result   Result         // if it is
+	start    journal.Record          // the latest start record
+	newest   time.Time               // time of the latest record
+	over     bool                    // the run is finished
+	result   Result                  // if it is
+	base     map[string]train.Number // see Run.Base
 	steps    curve
 	epochs   epochs
 	events   events
@@ -99,6 +101,8 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 		if j.Run == h.merger.Fingerprint() {
 			h.result.Assessment = r.Assessment
 		}
+	case "base":
+		h.base = byName(r.Values)
 	case "progress":
 		if r.Activity != nil && !r.Time.Before(h.activity.Time) {
 			h.activity = *r

@@ -45,13 +45,18 @@ func (all epochs) list(clock clock, wanted func(*epoch) bool) (out []Epoch) {
 		if !wanted(e) {
 			continue
 		}
-		o := Epoch{Number: e.Epoch, Step: e.Step, WithinRound: e.WithinRound, At: clock.at(all.endOf(i)), LR: train.Number(number(e.LR)), Values: map[string]train.Number{}}
-		for _, v := range e.Values {
-			o.Values[v.Name] = v.Value
-		}
+		o := Epoch{Number: e.Epoch, Step: e.Step, WithinRound: e.WithinRound, At: clock.at(all.endOf(i)), LR: train.Number(number(e.LR)), Values: byName(e.Values)}
 		out = append(out, o)
 	}
 	return out
+}
+
+func byName(values []train.Value) map[string]train.Number {
+	all := map[string]train.Number{}
+	for _, v := range values {
+		all[v.Name] = v.Value
+	}
+	return all
 }
 
 // endOf returns when epoch i ended, or when the next one did if no journal records that.

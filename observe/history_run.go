@@ -67,6 +67,7 @@ func (m *merged) touch() {
 // summary returns a Run without epochs, steps and events.
 func (h *History) summary(clock clock) Run {
 	r := Run{ID: h.merger.Fingerprint(), Name: runName(h.dir), Job: h.start.Job, State: h.state(), PositiveClass: h.start.PositiveClass}
+	r.Base, r.Tokens = h.base, h.start.Tokens
 	r.Progress = h.progress(clock, r.State)
 	r.Nodes = h.nodes(r.State, r.Progress)
 	if r.State == finished {
@@ -127,6 +128,8 @@ func (r Run) since(old Run) Run {
 	r.Name = changed(r.Name, old.Name)
 	r.Job = changed(r.Job, old.Job)
 	r.PositiveClass = changed(r.PositiveClass, old.PositiveClass)
+	r.Tokens = changed(r.Tokens, old.Tokens)
+	r.Base = changed(r.Base, old.Base)
 	r.State = changed(r.State, old.State)
 	r.Progress = changed(r.Progress, old.Progress)
 	r.Result = changed(r.Result, old.Result)

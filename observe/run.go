@@ -1,6 +1,9 @@
 package observe
 
-import "github.com/dlnode/dlnode/train"
+import (
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/train"
+)
 
 // Update is one line of the stream that the live page reads. The first line is complete; later lines hold only the changes.
 type Update struct {
@@ -38,6 +41,9 @@ type Run struct {
 
 	PositiveClass string `json:"positive_class,omitempty"` // as in train.Status
 	Tokens        bool   `json:"tokens,omitempty"`         // loss and metrics are means over the tokens of a language model
+
+	// Base holds the validation results before the first step, such as "val_loss", if the initial weights could already do the task.
+	Base map[string]train.Number `json:"base,omitempty"`
 }
 
 // Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.
@@ -60,6 +66,7 @@ type Result struct {
 	BestEpoch   int    `json:"best_epoch,omitempty"`
 
 	Assessment *train.Assessment `json:"assessment,omitempty"` // once the final model has been compared with a baseline
+	Scores     *scorecard.Card   `json:"scores,omitempty"`     // the content of scores.json; only the live page sets it
 }
 
 // Epoch holds the results of a completed epoch.

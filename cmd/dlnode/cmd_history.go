@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 func newHistoryCommand(m *Main) *cobra.Command {
@@ -80,36 +83,39 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 	var epochs []runEpoch
 	for i, h := range histories {
 		for _, e := range h.Epochs() {
-			epochs = append(epochs, runEpoch{e, runs[i].Name})
+			epochs = append(epochs, runEpoch{e, runs[i]})
 		}
 	}
 	names := valueNames(runs)
 	if f.csv || f.json {
-		return f.write(m.stdout, epochTable(epochs, names))
+		return f.write(m.stdout, epochTable(epochs, names, baseNames(runs)))
 	}
 	for _, r := range runs {
 		if r.PositiveClass != "" {
 			m.notef("%s: positive class: %s", r.Name, ui.Clean(r.PositiveClass))
 		}
 	}
-	return summaryTable(epochs, names, len(runs) > 1).WriteText(m.stdout)
+	return summaryTable(runs, histories, names).WriteText(m.stdout)
 }
 
 // runEpoch is an epoch of one of several runs.
 type runEpoch struct {
 	observe.Ended
-	run string
+	run *observe.Run
 }
 
-// epochTable returns all fields of each epoch, for CSV and JSON.
-func epochTable(epochs []runEpoch, names []string) *ui.Table {
+// epochTable returns all fields of each epoch, for CSV and JSON. Each row repeats the values of its run's base that have the names in base.
+func epochTable(epochs []runEpoch, names, base []string) *ui.Table {
 	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "seconds", "epoch_seconds", "samples", "nodes", "learning_rate"}, names...)}
+	for _, name := range base {
+		t.Columns = append(t.Columns, "base_"+name)
+	}
 	for _, e := range epochs {
 		timed := !e.Time.IsZero()
-		t.Rows = append(t.Rows, append([]any{
-			e.run, e.Number, e.Step, cellIf(timed, e.Time.UTC().Format(time.RFC3339)), cellIf(timed, toMillis(e.At)),
+		t.Rows = append(t.Rows, slices.Concat([]any{
+			e.run.Name, e.Number, e.Step, cellIf(timed, e.Time.UTC().Format(time.RFC3339)), cellIf(timed, toMillis(e.At)),
 			cellIf(e.Seconds > 0, toMillis(e.Seconds)), e.Samples, cellIf(e.World > 0, e.World), float64(e.LR),
-		}, valuesOf(e.Epoch, names)...))
+		}, valuesOf(e.Values, names), valuesOf(e.run.Base, base)))
 	}
 	return t
 }
@@ -125,18 +131,39 @@ func cellIf(known bool, value any) any {
 // toMillis rounds seconds to milliseconds.
 func toMillis(seconds float64) float64 { return math.Round(seconds*1000) / 1000 }
 
-// summaryTable returns the main fields of each epoch, for text output.
-func summaryTable(epochs []runEpoch, names []string, several bool) *ui.Table {
+// summaryTable returns the main fields of each epoch, after those of the base, for text output.
+func summaryTable(runs []*observe.Run, histories []*observe.History, names []string) *ui.Table {
 	first := 1 // column; the name of a single run is left out
-	if several {
+	if len(runs) > 1 {
 		first = 0
 	}
-	t := &ui.Table{Columns: append([]string{"run", "epoch", "step", "time", "nodes", "learning_rate"}, names...)[first:]}
-	for _, e := range epochs {
-		at := cellIf(!e.Time.IsZero(), ui.Span(time.Duration(e.At*float64(time.Second))))
-		t.Rows = append(t.Rows, append([]any{e.run, e.Number, e.Step, at, cellIf(e.World > 0, e.World), float64(e.LR)}, valuesOf(e.Epoch, names)...)[first:])
+	if len(names) == 0 { // no epoch has ended
+		names = baseNames(runs)
+	}
+	t := &ui.Table{Columns: []string{"run", "epoch", "step", "time", "nodes", "learning_rate"}[first:]}
+	tokens := !slices.ContainsFunc(runs, func(r *observe.Run) bool { return !r.Tokens })
+	for _, name := range names {
+		t.Columns = append(t.Columns, journal.Label(name, tokens))
+	}
+	for i, r := range runs {
+		if r.Base != nil {
+			t.Rows = append(t.Rows, append([]any{r.Name, "base", 0, nil, nil, nil}, valuesOf(r.Base, names)...)[first:])
+		}
+		for _, e := range histories[i].Epochs() {
+			at := cellIf(!e.Time.IsZero(), ui.Span(time.Duration(e.At*float64(time.Second))))
+			t.Rows = append(t.Rows, append([]any{r.Name, e.Number, e.Step, at, cellIf(e.World > 0, e.World), float64(e.LR)}, valuesOf(e.Values, names)...)[first:])
+		}
 	}
 	return t
+}
+
+// baseNames returns the names of the values that any run has for its base.
+func baseNames(runs []*observe.Run) (names []string) {
+	for _, r := range runs {
+		names = slices.AppendSeq(names, maps.Keys(r.Base))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // valueNames returns the names of loss and metrics of all runs, those of the training first.
@@ -155,10 +182,10 @@ func valueNames(runs []*observe.Run) (names []string) {
 	return names
 }
 
-// valuesOf returns the values of an epoch with these names, nil for missing ones.
-func valuesOf(e observe.Epoch, names []string) (cells []any) {
+// valuesOf returns the values with these names, nil for missing ones.
+func valuesOf(values map[string]report.Number, names []string) (cells []any) {
 	for _, name := range names {
-		v, ok := e.Values[name]
+		v, ok := values[name]
 		cells = append(cells, cellIf(ok, float64(v)))
 	}
 	return cells

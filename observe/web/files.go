@@ -23,6 +23,7 @@ type Files struct {
 type File struct {
 	ID      string      // unique among the runs of the page, even if a job was trained twice
 	About   observe.Run // what the journals don't record: Layers, Settings, Given, Tokens, and a Name if the directory's is not unique
+	Dir     string      // in which the run may have scores; optional
 	History History
 	Add     func(*observe.Run) error // adds data from other files; optional
 
@@ -36,6 +37,7 @@ func (f *Files) Knows(string) bool { return false }
 func (f *Files) Read(context.Context) (u observe.Update) {
 	for _, r := range f.Runs {
 		f.warn(r.read())
+		f.warn(addScores(&r.run, r.Dir))
 		u.Runs = append(u.Runs, r.run)
 	}
 	if f.Search != nil {

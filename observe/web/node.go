@@ -102,6 +102,9 @@ func (n *Node) Read(ctx context.Context) observe.Update {
 	r.Job, r.Layers, r.Settings, r.Given, r.Tokens = about.Job, about.Layers, about.Settings, about.Given, about.Tokens
 	describe(&r, s)
 	n.addSamples(&r)
+	if err := addScores(&r, n.cfg.Dir); err != nil {
+		n.cfg.Log.Debug("the live page cannot show the scores", "error", err)
+	}
 	r.Nodes = n.peers.nodes(s)
 	return observe.Update{Runs: []observe.Run{r}, Pages: n.peers.pages(s)}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -14,7 +15,7 @@ func EpochText(e report.EpochEnd, rate float64, world, width int) string {
 	p := Progress{Epoch: e.Epoch, Epochs: e.Epochs, Step: e.Step, Steps: e.Steps, World: world}
 	parts := []part{{epochText(p), 0}, {stepText(p), rankSteps}}
 	validated := slices.ContainsFunc(e.Values, func(v report.Value) bool { return strings.HasPrefix(v.Name, "val_") })
-	for i, v := range e.Values {
+	for i, v := range journal.Labeled(e.Values, e.Tokens) {
 		rank := 0
 		if validated && i > 0 && !strings.HasPrefix(v.Name, "val_") {
 			rank = rankTraining

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -45,7 +46,7 @@ type Progress struct {
 
 // ProgressOf returns the progress that a node reports.
 func ProgressOf(p *report.Progress) Progress {
-	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: p.Values, World: p.World}
+	shown := Progress{Epoch: p.Epoch, Epochs: p.Epochs, Step: p.Step, Steps: p.Steps, Values: journal.Labeled(p.Values, p.Tokens), World: p.World}
 	shown.Rate, shown.Left, shown.Note = p.Rate, time.Duration(p.Left*float64(time.Second)), doingText(p.Activity)
 	if p.Waiting != "" && (p.Part == 0 || p.World > 0) { // a node that copies the state also waits to be admitted
 		shown.Note = "waiting for " + p.Waiting

@@ -27,8 +27,24 @@ type activity struct {
 	measured  time.Time     // when its speed was last announced
 }
 
-// activity updates the forecast, and returns what the node is doing and how long the run will take. world is the size of its view.
-func (a *agent) activity(now time.Time, world int) report.Activity {
+// activity returns what the node is doing and how long the run will take. world is the size of its view.
+func (a *agent) activity(now time.Time, world int) (r report.Activity) {
+	c, s := &a.report.activity, a.host.Node().State()
+	if a.base.running {
+		r.Doing, r.Part = journal.ValidatingBase, float64(a.base.samples.Load())/float64(a.task.EvalPlan.N)
+	} else {
+		r = a.forecast(now, world)
+	}
+	r.Part, r.Left = math.Round(1000*r.Part)/1000, math.Ceil(10*r.Left)/10
+	if c.heartbeat = cmp.Or(c.heartbeat, now); world > 0 && now.Sub(c.heartbeat) >= heartbeatInterval {
+		c.heartbeat = now
+		a.report.journal.Write(journal.Record{T: "progress", Time: now, Transition: s.Transition, Step: s.Step, Activity: new(r)})
+	}
+	return r
+}
+
+// forecast updates the forecast with the progress of the engine, and returns the activity that follows from both.
+func (a *agent) forecast(now time.Time, world int) report.Activity {
 	c, n := &a.report.activity, a.host.Node()
 	s := n.State()
 	if b := a.task.Backbone; b != nil && c.forecast.Features == 0 {
@@ -73,11 +89,6 @@ func (a *agent) activity(now time.Time, world int) report.Activity {
 		r.Doing, r.Part = report.Training, part
 	case s.Next == step.Evaluate:
 		r.Doing, r.Part = "validating", part
-	}
-	r.Part, r.Left = math.Round(1000*r.Part)/1000, math.Ceil(10*r.Left)/10
-	if c.heartbeat = cmp.Or(c.heartbeat, now); world > 0 && now.Sub(c.heartbeat) >= heartbeatInterval {
-		c.heartbeat = now
-		a.report.journal.Write(journal.Record{T: "progress", Time: now, Transition: s.Transition, Step: s.Step, Activity: new(r)})
 	}
 	return r
 }

@@ -187,6 +187,7 @@ type agent struct {
 	epochs     *epochWatcher // nil without Config.Epoch
 	trained    bool          // this incarnation has taken part in a step
 	losses     *losses
+	base       base
 	statusAt   time.Time // of the last Status
 	progressAt time.Time // of the last Progress line
 

@@ -97,6 +97,7 @@ func (a *agent) resumeNumerics() error {
 
 // start joins the cluster with state s. After an error the caller must call stop.
 func (a *agent) start(s *step.State) error {
+	a.loadBase(s)
 	if err := a.listen(); err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func (a *agent) start(s *step.State) error {
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
 		Text: hex.EncodeToString(a.task.Trajectory[:]), Job: a.task.Job.Name, Epochs: a.task.Job.Epochs, Steps: a.task.TotalSteps(),
-		PositiveClass: a.task.PositiveText(),
+		PositiveClass: a.task.PositiveText(), Tokens: a.task.PredictsTokens(),
 	})
 	a.sendReady()
 	return nil

@@ -117,7 +117,7 @@ func (a *agent) OpenGroup(cfg allreduce.GroupConfig, addrs []string, h replica.G
 func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(step.Contribution, error)) func() {
 	ctx, cancel := context.WithCancel(a.ctx)
 	alone := t.Alone
-	a.pool.Compute(ctx, t, r, params, ready, func(c step.Contribution, err error) {
+	ended := func(c step.Contribution, err error) {
 		if a.cfg.brake != nil {
 			a.cfg.brake(ctx, t.Step)
 		}
@@ -127,6 +127,18 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 		} else {
 			a.queue.post(computed)
 		}
+	}
+	if !a.baseIsDue(t, r) {
+		a.pool.Compute(ctx, t, r, params, ready, ended)
+		return cancel
+	}
+	a.validateBase(ctx, params, func(err error) {
+		if err != nil {
+			cancel()
+			done(step.Contribution{}, err)
+			return
+		}
+		a.pool.Compute(ctx, t, r, params, ready, ended)
 	})
 	return cancel
 }
@@ -154,6 +166,9 @@ func (a *agent) Committed(c replica.Committed) {
 	now := time.Now()
 	a.trained = true
 	a.report.committed(now, c)
+	if a.base.missing {
+		a.copyBase()
+	}
 	if c.Kind == step.Update {
 		a.losses.committed(c.Step-c.Steps, c.Step)
 		a.report.activity.share = float64(c.Range.Len()) / float64(step.UpdateUnits(a.task, c.Step-c.Steps))
@@ -190,11 +205,16 @@ func (a *agent) reportEpoch(now time.Time, generation uint64, e report.Epoch, la
 	values := journal.EpochValues(a.task.Scalars(), e)
 	_, steps := step.Progress(a.task, a.host.Node().State())
 	a.report.parent.send(report.Line{Epoch: &report.EpochEnd{
-		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values,
+		Node: a.self.ID, Epoch: e.Epoch, Epochs: a.task.Job.Epochs, Step: e.Step, Steps: steps, Values: values, Tokens: a.task.PredictsTokens(),
 	}})
-	text := fmt.Sprintf("epoch %d:", e.Epoch)
+	text := fmt.Sprintf("epoch %d:", e.Epoch) + valuesText(values)
+	a.Record(report.Event{Time: now, Kind: string(report.EventEpoch), Generation: generation, Step: e.Step, Text: text})
+}
+
+// valuesText formats losses and metrics for an event, each after a space.
+func valuesText(values []report.Value) (text string) {
 	for _, v := range values {
 		text += fmt.Sprintf(" %s %.4f", v.Name, float64(v.Value))
 	}
-	a.Record(report.Event{Time: now, Kind: string(report.EventEpoch), Generation: generation, Step: e.Step, Text: text})
+	return text
 }

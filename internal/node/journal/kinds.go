@@ -10,7 +10,7 @@ var (
 	openings = []report.EventKind{report.EventLost, report.EventLeft, report.EventJoined, report.EventLink, report.EventView}
 	shared   = append([]report.EventKind{
 		report.EventPace, report.EventNonfinite, report.EventSumMismatch, report.EventSkipped, report.EventEarlyStop, report.EventWaiting,
-		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby,
+		report.EventFault, report.EventRollback, report.EventData, report.EventViewRejected, report.EventStandby, report.EventBase,
 	}, openings...)
 	routine = []report.EventKind{report.EventViewRejected, report.EventEpoch, report.EventPace, report.EventStandbySync, report.EventCheckpointPause}
 )

@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -31,6 +32,7 @@ const MaxLine = 1 << 20
 //	progress  written every few seconds, also within a step: Activity, Transition, Step
 //	missed losses of steps that this node did not take part in, which another node had: Step (the first), Losses, Times. Without
 //	       losses: all nodes were asked for those up to Step
+//	base   the validation of the initial weights of a fine-tuning: Values, Node (that computed or sent them)
 //	epoch  an epoch ended, with its evaluation: Epoch, Step, Samples, LR, Values; Millis, Waited and
 //	       Read of the steps of it that this node took part in
 //	assessment  the run is finished, and its model was compared with a baseline: Assessment, Transition, Step
@@ -78,6 +80,7 @@ type Record struct {
 	Model  string `json:"model_sha256,omitempty"` // SHA-256 of the final model.safetensors
 
 	PositiveClass string             `json:"positive_class,omitempty"` // see report.Status
+	Tokens        bool               `json:"tokens,omitempty"`         // see report.Progress
 	Assessment    *report.Assessment `json:"assessment,omitempty"`
 	Activity      *report.Activity   `json:"activity,omitempty"`
 
@@ -95,6 +98,23 @@ func EpochValues(scalars []string, e report.Epoch) (all []report.Value) {
 	}
 	for i, v := range e.Validation {
 		all = append(all, report.Value{Name: "val_" + scalars[i], Value: v})
+	}
+	return all
+}
+
+// Label returns the name under which people see a loss or a metric. It says if an accuracy counts tokens, lest it be taken for the share
+// of correct answers.
+func Label(name string, tokens bool) string {
+	if kind, ok := strings.CutSuffix(name, "accuracy"); ok && tokens {
+		return kind + "token_accuracy"
+	}
+	return name
+}
+
+// Labeled returns a copy of values in which each has its [Label].
+func Labeled(values []report.Value, tokens bool) (all []report.Value) {
+	for _, v := range values {
+		all = append(all, report.Value{Name: Label(v.Name, tokens), Value: v.Value})
 	}
 	return all
 }

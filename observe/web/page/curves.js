@@ -23,21 +23,21 @@ function axisOf(run, by) {
 function linesOf(run, scalar, options, look, many) {
   const axis = axisOf(run, options.by);
   const placed = options.by === 'time' ? run.epochs.filter((e) => e.at) : run.epochs; // another node may have ended an epoch
-  const at = placed.map(axis.of);
-  const epochs = (name, style) => ({
+  const base = run.base ? [{ step: 0, at: 0, values: run.base }] : [];
+  const epochs = (points, name, style) => ({
     run,
     name,
-    xs: at,
+    xs: points.map(axis.of),
     factor: 1,
-    ys: placed.map((e) => e.values[name]),
+    ys: points.map((e) => e.values[name]),
     style: { smoothing: spanOf(options), opacity: look.opacity, width: look.width, mark: look.mark, ...style },
   });
   const lines = [];
   const hasSteps = scalar === 'loss' && run.steps.step.length > 0;
   if (hasSteps) lines.push({ ...column(run, options, 'loss', stepStyle(run, look, many)), name: 'step' });
-  const isValidated = run.epochs.some((e) => 'val_' + scalar in e.values);
-  if (!many || !(hasSteps || isValidated)) lines.push(epochs(scalar, { colour: look.colour }));
-  if (isValidated && !(many && hasSteps)) lines.push(epochs('val_' + scalar, { colour: look.second, dash: [5, 4] }));
+  const isValidated = [...base, ...run.epochs].some((e) => 'val_' + scalar in e.values);
+  if (!many || !(hasSteps || isValidated)) lines.push(epochs(placed, scalar, { colour: look.colour }));
+  if (isValidated && !(many && hasSteps)) lines.push(epochs([...base, ...placed], 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
   return lines;
 }
 

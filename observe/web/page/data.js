@@ -9,6 +9,8 @@ export function number(x) {
   return x === '+Inf' ? Infinity : x === '-Inf' ? -Infinity : NaN;
 }
 
+const numbers = (values) => Object.fromEntries(Object.entries(values ?? {}).map(([name, v]) => [name, number(v)]));
+
 // isFinished reports whether a run has ended.
 export const isFinished = (run) => run.state === 'finished' || run.state === 'stopped';
 
@@ -34,9 +36,10 @@ class Run {
   }
 
   take(change) {
-    const { id, epochs, steps, events, predictions, ...rest } = change;
+    const { id, base, epochs, steps, events, predictions, ...rest } = change;
     if (rest.progress && rest.progress.at !== this.progress?.at) this.heardAt = performance.now(); // of the elapsed time
     Object.assign(this, rest);
+    if (base) this.base = numbers(base);
     if (epochs) this.takeEpochs(epochs);
     if (steps) this.takeSteps(steps);
     if (events) this.takeEvents(events);
@@ -45,10 +48,7 @@ class Run {
 
   takeEpochs(epochs) {
     const all = new Map(this.epochs.map((e) => [e.epoch, e]));
-    for (const e of epochs) {
-      const values = Object.fromEntries(Object.entries(e.values ?? {}).map(([name, v]) => [name, number(v)]));
-      all.set(e.epoch, { ...e, values });
-    }
+    for (const e of epochs) all.set(e.epoch, { ...e, values: numbers(e.values) });
     this.epochs = [...all.values()].sort((a, b) => a.epoch - b.epoch);
   }
 

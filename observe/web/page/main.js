@@ -9,6 +9,7 @@ import { Figure } from './figure.js';
 import { figureOf, placeText, spokenText, valueAt, writeKey } from './curves.js';
 import { startRuns, shownRuns, chosenRun, lookOf, showRuns, writeValues, writeTips, showComparison } from './runs.js';
 import { showOverview, stateText } from './overview.js';
+import { showEffect } from './effect.js';
 import { showNodes } from './nodes.js';
 import { showEvents } from './events.js';
 import { showConfusion, forgetConfusion } from './confusion.js';
@@ -35,10 +36,12 @@ function showRun(runs, run) {
   show(byId('which'), runs.length > 1);
   write(byId('which-name'), run.name);
   write(byId('which-state'), stateText(run));
+  const heading = byId(runs.length > 1 ? 'which' : 'overview'); // that names the run
+  if (heading.nextElementSibling !== byId('lead')) heading.after(byId('lead'));
   showRuns(runs);
   figure.draw(figureOf(shownRuns(runs), options, lookOf(runs), run));
   showComparison(runs);
-  for (const part of [showNodes, showEvents, showConfusion, showPredictions, showLayers, showSettings, showEpochs]) part(run);
+  for (const part of [showEffect, showNodes, showEvents, showConfusion, showPredictions, showLayers, showSettings, showEpochs]) part(run);
 }
 
 function titleOf(run) {

@@ -40,13 +40,18 @@ export function showOverview(runs, run) {
     );
   }
   const [titles, figures, bar, warnings] = place.children;
-  write(titles.firstChild, name);
+  writeName(titles.firstChild, name);
   write(titles.lastChild, state);
   showFigures(figures, facts);
   showBar(bar, runs);
   const texts = (runs.length === 1 && run.result?.assessment?.warnings) || [];
   show(warnings, texts.length > 0);
   list(warnings, texts, String, (text) => h('li', {}, capital(text)));
+}
+
+// writeName lets a name wrap between its words, which browsers do only at spaces and hyphens.
+function writeName(place, name) {
+  if (place.textContent !== name) place.replaceChildren(...name.split(/(?=[_./])/).flatMap((word) => [word, h('wbr')]));
 }
 
 // showFigures shows a row of large numbers, each {name, value, note}.

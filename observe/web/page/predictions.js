@@ -30,6 +30,8 @@ export function showPredictions(shown) {
   const [before, now] = [run.predictions.get(0), run.predictions.get(epoch)];
   const which = `epoch ${epoch ?? 1}${!saved ? '' : epoch === saved ? ' (saved model)' : ' (not the saved model)'}`;
   const isChat = hasAnswers(now ?? before);
+  const parent = byId(isChat ? 'lead' : 'results');
+  if (place.parentNode !== parent) parent.append(place);
   write(head.firstChild, isChat ? 'Answers' : 'Predictions');
   write(head.querySelector('output'), `${(now ?? before).part ?? 'validation'} ${isChat ? 'prompts' : 'samples'}${now ? `, ${which}` : ''}`);
   const state = [now, before, which];

@@ -10,6 +10,7 @@ import (
 	"gonum.org/v1/plot/vg"
 	"gonum.org/v1/plot/vg/draw"
 
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -52,12 +53,13 @@ const validation = "val_"
 // epochPanels returns a panel for the loss, each metric and the learning rate. Training and validation
 // share a panel.
 func epochPanels(runs []*observe.Run) (all []*panel) {
+	tokens := !slices.ContainsFunc(runs, func(r *observe.Run) bool { return !r.Tokens })
 	for _, name := range numbers(runs) {
-		p := newPanel(strings.ReplaceAll(name, "_", " "), "epoch", true, false)
+		p := newPanel(strings.ReplaceAll(journal.Label(name, tokens), "_", " "), "epoch", true, false)
 		for i, r := range runs {
 			trained, validated := colours(i, len(runs))
 			p.curve(overEpochs(r, valueNamed(name)), trained, len(runs) > 1)
-			p.curve(overEpochs(r, valueNamed(validation+name)), validated, false)
+			p.curve(fromBase(r, validation+name), validated, false)
 		}
 		p.frame(0)
 		all = append(all, p)
@@ -108,6 +110,14 @@ func overEpochs(r *observe.Run, of func(observe.Epoch) float64) (points []point)
 		points = append(points, point{X: float64(e.Number), Y: of(e)})
 	}
 	return points
+}
+
+// fromBase returns the curve of a validation result. It starts at epoch 0 if the run has validated its base.
+func fromBase(r *observe.Run, name string) (points []point) {
+	if v, ok := r.Base[name]; ok {
+		points = append(points, point{Y: float64(v)})
+	}
+	return append(points, overEpochs(r, valueNamed(name))...)
 }
 
 // --- over time ---

@@ -1,0 +1,42 @@
+// What training has changed: the validation of the base beside that of the run's model, and the scores of a finished run.
+import { byId, h, show } from './dom.js';
+import { value, metric, title, integer, plural, capital } from './format.js';
+
+let drawn;
+
+export function showEffect(run) {
+  const [model, card] = [run.modelEpoch(), run.result?.scores];
+  const state = JSON.stringify([run.id, run.base, model, card]);
+  if (state === drawn) return;
+  drawn = state;
+  const tables = [run.base && validationOf(run, model), card && scoresOf(card)].filter(Boolean);
+  show(byId('effect'), tables.length > 0);
+  byId('effect').replaceChildren(h('h2', { id: 'effect-title' }, run.base ? 'Before and after' : 'Scores'), h('div', { class: 'tables' }, tables));
+}
+
+const row = (name, ...cells) => h('tr', {}, h('th', { scope: 'row' }, name), cells.map((c) => h('td', {}, c)));
+const table = (headings, rows) =>
+  h('table', {}, h('thead', {}, h('tr', {}, headings.map((text) => h('th', { scope: 'col' }, text)))), h('tbody', {}, rows));
+
+// validationOf compares the base with an epoch, which is undefined until the first one has ended.
+function validationOf(run, epoch) {
+  const names = [...new Set(['val_loss', ...Object.keys(run.base)])];
+  const rows = names.map((n) => row(title(n, run), metric(n, run.base[n]), h('b', {}, metric(n, epoch?.values[n]))));
+  return h('div', {}, table(['Validation set', 'Before training', `After epoch ${epoch?.epoch ?? 1}`], rows));
+}
+
+// scoresOf shows a scorecard.Card.
+function scoresOf(card) {
+  const estimate = (e, tag) => (e ? [h(tag, {}, value(e.value)), h('small', {}, `${value(e.low)} to ${value(e.high)}`)] : '–');
+  const rows = (card.scores ?? []).map((s) =>
+    row(
+      [s.title, s.records !== card.records && h('small', {}, plural(s.records, 'record'))],
+      estimate(s.base, 'span'),
+      estimate(s.model, 'b'),
+      h('span', { class: s.verdict === 'worse' ? 'verdict worse' : 'verdict' }, s.verdict),
+    ),
+  );
+  const records = (card.of > card.records ? `${integer(card.records)} of ` : '') + plural(card.of, `${card.split ?? 'held-out'} record`);
+  const notes = ['ranges are 95 % confidence intervals', ...(card.notes ?? [])].map((text) => h('p', { class: 'note' }, capital(text)));
+  return h('div', { class: 'scroll' }, table([records, capital(card.base ?? 'base'), 'Saved model', 'Change'], rows), notes);
+}
