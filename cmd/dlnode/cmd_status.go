@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -162,7 +163,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	} else {
 		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
-	values := joinFunc(p.Values, "", func(v train.Value) string { return ", " + valueText(v) })
+	values := joinFunc(journal.Labeled(p.Values, p.Tokens), "", func(v train.Value) string { return ", " + valueText(v) })
 	w.printf("progress  epoch %d/%d, step %d/%d%s, %s samples/s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, ui.SI(s.Rate), ui.ActivityText(p.Activity))
 	if s.PositiveClass != "" {
 		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))

@@ -118,7 +118,7 @@ func openRunView(dir string, log *slog.Logger) (*web.File, error) {
 		log.Warn("cannot show the settings and layers of the run", "error", err)
 	}
 	results := samples.NewFiles(dir)
-	return &web.File{ID: filepath.Clean(dir), About: about, History: h, Add: func(r *observe.Run) error {
+	return &web.File{ID: filepath.Clean(dir), Dir: dir, About: about, History: h, Add: func(r *observe.Run) error {
 		found, err := results.Read()
 		found.AddTo(r)
 		return err
