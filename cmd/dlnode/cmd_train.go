@@ -81,6 +81,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 	cmd.jobText = string(text)
 	cmd.init.prompt = promptOf(n.job) // a successor to the job may not be able to infer it
 
+	defer n.keepPage()()
 	ctx, stop := untilInterrupted(c.Context())
 	defer stop()
 	started := false

@@ -57,9 +57,10 @@ func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 	if cfg.Health == nil {
 		cfg.Health = train.NewHealth()
 	}
+	dir := cfg.Dir // the page must not refer to the node: see keepPage
 	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log}
 	p.node = web.NewNode(web.NodeConfig{
-		Dir: cfg.Dir, Open: func() (web.History, error) { return observe.Open(cfg.Dir) }, Status: peers.status, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
+		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.status, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
 	})
 	p.server, err = n.servePage(n.http, access, n.insecure, web.Config{
 		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: hostOf(cmp.Or(n.http.advertise, n.advertiseGRPC)), Log: cfg.Log,
@@ -93,13 +94,24 @@ func (p *livePage) describe(about observe.Run) {
 	}
 }
 
+// keepPage makes the node's page outlast its training, so that it can show the scores. The caller must call closePage, which doesn't keep
+// the memory of the node alive.
+func (n *node) keepPage() (closePage func()) {
+	var kept *livePage
+	n.takePage = func(p *livePage) { kept = p }
+	return func() { kept.close() }
+}
+
+// closeExamples saves the example predictions after the last epoch.
+func (p *livePage) closeExamples() {
+	if p != nil {
+		p.examples.Close()
+	}
+}
+
 // close sends the final update and stops the server.
 func (p *livePage) close() {
-	if p == nil {
-		return
-	}
-	p.examples.Close()
-	if p.node == nil {
+	if p == nil || p.node == nil {
 		return
 	}
 	defer panics.Log(p.log, "the live page")

@@ -33,8 +33,9 @@ type node struct {
 	runCommand
 	job *job.Job
 
-	probes *train.Health // set by dlnode join, which answers health checks between runs, too
-	result train.Result  // set when train returns
+	probes   *train.Health   // set by dlnode join, which answers health checks between runs, too
+	takePage func(*livePage) // see keepPage
+	result   train.Result    // set when train returns
 
 	out   *console
 	cfg   train.Config
@@ -76,7 +77,12 @@ func (n *node) train(ctx context.Context) (err error) {
 	if err := n.openPage(ctx, past); err != nil {
 		return err
 	}
-	defer n.page.close()
+	if n.takePage != nil {
+		n.takePage(n.page)
+	} else {
+		defer n.page.close()
+	}
+	defer n.page.closeExamples()
 	return n.trainAndUpload(ctx)
 }
 

@@ -125,6 +125,10 @@ func (r *Recorder) Close() {
 	r.stop()
 	r.before.Wait()
 	r.save()
+	if r.turn.TryLock() { // unless a read of Watch hangs
+		r.panel = nil // the results may outlive its task
+		r.turn.Unlock()
+	}
 }
 
 // ask returns the results of an epoch. Without the epoch's model, that is at most the confusion matrix of its validation.

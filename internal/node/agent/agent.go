@@ -187,7 +187,7 @@ type agent struct {
 	epochs     *epochWatcher // nil without Config.Epoch
 	trained    bool          // this incarnation has taken part in a step
 	losses     *losses
-	base       base
+	base       *base
 	statusAt   time.Time // of the last Status
 	progressAt time.Time // of the last Progress line
 
@@ -228,7 +228,7 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 	}
 	log := cfg.Log.With("node", cfg.Gossip.Name)
 	a := &agent{
-		cfg: cfg, log: log, task: cfg.Task, started: time.Now(), returns: returns, queue: newQueue(),
+		cfg: cfg, log: log, task: cfg.Task, started: time.Now(), returns: returns, queue: newQueue(), base: &base{},
 		report: &reporter{node: cfg.Gossip.Name, log: log, journal: j, parent: newLineSender(cfg.Line), epochs: map[int]bool{}},
 	}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
