@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/exchange/onnx"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -33,21 +33,23 @@ func newExportCommand(m *Main) *cobra.Command {
 	cmd := &exportCommand{Main: m, Options: onnx.Options{Version: release()}}
 	c := &cobra.Command{
 		Use:   "export CHECKPOINT FILE|DIR/",
-		Short: "Export a model to ONNX, safetensors or Hugging Face format",
+		Short: "Export a model to ONNX, GGUF, safetensors or Hugging Face format",
 		Long: "Export the model of a checkpoint. The name of the output selects the format:\n\n" +
 			"  FILE.onnx         the model for inference in Python, C++, browsers and on phones, including the scaling\n" +
 			"                    of pixels and numeric columns\n" +
+			"  FILE.gguf         a language model with its tokenizer and chat template, for llama.cpp, and FILE.Modelfile\n" +
+			"                    for Ollama; CHECKPOINT can also be a published model, an exported directory or an adapter\n" +
 			"  FILE.safetensors  the weights without the graph\n" +
 			"  DIR/              a fine-tuned published model (a job with pretrained), in the format in which\n" +
-			"                    transformers, sentence-transformers or timm loads it; a chat model has a Modelfile for Ollama\n\n" +
-			"The weights of a published model keep their original names and layouts. Other files store the preprocessing\n" +
-			"in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
+			"                    transformers, sentence-transformers or timm loads it\n\n" +
+			"Except in GGUF, the weights of a published model keep their original names and layouts. Other files store the\n" +
+			"preprocessing in their metadata. LoRA adapters are merged into their base weights. Existing files are replaced.\n" +
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
 	c.Flags().BoolVar(&cmd.raw, "raw", false, "write the checkpoint's model.safetensors, whose SHA-256 the run prints, to FILE.safetensors: float32, with adapters unmerged")
-	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, or auto for the published one")
+	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF), or auto for the published one")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
@@ -56,18 +58,23 @@ func newExportCommand(m *Main) *cobra.Command {
 func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	to := args[1]
 	ext := filepath.Ext(to)
+	dtype := gguf.TypeNamed(cmd.dtype)
+	if dtype != nil {
+		cmd.dtype = dtype.DType
+	}
 	switch {
-	case !slices.Contains([]string{"float32", "bfloat16", "float16", family.PublishedDType}, cmd.dtype):
-		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16 or auto)", cmd.dtype)
+	case dtype == nil && cmd.dtype != family.PublishedDType:
+		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto)", cmd.dtype)
+	case dtype == gguf.Q8 && ext != ".gguf":
+		return usage("%s: --dtype q8_0 needs a file whose name ends in .gguf", to)
 	case cmd.raw && (ext != ".safetensors" || cmd.dtype != "float32"):
 		return usage("%s: --raw writes a float32 file whose name ends in .safetensors", to)
 	case ext == "":
 	case cmd.adapter:
 		return usage("%s: --adapter writes a directory; end its name with /", to)
 	case ext == ".gguf":
-		return usage("%s: to get a GGUF file, export to a directory, such as tuned/, and convert that with convert_hf_to_gguf.py of llama.cpp", to)
 	case ext != ".onnx" && ext != ".safetensors": // it may be something that the user did not want to replace
-		return usage("%s: the file name must end in .onnx, or in .safetensors to export only the weights, or in / for a directory", to)
+		return usage("%s: the file name must end in .onnx or .gguf, or in .safetensors to export only the weights, or in / for a directory", to)
 	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
 		return usage("--opset: %d is not allowed (want %d to %d)", cmd.Opset, onnx.OldestOpset, onnx.NewestOpset)
 	}
@@ -90,6 +97,9 @@ func holdsExport(path string) bool {
 // write exports a model in the format that the name of the output selects.
 func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
 	ext := filepath.Ext(to)
+	if ext == ".gguf" {
+		return cmd.writeGGUF(ctx, from, to)
+	}
 	run, err := cmd.openRun(from)
 	if err != nil {
 		return err

@@ -71,16 +71,22 @@ const (
 
 // layerTypes reads which blocks have a sliding window. By default, every n-th block from the given one has none.
 func (s *settings) layerTypes(blocks, first, n int) []string {
-	types := slices.Repeat([]string{slidingAttention}, blocks)
-	for i := first; i < blocks; i += n {
-		types[i] = fullAttention
-	}
+	types := periodicTypes(blocks, first, n)
 	given := get(s, "layer_types", types)
 	if len(given) != blocks || slices.ContainsFunc(given, func(t string) bool { return t != fullAttention && t != slidingAttention }) {
 		s.reject("layer_types", "%d times %s or %s", blocks, fullAttention, slidingAttention)
 		return types
 	}
 	return given
+}
+
+// periodicTypes returns layer types with full attention in every n-th block from the given one.
+func periodicTypes(blocks, first, n int) []string {
+	types := slices.Repeat([]string{slidingAttention}, blocks)
+	for i := first; i < blocks; i += n {
+		types[i] = fullAttention
+	}
+	return types
 }
 
 // typedRotary reads the rotary position embeddings of the blocks of one type. Version 4 of transformers reads their wavelength from key,

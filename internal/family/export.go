@@ -28,7 +28,7 @@ const (
 	tokenizerFile = "tokenizer.json"
 	templateFile  = "chat_template.jinja"
 	modelfileName = "Modelfile"
-	oldModelfile  = modelfileName + ".old" // followed by a number if there are several
+	oldSuffix     = ".old" // of a replaced Modelfile; followed by a number if there are several
 )
 
 // Run is a published model after fine-tuning.
@@ -73,7 +73,7 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	return r, nil
 }
 
-// contents holds the files of a directory by their relative paths.
+// contents holds the files of a directory by their relative paths. A file that is nil is written separately.
 type contents map[string]io.WriterTo
 
 // Export writes a directory that transformers, sentence-transformers or timm loads, with LoRA adapters merged into the weights. The
@@ -88,14 +88,21 @@ func (r *Run) Export(dir string) (notes []string, err error) {
 		return nil, err
 	}
 	all := contents{weightsFile: tensors, ConfigFile: indented(config)}
-	if w := r.Preprocessing.Preprocess.Windows; w != nil && w.Model != nil && w.Model.Template != "" {
-		more, err := addModelfile(all, dir, w, ContextOf(r.Job, w))
-		notes = append(notes, more...)
-		if err != nil {
-			return nil, err
-		}
+	w := r.Preprocessing.Preprocess.Windows
+	if w == nil || w.Model == nil || w.Model.Template == "" {
+		return r.write(dir, all, notes)
 	}
-	return r.write(dir, all, notes)
+	m, err := FromConfig([]byte(config), Options{})
+	if err != nil {
+		return nil, err
+	}
+	all[modelfileName] = nil
+	if notes, err = r.write(dir, all, notes); err != nil {
+		return nil, err
+	}
+	text, warnings := modelfile(".", w, m.Length)
+	kept, err := writeModelfile(filepath.Join(dir, modelfileName), text)
+	return slices.Concat(notes, m.gguf.importWarnings(w), warnings, kept), err
 }
 
 // write completes a model or an adapter with the files that both have, and writes it. It returns the notes with its own.
@@ -234,13 +241,13 @@ func writeDirectory(dir string, all contents) error {
 		return err
 	}
 	for _, e := range present {
-		harmless := strings.HasPrefix(e.Name(), ".") || strings.HasPrefix(e.Name(), oldModelfile)
+		harmless := strings.HasPrefix(e.Name(), ".") || strings.HasPrefix(e.Name(), modelfileName+oldSuffix)
 		if !harmless && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name+"/", e.Name()+"/") }) {
 			return fmt.Errorf("%s already contains %s, which is no part of this export (specify a new directory)", dir, e.Name())
 		}
 	}
-	// The old Modelfile is saved before it is replaced, and a new directory is complete when it can be loaded.
-	turn := map[string]int{modelfileName: 1, ConfigFile: 2}
+	names = slices.DeleteFunc(names, func(name string) bool { return all[name] == nil })
+	turn := map[string]int{ConfigFile: 1} // a new directory has the whole model when it can be loaded
 	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
 	for _, name := range names {
 		if err := files.Write(filepath.Join(dir, name), all[name]); err != nil {

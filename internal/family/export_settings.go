@@ -61,6 +61,9 @@ func (r *Run) output() recipe.Output {
 	return recipe.Outputs(r.Job, recipe.Samples(r.Job, r.Preprocessing), nil)[0]
 }
 
+// dtypeOf returns the dtype that a config.json states.
+func dtypeOf(c *settings) string { return get(c, "dtype", get(c, "torch_dtype", "float32")) }
+
 // labels returns the values of config.json that describe the trained output layer. Those that are nil must be removed.
 func (r *Run) labels() map[string]any {
 	bias, _ := checkpoint.Find(r.Weights, OutputLayer+"/bias")

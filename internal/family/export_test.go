@@ -82,14 +82,15 @@ func TestAModelfileGivesThePromptsOfTheChatTemplate(t *testing.T) {
 		{"<s>{% if messages[0].role != 'system' %}<turn>system\n{\"a\": \"\"\"}\t{{ '{{' }}<end>{% endif %}" + turns + prompt, "", ""},
 		{"<s>{% for m in messages %}{% if m.role == 'system' %}{{ raise_exception('no') }}{% endif %}{% endfor %}" + turns + prompt, "", ""},
 		{"<s>" + turns + prompt, "Say \"\"\"\nyes\tor no", ""},
-		{turns + prompt, "", "begin each prompt with <s>"},
+		{"<s>{% if tools %}{{ tools }}{% endif %}" + turns + prompt, "", "does not cover tools"},
+		{"<s>" + turns + prompt + "{% if enable_thinking %}!{% endif %}", "", "does not cover thinking"},
 		{"<s>{% for m in messages %}{{ loop.index }}. {{ m.content }}{% endfor %}", "", "no TEMPLATE, so add one before you use Ollama: the text"},
 		{"<s>{{ messages[-1].content }}", "", "does not write each message once"},
 	} {
 		w, err := dataset.OpenWindows(dir, 8)
 		must(t, err)
 		w.Model.Template, w.Model.System = c.source, c.system
-		file, warnings := modelfile(w, 8192)
+		file, warnings := modelfile(".", w, 8192)
 		if !strings.HasSuffix(file, "\n# PARAMETER num_ctx 8192\n") {
 			t.Errorf("the model's context is missing from %s", file)
 		}

@@ -3,7 +3,7 @@
 //	directory ── Open ──► Model: layers, preprocessing, table of tensors ── Snapshot ──► inference
 //	                        │ ExpandFrom
 //	                        ▼
-//	                       job ── Load ──► training ──► checkpoint ── Export ──► directory
+//	                       job ── Load ──► training ──► checkpoint ── Export ──► directory, [GGUF]
 //
 // A family is one function in one file. It reads config.json, lists the layers, and lists in a table where the published files store
 // each of their tensors. That table serves both directions. If no layer of package nn is the family's transformer block, the family
@@ -64,6 +64,8 @@ type Model struct {
 	prefix  string   // of the backbone's tensors in a model with a head, such as "bert."; files may have it or not
 	ignored []string // patterns of tensors that hold no weights
 	tied    string   // the output projection, if it is the first tensor of the table again; files may have both
+
+	gguf *architecture // nil unless it is a language model
 }
 
 // network is a model while a family describes it. The family may read Head, Labels, Outputs and dropout, which are set beforehand.

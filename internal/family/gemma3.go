@@ -1,13 +1,21 @@
 package family
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
+	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
 
 func init() { register("gemma3_text", gemma3) }
+
+// gemma3Period is the distance between blocks with full attention in the published models.
+const gemma3Period = 6
 
 // gemma3 describes the text models of Gemma 3 (Gemma Team 2025). They normalize before and after each sublayer, and most of their blocks
 // attend to a sliding window.
@@ -22,9 +30,10 @@ func gemma3(d *directory, n *network) {
 	n.norms = norms{epsilon: c.number("rms_norm_eps", 1e-6, minEpsilon, 1), rms: true, zeroCentered: true}
 	heads, bias := c.size("num_attention_heads", 8), get(c, "attention_bias", false)
 	groups, dim := c.keyHeads(heads, 4, 256)
-	queryScale := math.Sqrt(float64(dim) / c.number("query_pre_attn_scalar", 256, 1, maxSize))
+	scalar := c.number("query_pre_attn_scalar", 256, 1, maxSize)
+	queryScale := math.Sqrt(float64(dim) / scalar)
 	units, activation := c.size("intermediate_size", 9216), c.activation("hidden_activation", "gelu_pytorch_tanh")
-	parameters, pattern := c.section("rope_parameters"), c.size("sliding_window_pattern", 6)
+	parameters, pattern := c.section("rope_parameters"), c.size("sliding_window_pattern", gemma3Period)
 	windows := map[string]int{slidingAttention: c.size("sliding_window", 4096)}
 	ropes := map[string]nn.RotaryEmbedding{
 		fullAttention:    n.typedRotary(c, parameters, fullAttention, "rope_theta", 1e6, c.section("rope_scaling")),
@@ -34,7 +43,8 @@ func gemma3(d *directory, n *network) {
 	base := n.base("model.")
 	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 262208))
 	n.add(nn.NewRescaling(float64(float32(math.Sqrt(float64(n.Width))))))
-	for i, kind := range c.layerTypes(c.count("num_hidden_layers", 26), pattern-1, pattern) {
+	types := c.layerTypes(c.count("num_hidden_layers", 26), pattern-1, pattern)
+	for i, kind := range types {
 		b, x := n.block(blockName(i), fmt.Sprintf("%slayers.%d.", base, i)), blockInput
 
 		h := b.norm(x, "self_attention_layer_norm", "input_layernorm")
@@ -56,4 +66,58 @@ func gemma3(d *directory, n *network) {
 	}
 	n.addNorm(base+"norm", "output_norm")
 	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", true))
+
+	shared := nn.NewTransformerDecoder(units, heads).TransformerBlock
+	shared.NumKeyValueHeads, shared.KeyDim = groups, dim
+	shared.Activation, shared.UseBias = activation, bias
+	shared.Rotary, shared.RotaryScaling = ropes[fullAttention].MaxWavelength, ropes[fullAttention].Scaling
+	n.gemma3Architecture(len(types), shared, scalar)
+	n.gguf.slideWindows(types, windows[slidingAttention], ropes[slidingAttention].MaxWavelength)
+}
+
+// gemma3Architecture describes the model to llama.cpp. Attention scores are divided by the square root of scalar.
+func (n *network) gemma3Architecture(blocks int, b nn.TransformerBlock, scalar float64) {
+	modules := maps.Clone(llamaModules)
+	modules["post_attention_layernorm"] = "post_attention_norm"
+	modules["pre_feedforward_layernorm"] = "ffn_norm"
+	modules["post_feedforward_layernorm"] = "post_ffw_norm"
+	a := n.runsAs("gemma3", blocks, b, modules)
+	a.ollamaImports = true
+	a.require(b.Activation == "gelu_tanh", "the hidden_activation gelu_pytorch_tanh")
+	a.require(!b.UseBias, "attention_bias: false")
+
+	// GGUF has no key for the scalar. Readers assume that of the published models, and the norm of the queries makes up for another one.
+	const blocksOf27B = 62
+	assumed := b.KeyDim
+	if blocks == blocksOf27B {
+		assumed = n.Width / b.NumHeads
+	}
+	a.adjust = func(t *gguf.Tensor) {
+		if !strings.HasSuffix(t.Name, "_norm.weight") {
+			return
+		}
+		factor := float32(1)
+		if strings.Contains(t.Name, ".attn_q_norm.") {
+			factor = float32(math.Sqrt(float64(assumed) / scalar))
+		}
+		rewrite(t, func(dst, src []float32) {
+			for i, v := range src {
+				dst[i] = (1 + v) * factor // the norms of llama.cpp are not zero-centered
+			}
+		})
+	}
+}
+
+// slideWindows describes the blocks with a sliding window, given the layer types.
+func (a *architecture) slideWindows(types []string, window int, wavelength float64) {
+	a.settings["attention.sliding_window"] = window
+	a.settings["rope.freq_base_swa"] = wavelength
+	a.settings["rope.local.freq_base"] = wavelength // for Ollama
+	if slices.Equal(types, periodicTypes(len(types), gemma3Period-1, gemma3Period)) {
+		return
+	}
+	period := cmp.Or(slices.Index(types, fullAttention)+1, len(types)+1)
+	a.settings["attention.sliding_window_pattern"] = period
+	a.require(slices.Equal(types, periodicTypes(len(types), period-1, period)), "layer_types that repeat")
+	a.warnings = append(a.warnings, "warning: Ollama assumes full attention in every sixth block, unlike this model (run it with llama.cpp)")
 }

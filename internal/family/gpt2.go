@@ -2,7 +2,9 @@ package family
 
 import (
 	"fmt"
+	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -29,7 +31,8 @@ func gpt2(d *directory, n *network) {
 	n.tensor(base+"wte.weight", nil, "embeddings/token_embedding/embeddings")
 	n.tensor(base+"wpe.weight", nil, "embeddings/position_embedding/embeddings")
 
-	for i := range c.count("n_layer", 12) {
+	blocks := c.count("n_layer", 12)
+	for i := range blocks {
 		block.Name = blockName(i)
 		n.add(&nn.TransformerDecoder{TransformerBlock: block})
 		theirs := fmt.Sprintf("%sh.%d.", base, i)
@@ -52,6 +55,10 @@ func gpt2(d *directory, n *network) {
 	n.norms = norms{epsilon: block.LayerNormEpsilon, bias: true}
 	n.addNorm(base+"ln_f", "output_norm")
 	n.languageHead(d, tokens.VocabularySize, get(c, "tie_word_embeddings", true))
+
+	a := n.runsAs("gpt2", blocks, block, gpt2Modules)
+	a.require(block.Activation == "gelu_tanh", "the activation_function gelu_new")
+	a.adjust = adjustGPT2
 }
 
 // gpt2Block reads the settings that all blocks share.
@@ -60,4 +67,19 @@ func gpt2Block(c *settings, width int) nn.TransformerBlock {
 	b.NormalizeFirst, b.Activation = true, c.activation("activation_function", "gelu_new")
 	b.LayerNormEpsilon = c.number("layer_norm_epsilon", 1e-5, minEpsilon, 1)
 	return b
+}
+
+// gpt2Modules holds GGUF's names for the modules of GPT-2.
+var gpt2Modules = map[string]string{
+	"wte": "token_embd", "wpe": "position_embd", "ln_f": "output_norm", "lm_head": "output",
+	"ln_1": "attn_norm", "attn.c_attn": "attn_qkv", "attn.c_proj": "attn_output", "ln_2": "ffn_norm", "mlp.c_fc": "ffn_up", "mlp.c_proj": "ffn_down",
+}
+
+// adjustGPT2 transposes the weights of Conv1D modules to [out, in]. llama.cpp keeps position embeddings in float32.
+func adjustGPT2(t *gguf.Tensor) {
+	t.Exact = t.Name == "position_embd.weight"
+	if shape := t.Shape; len(shape) == 2 && strings.HasPrefix(t.Name, "blk.") {
+		t.Shape = reorder(shape, linearAxes)
+		rewrite(t, func(dst, src []float32) { transpose(dst, src, shape, linearAxes) })
+	}
 }

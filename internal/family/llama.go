@@ -3,7 +3,9 @@ package family
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -21,6 +23,7 @@ func llama(d *directory, n *network) {
 	n.exportAs("LlamaForCausalLM")
 	n.Length = c.size("max_position_embeddings", 2048)
 	n.llamaBackbone(d, bias, false)
+	n.gguf.adjust = n.gguf.interleaveHeads
 }
 
 // llamaBackbone adds all layers of a model with Llama's architecture and tensor names.
@@ -39,6 +42,7 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 		n.linearWith(theirs+"mlp.up_proj", ours+"feedforward_intermediate_dense", bias)
 		n.linearWith(theirs+"mlp.down_proj", ours+"feedforward_output_dense", bias)
 	})
+	n.gguf.ollamaImports = true
 }
 
 // llamaStack adds what Llama's descendants have in common: the embeddings, the last normalization and the head. It calls addBlock for each
@@ -51,13 +55,16 @@ func (n *network) llamaStack(d *directory, headDim int, addBlock func(t nn.Trans
 	base, block := n.base("model."), llamaBlock(c, n.Width, headDim)
 	n.norms = norms{epsilon: block.LayerNormEpsilon, rms: true}
 	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 0))
-	for i := range c.count("num_hidden_layers", 0) {
+	blocks := c.count("num_hidden_layers", 0)
+	for i := range blocks {
 		block.Name = blockName(i)
 		addBlock(block, fmt.Sprintf("%slayers.%d.", base, i))
 	}
 
 	n.addNorm(base+"norm", "output_norm")
 	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", false))
+	a := n.runsAs(n.Type, blocks, block, llamaModules)
+	a.require(block.Activation == "swish", "the hidden_act silu")
 }
 
 // embeddings appends the token embeddings of a model with rotary position embeddings.
@@ -79,4 +86,29 @@ func llamaBlock(c *settings, width, headDim int) nn.TransformerBlock {
 	r := rotary(c)
 	b.Rotary, b.RotaryScaling = r.MaxWavelength, r.Scaling
 	return b
+}
+
+// llamaModules holds GGUF's names for the modules of Llama and its descendants.
+var llamaModules = map[string]string{
+	"embed_tokens": "token_embd", "norm": "output_norm", "lm_head": "output",
+	"input_layernorm": "attn_norm", "post_attention_layernorm": "ffn_norm", "self_attn.q_norm": "attn_q_norm", "self_attn.k_norm": "attn_k_norm",
+	"self_attn.q_proj": "attn_q", "self_attn.k_proj": "attn_k", "self_attn.v_proj": "attn_v", "self_attn.o_proj": "attn_output",
+	"mlp.gate_proj": "ffn_gate", "mlp.up_proj": "ffn_up", "mlp.down_proj": "ffn_down",
+}
+
+// interleaveHeads reorders the rows of the query and key projections. The rotary embeddings of transformers pair the two halves of a
+// head, whereas those of llama.cpp's Llama pair adjacent elements.
+func (a *architecture) interleaveHeads(t *gguf.Tensor) {
+	if !strings.Contains(t.Name, ".attn_q.") && !strings.Contains(t.Name, ".attn_k.") {
+		return
+	}
+	rows, dim := t.Shape[0], a.block.KeyDim
+	rewrite(t, func(dst, src []float32) {
+		width := len(src) / rows
+		for row := range rows {
+			i := row % dim
+			from := row - i + i%2*dim/2 + i/2
+			copy(dst[row*width:], src[from*width:][:width])
+		}
+	})
 }

@@ -7,47 +7,46 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// addModelfile adds the Modelfile to an export. If the one in dir differs, the user may have edited it, so it adds that under a new name.
-func addModelfile(all contents, dir string, w *dataset.Windows, context int) (notes []string, err error) {
-	text, notes := modelfile(w, context)
-	all[modelfileName] = strings.NewReader(text)
-	old, err := os.ReadFile(filepath.Join(dir, modelfileName))
-	for name, n := oldModelfile, 2; err == nil && string(old) != text; name, n = fmt.Sprint(oldModelfile, n), n+1 {
-		if _, err = os.Lstat(filepath.Join(dir, name)); err != nil {
-			all[name], notes = bytes.NewReader(old), append(notes, "the previous Modelfile differs from the new one, and is kept as "+filepath.Join(dir, name))
-		}
+// writeModelfile writes a Modelfile. If the one at path differs, the user may have edited it, so it is kept under a new name.
+func writeModelfile(path, text string) (notes []string, err error) {
+	old, err := os.ReadFile(path)
+	if files.IgnoreMissing(err) != nil {
+		return nil, err
 	}
-	return notes, files.IgnoreMissing(err)
+	if err == nil && string(old) != text {
+		kept := path + oldSuffix
+		for n := 2; files.Exists(kept); n++ {
+			kept = path + oldSuffix + strconv.Itoa(n)
+		}
+		if err := files.Write(kept, bytes.NewReader(old)); err != nil {
+			return nil, err
+		}
+		notes = append(notes, "the previous Modelfile differs from the new one, and is kept as "+kept)
+	}
+	return notes, files.Write(path, strings.NewReader(text))
 }
 
-// modelfile returns the Modelfile with which Ollama prompts a chat model, samples and stops as dlnode generate does. The warnings say
-// where it falls short of that.
-func modelfile(w *dataset.Windows, context int) (text string, warnings []string) {
+// modelfile returns the Modelfile with which Ollama prompts a model, samples and stops as dlnode generate does. from is the relative
+// path of the model. The warnings say where it falls short of that.
+func modelfile(from string, w *dataset.Windows, context int) (text string, warnings []string) {
 	var b strings.Builder
-	b.WriteString("# Usage: ollama create NAME -f Modelfile\n# For the same tokens as in training, convert this directory with llama.cpp, and replace the dot with the path of the GGUF file.\nFROM .\n")
-	stops := w.Ends()
-	if l, err := layoutOf(w); err != nil {
+	fmt.Fprintf(&b, "# Usage: ollama create NAME -f THIS_FILE\nFROM %s\n", from)
+	warnings = templateWarnings(w.Model.Template)
+	if w.Model.Template == "" {
+		b.WriteString("TEMPLATE {{ .Prompt }}\n")
+	} else if l, err := layoutOf(w); err != nil {
 		warnings = append(warnings, fmt.Sprintf("warning: the Modelfile has no TEMPLATE, so add one before you use Ollama: %v", err))
 	} else {
-		if after := w.Tokenizer.Encode(nil, strings.TrimSpace(l.afterAnswer), false); len(after) > 0 && !slices.Contains(stops, after[0]) {
-			if token, _ := w.Tokenizer.Token(after[0]); slices.Contains(w.Tokenizer.Special(), token) {
-				stops = append(stops, after[0])
-			}
-		}
-		if bos, _, _ := affixes(w.Tokenizer); bos { // Ollama adds the token to every prompt
-			token, _ := w.Tokenizer.Token(w.Tokenizer.Encode(nil, "", true)[0])
-			if !strings.HasPrefix(l.start, token) {
-				warnings = append(warnings, fmt.Sprintf("warning: Ollama and llama.cpp begin each prompt with %s, which the chat template does not", token))
-			}
+		if token, prompted := startToken(w); prompted { // Ollama adds the token to every prompt
 			l.start, l.beforeSystem = strings.TrimPrefix(l.start, token), strings.TrimPrefix(l.beforeSystem, token)
 		}
 		if system := w.Model.System; system != "" && quotable(system) { // the template also has it, as its default
@@ -55,15 +54,12 @@ func modelfile(w *dataset.Windows, context int) (text string, warnings []string)
 		}
 		fmt.Fprintf(&b, "TEMPLATE \"\"\"%s\"\"\"\n", l.template())
 	}
-	for _, id := range stops {
+	for _, id := range stopTokens(w) {
 		token, _ := w.Tokenizer.Token(id)
 		fmt.Fprintf(&b, "PARAMETER stop \"%s\"\n", token)
 	}
-	temperature, k, p := any(0), any(50), any(1) // the defaults of transformers, which Ollama's differ from
-	if g := w.Model.Generation; g["do_sample"] == true {
-		temperature, k, p = cmp.Or[any](g["temperature"], 1), cmp.Or(g["top_k"], k), cmp.Or(g["top_p"], p)
-	}
-	fmt.Fprintf(&b, "PARAMETER temperature %v\nPARAMETER top_k %v\nPARAMETER top_p %v\nPARAMETER repeat_penalty 1\n", temperature, k, p)
+	s := samplingOf(w)
+	fmt.Fprintf(&b, "PARAMETER temperature %v\nPARAMETER top_k %v\nPARAMETER top_p %v\nPARAMETER repeat_penalty 1\n", s.temperature, s.topK, s.topP)
 	if w.Length > ollamaContext {
 		fmt.Fprintf(&b, "PARAMETER num_ctx %d\n", w.Length)
 	}
@@ -71,6 +67,38 @@ func modelfile(w *dataset.Windows, context int) (text string, warnings []string)
 		fmt.Fprintf(&b, "# Ollama truncates a chat to num_ctx tokens, and allocates memory for all of them. The model allows:\n# PARAMETER num_ctx %d\n", context)
 	}
 	return b.String(), warnings
+}
+
+// templateWarnings names the features of a chat template that a [layout] lacks.
+func templateWarnings(template string) (warnings []string) {
+	const wayOut = " (serve a GGUF export with llama-server, which applies the model's own chat template)"
+	if strings.Contains(template, "tools") || strings.Contains(template, "tool_calls") {
+		warnings = append(warnings, "warning: the Modelfile does not cover tools, so Ollama rejects requests with tools, and drops tool calls and their results"+wayOut)
+	}
+	if strings.Contains(template, "enable_thinking") || strings.Contains(template, "<think>") {
+		warnings = append(warnings, "warning: the Modelfile does not cover thinking, so Ollama can neither switch it off nor separate it from the answer"+wayOut)
+	}
+	return warnings
+}
+
+// importWarnings says what goes wrong if Ollama converts the directory of a chat model itself.
+func (a *architecture) importWarnings(w *dataset.Windows) []string {
+	vocabulary, err := gguf.ReadVocabulary(w.Tokenizer)
+	if err := cmp.Or(a.err, err); err != nil {
+		return []string{fmt.Sprintf("warning: %v; run the model with transformers or dlnode generate", err)}
+	}
+	var problem string
+	switch start, prompted := startToken(w); {
+	case !a.ollamaImports:
+		problem = "cannot import a directory of " + a.name
+	case vocabulary.Pre == "gpt-2" || vocabulary.Pre == "smollm": // it recognizes a pre-tokenizer only by the pattern of a Split
+		problem = "would split some texts into other tokens than the training did, if it imports this directory"
+	case start != "" && !prompted:
+		problem = "would begin each prompt with " + start + ", unlike the chat template, if it imports this directory"
+	default:
+		return nil
+	}
+	return []string{"warning: Ollama " + problem + " (for Ollama, export to FILE.gguf)"}
 }
 
 // ollamaContext is the smallest default of Ollama's context length, in tokens.

@@ -12,6 +12,7 @@ func qwen2(d *directory, n *network) {
 	n.exportAs("Qwen2ForCausalLM")
 	n.Length = c.size("max_position_embeddings", 32768)
 	n.llamaBackbone(d, false, true)
+	n.gguf.require(n.gguf.block.NumHeads*n.gguf.block.KeyDim == n.Width, "a head_dim of hidden_size / num_attention_heads")
 }
 
 // rejectSlidingWindow rejects the settings with which a Qwen model limits attention to a window.

@@ -27,4 +27,5 @@ func qwen3(d *directory, n *network) {
 		h = b.norm(x, "feedforward_layer_norm", "post_attention_layernorm")
 		b.residual(x, b.gated(h, "mlp.gate_proj", "mlp.up_proj", "mlp.down_proj", false, t.IntermediateDim, t.Activation))
 	})
+	n.gguf.require(!bias, "attention_bias: false")
 }

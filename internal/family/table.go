@@ -146,11 +146,20 @@ func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
 // source returns the tensor's name in the published file.
 func (t Tensor) source() string { return cmp.Or(t.From, t.Name) }
 
-// read copies the row's tensor from a file to the tensors of a model. They are either all float32, or have the dtype of the file.
-func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, b *buffers) error {
+// find returns the row's tensor in the file that the table was matched with.
+func (t Tensor) find(f *weights.File) (weights.Tensor, error) {
 	source, ok := f.Find(t.source())
 	if !ok || !slices.Equal(source.Shape, t.Shape) {
-		return errors.New("the file has changed since its settings were read")
+		return source, errors.New("the file has changed since its settings were read")
+	}
+	return source, nil
+}
+
+// read copies the row's tensor from a file to the tensors of a model. They are either all float32, or have the dtype of the file.
+func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, b *buffers) error {
+	source, err := t.find(f)
+	if err != nil {
+		return err
 	}
 	parts, err := t.parts(model)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/dtype"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 )
 
@@ -31,9 +32,9 @@ func (s Stream) WriteTo(w io.Writer) (n int64, err error) {
 	switch s.DType {
 	case "float32":
 	case "bfloat16":
-		code, size, round = "BF16", 2, toBFloat16
+		code, size, round = "BF16", 2, dtype.RoundBFloat16
 	case "float16":
-		code, size, round = "F16", 2, toFloat16
+		code, size, round = "F16", 2, dtype.RoundFloat16
 	default:
 		return 0, fmt.Errorf("cannot write the dtype %q (want float32, bfloat16 or float16)", s.DType)
 	}
@@ -74,17 +75,4 @@ func (s Stream) WriteTo(w io.Writer) (n int64, err error) {
 	}
 	err = flush()
 	return n, err
-}
-
-func toBFloat16(v float32) (_ uint16, finite bool) {
-	bits := math.Float32bits(v)
-	bits += 1<<15 - 1 + bits>>16&1
-	return uint16(bits >> 16), v == v && bits>>23&0xff != 0xff
-}
-
-func toFloat16(v float32) (_ uint16, finite bool) {
-	sign, x := uint16(math.Float32bits(v)>>16)&(1<<15), math.Abs(float64(v))
-	_, exponent := math.Frexp(max(x, 0x1p-14)) // subnormal numbers have the spacing of the smallest normal ones
-	// The implicit bit of the significand adds 1 to the exponent field, as does a carry of the rounding.
-	return sign | uint16((exponent+13)<<10+int(math.RoundToEven(math.Ldexp(x, 11-exponent)))), x < 65520
 }

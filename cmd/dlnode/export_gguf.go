@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/predict"
+)
+
+// writeGGUF writes a language model and its Modelfile, and prints how to run it.
+func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error {
+	open := cmd.tunedGGUF
+	if predict.IsPublished(from) {
+		open = cmd.publishedGGUF
+	}
+	model, description, err := open(ctx, from)
+	if err != nil {
+		return err
+	}
+	notes, err := model.Write(ctx, to)
+	if errors.Is(err, context.Canceled) {
+		return dataError(ctx, err)
+	} else if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		cmd.notef("%s", note)
+	}
+	info, err := os.Stat(to)
+	if err != nil {
+		return err
+	}
+	cmd.stdout.printf("%s: %s, %s\n\n", to, byteCount(info.Size()), description)
+	cmd.stdout.printf("To run it in Ollama:\n  ollama create NAME -f %s\n  ollama run NAME\n", shellText([]string{family.ModelfileOf(to)}))
+	cmd.stdout.printf("To serve it with llama.cpp:\n  llama-server -m %s\n", shellText([]string{to}))
+	return nil
+}
+
+// tunedGGUF opens the model of a run.
+func (cmd *exportCommand) tunedGGUF(ctx context.Context, path string) (_ *family.GGUF, description string, _ error) {
+	run, err := cmd.openRun(path)
+	if err != nil {
+		return nil, "", err
+	}
+	cmd.noteUnfinished(run)
+	tuned, err := family.Restore(run.Snapshot)
+	if errors.Is(err, family.ErrNoOrigin) {
+		return nil, "", usage("%s: %w, so llama.cpp does not know its architecture (export it to FILE.onnx)", run.Path, err)
+	} else if err != nil {
+		return nil, "", exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
+	}
+	tuned.DType = cmd.dtype
+	if cmd.dtype == family.PublishedDType {
+		if err := locate.ReadBase(ctx, tuned, run.Path, cmd.dataEnv()); err != nil {
+			return nil, "", dataError(ctx, fmt.Errorf("--dtype auto needs the published model: %w", err))
+		}
+	}
+	model, err := tuned.GGUF()
+	if err != nil {
+		return nil, "", usage("%s: %w; export it to a directory instead", run.Path, err)
+	}
+	return model, tuned.Name + ", as fine-tuned in " + run.Path, nil
+}
+
+// publishedGGUF opens a published model, an export or an adapter. A model's weights are downloaded only if llama.cpp can run it.
+func (cmd *exportCommand) publishedGGUF(ctx context.Context, name string) (_ *family.GGUF, description string, _ error) {
+	source, err := locate.Model(ctx, name, cmd.dataEnv())
+	if err != nil {
+		return nil, "", dataError(ctx, err)
+	}
+	for _, doubt := range source.Doubts {
+		cmd.notef("warning: %s", doubt)
+	}
+	published, err := family.Open(source.Dir, family.Options{Absent: source.Absent})
+	if err != nil {
+		return nil, "", dataError(ctx, err)
+	}
+	model, err := published.GGUF()
+	if err != nil {
+		return nil, "", usage("%s: %w", name, err)
+	}
+	weights, err := source.Weights(ctx)
+	if err != nil {
+		return nil, "", dataError(ctx, err)
+	}
+	return model, source.Name, exit(codeData, model.UseWeights(weights, cmd.dtype))
+}

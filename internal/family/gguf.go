@@ -1,0 +1,206 @@
+package family
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// GGUF is a language model that llama.cpp can run. Its weights come from [Run.GGUF] or [GGUF.UseWeights].
+type GGUF struct {
+	model      *Model
+	text       dataset.Windows // its Length is that of the training samples, or 0
+	vocabulary *gguf.Vocabulary
+	weights    safetensors.Stream // in the published layout, with the token embeddings first
+}
+
+// newGGUF fails if llama.cpp would compute something else than the model does.
+func newGGUF(m *Model, data *dataset.Preprocessing) (*GGUF, error) {
+	if m.gguf == nil {
+		return nil, fmt.Errorf("only language models that generate text are exported to GGUF, and this model is of the type %s", m.Type)
+	}
+	text := data.Preprocess.Windows
+	if text == nil || text.Model == nil || len(text.Ends()) == 0 {
+		return nil, errors.New("the tokenizer has no eos_token, which llama.cpp and Ollama require")
+	}
+	vocabulary, err := gguf.ReadVocabulary(text.Tokenizer)
+	if err := errors.Join(m.gguf.err, err); err != nil {
+		return nil, err
+	}
+	if before, after := addedAround(text); len(before) > 1 || len(after) > 0 && text.Model.Template == "" {
+		return nil, fmt.Errorf("%w: it adds more to a prompt than one token at the start", gguf.ErrTokenizer)
+	}
+	return &GGUF{model: m, text: *text, vocabulary: vocabulary}, nil
+}
+
+// GGUF returns the model with LoRA adapters merged into the weights. Its DType may also be q8_0.
+func (r *Run) GGUF() (*GGUF, error) {
+	m, err := describe(inMemory(r.Files[ConfigFile], r.Files[processorFile]), Options{Head: r.Head})
+	if err != nil {
+		return nil, err
+	}
+	g, err := newGGUF(m, r.Preprocessing)
+	if err != nil {
+		return nil, err
+	}
+	g.weights, _, err = r.encodeWeights(false) // the notes are about encoders
+	return g, err
+}
+
+// GGUF returns the model as it was published, still without weights.
+func (m *Model) GGUF() (*GGUF, error) {
+	g, err := newGGUF(m, m.Preprocessing)
+	if err == nil {
+		g.text.Length = 0
+	}
+	return g, err
+}
+
+// UseWeights selects the published weights in a file, which Write reads one tensor at a time. dtype is as for a [Run].
+func (g *GGUF) UseWeights(path, dtype string) error {
+	net, err := g.model.matchAll(path)
+	if err != nil {
+		return err
+	}
+	var shapes []checkpoint.Tensor
+	for _, t := range net.Tensors() {
+		shapes = append(shapes, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
+	}
+	if dtype == PublishedDType {
+		dtype = dtypeOf(openDirectory(filepath.Dir(path)).config) // the kept config.json says float32
+	}
+	g.weights = safetensors.Stream{DType: dtype}
+	for _, t := range g.model.Tensors {
+		parts, err := t.parts(shapes)
+		if err != nil {
+			return err
+		}
+		if _, err := t.columns(parts); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		read := func() ([]float32, error) { return t.readPublished(path) }
+		g.weights.Tensors = append(g.weights.Tensors, safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: read})
+	}
+	return nil
+}
+
+// readPublished returns the row's tensor as a file stores it.
+func (t Tensor) readPublished(path string) (x []float32, err error) {
+	err = withFile(path, func(f *weights.File) error {
+		source, err := t.find(f)
+		if err == nil {
+			x, err = f.Read(source)
+		}
+		return err
+	})
+	return x, err
+}
+
+// ModelfileOf returns the path of the Modelfile that belongs to a GGUF file.
+func ModelfileOf(path string) string {
+	return strings.TrimSuffix(path, filepath.Ext(path)) + "." + modelfileName
+}
+
+// Write writes the GGUF file and its Modelfile. The notes say what llama.cpp or Ollama lose.
+func (g *GGUF) Write(ctx context.Context, path string) (notes []string, err error) {
+	file, err := g.file()
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range file.Tensors {
+		file.Tensors[i].Data = func() ([]float32, error) {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			return t.Data()
+		}
+	}
+	if err := files.Write(path, file); err != nil {
+		return nil, err
+	}
+	text, warnings := modelfile("./"+filepath.Base(path), &g.text, g.model.Length)
+	notes, err = writeModelfile(ModelfileOf(path), text)
+	return slices.Concat(g.warnings(), warnings, notes), err
+}
+
+func (g *GGUF) warnings() []string {
+	all := slices.Clone(g.model.gguf.warnings)
+	for _, caveat := range g.vocabulary.Caveats() {
+		all = append(all, "warning: unlike the model's tokenizer, llama.cpp and Ollama "+caveat+" (for the same tokens, send token ids to llama-server)")
+	}
+	if g.model.Unread != nil {
+		all = append(all, "warning: "+g.model.Warning())
+	}
+	if g.model.Dropped != nil {
+		all = append(all, "warning: unused tensors are omitted: "+field.FirstFew(g.model.Dropped))
+	}
+	return all
+}
+
+func (g *GGUF) file() (f gguf.File, err error) {
+	if f.Type = gguf.TypeNamed(g.weights.DType); f.Type == nil {
+		return f, fmt.Errorf("cannot write the dtype %q (want float32, bfloat16, float16 or q8_0)", g.weights.DType)
+	}
+	a, size := g.model.gguf, g.weights.Tensors[0].Shape[0]
+	f.Metadata = g.vocabulary.Metadata(size)
+	f.Metadata["general.architecture"] = a.name
+	f.Metadata[a.name+".vocab_size"] = size
+	for key, value := range a.settings {
+		f.Metadata[a.name+"."+key] = value
+	}
+	maps.Copy(f.Metadata, generationMetadata(&g.text))
+	f.Tensors, err = a.tensors(g.weights.Tensors, g.model.prefix)
+	return f, err
+}
+
+// generationMetadata returns the settings with which llama.cpp prompts a model, samples and stops as dlnode generate does.
+func generationMetadata(w *dataset.Windows) gguf.Metadata {
+	s, stops := samplingOf(w), stopTokens(w)
+	m := gguf.Metadata{
+		"general.type":                 "model",
+		"general.sampling.temp":        s.temperature,
+		"general.sampling.top_k":       int32(s.topK),
+		"general.sampling.top_p":       s.topP,
+		"general.sampling.min_p":       0.0,
+		"tokenizer.ggml.add_eos_token": false,
+		"tokenizer.ggml.eos_token_ids": stops, // for Ollama
+	}
+	if w.Model.Template != "" {
+		m["tokenizer.chat_template"] = chat.WithSystem(w.Model.Template, w.Model.System)
+	}
+	start, prompted := startToken(w)
+	m["tokenizer.ggml.add_bos_token"] = prompted
+
+	// Without bos or eos, llama.cpp would take an ordinary token for it. It has two roles for further tokens that end an answer.
+	named := w.Model.Tokens
+	first, _ := w.Tokenizer.Token(stops[0])
+	eos := cmp.Or(named["eos_token"], first)
+	roles := map[string]string{"bos": cmp.Or(start, named["bos_token"], eos), "eos": eos, "unknown": named["unk_token"], "padding": named["pad_token"]}
+	spare := []string{"eot", "eom"}
+	for _, id := range slices.Backward(stops) {
+		if token, _ := w.Tokenizer.Token(id); token != eos && len(spare) > 0 {
+			roles[spare[0]] = token
+			spare = spare[1:]
+		}
+	}
+	for role, token := range roles {
+		if id, ok := w.Tokenizer.ID(token); ok {
+			m["tokenizer.ggml."+role+"_token_id"] = int(id)
+		}
+	}
+	return m
+}
