@@ -34,7 +34,7 @@ var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command,
 	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
-	pretrained.Probabilities,
+	pretrained.Probabilities, pretrained.Answers,
 }
 
 func main() {

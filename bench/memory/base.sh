@@ -51,6 +51,7 @@ train() { # GB THREADS WORDS
   echo "after a second epoch: $(ratio "$(du -bs run | cut -f1)") times"
   limited generate generate run --chat Hello --max-tokens 2
   limited "export --adapter" export run --adapter adapter/
+  limited "export to GGUF" export run tuned.gguf --dtype q8_0
 }
 
 join() { # NODES MBIT

@@ -1,4 +1,4 @@
-// Package pretrained has the one part of the comparisons in this directory that is not written in Python.
+// Package pretrained has the parts of the comparisons in this directory that are not written in Python.
 package pretrained
 
 import (

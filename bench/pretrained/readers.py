@@ -1,27 +1,22 @@
-"""Takes exports to the programs that read them, and compares their token ids and their outputs with dlnode's.
+"""Takes exports to the Python libraries that read them, and compares their token ids and their outputs with dlnode's.
 
-    pip install torch transformers peft sentence-transformers sentencepiece
+    pip install torch transformers peft sentence-transformers
     pip install --no-deps --target transformers4 'transformers==4.57.*' 'tokenizers==0.22.*' 'huggingface_hub<1'
-    python readers.py DLNODE --transformers4 transformers4 --converter llama.cpp/convert_hf_to_gguf.py
+    python readers.py DLNODE --transformers4 transformers4
 
-llama-server and ollama must be in PATH. With conda, give each its own environment, since Ollama crashes with the ggml of llama.cpp. Both
-listen on free loopback ports, and Ollama keeps its models in the working directory. The exit code is 1 if a reader differs.
+The exit code is 1 if a reader differs.
 """
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import json
 import os
 import pathlib
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-import urllib.request
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 CHAT_MODEL, ENCODER = "HuggingFaceTB/SmolLM2-135M-Instruct", "sentence-transformers/all-MiniLM-L6-v2"
@@ -142,53 +137,6 @@ def check_python(want: dict[str, Any]) -> None:
     report_close(name, "embeddings", encoder.encode(TEXTS).tolist(), want["embeddings"])
 
 
-def post(address: str, path: str, body: dict[str, Any] | None = None) -> Any:
-    request = urllib.request.Request(f"http://{address}{path}", body and json.dumps(body).encode() or None, {"Content-Type": "application/json"})
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=600) as response:
-        return json.load(response)
-
-
-@contextlib.contextmanager
-def serve(command: str, health: str, **env: str) -> Iterator[str]:
-    """Runs a server on a free port, which replaces {port} in the command and in its environment, and yields its address."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    env = {key: value.format(port=port) for key, value in env.items()}
-    with open("servers.log", "a") as log, subprocess.Popen(command.format(port=port).split(), env=os.environ | env, stdout=log, stderr=log) as server:
-        try:
-            while server.poll() is None:
-                with contextlib.suppress(OSError):
-                    post(f"127.0.0.1:{port}", health)
-                    break
-                time.sleep(0.2)
-            yield f"127.0.0.1:{port}"
-        finally:
-            server.terminate()
-
-
-def check_llama_cpp(want: dict[str, Any]) -> None:
-    with serve("llama-server -m chat.gguf --host 127.0.0.1 --port {port} --ctx-size 512 --threads 1", "/health") as address:
-        prompts = [post(address, "/apply-template", {"messages": chat(q)})["prompt"] for q in QUESTIONS]
-        report("llama.cpp", "token ids", [post(address, "/tokenize", {"content": p, "add_special": True})["tokens"] for p in prompts], want["ids"])
-        replies = [post(address, "/v1/chat/completions", {"messages": chat(q), "temperature": 0, "max_tokens": MAX_TOKENS}) for q in QUESTIONS]
-        report("llama.cpp", "answers", [r["choices"][0]["message"]["content"].strip() for r in replies], want["answers"], allowed=1)
-
-
-def check_ollama(want: dict[str, Any]) -> None:
-    """The Modelfile alone provides the system prompt, the template, the temperature and the stop tokens."""
-    pathlib.Path("Modelfile").write_text(pathlib.Path("chat/Modelfile").read_text().replace("\nFROM .\n", "\nFROM chat.gguf\n"))
-    home = os.path.abspath("ollama")
-    with serve("ollama serve", "/api/version", OLLAMA_HOST="127.0.0.1:{port}", OLLAMA_MODELS=home, HOME=home, OLLAMA_NO_CLOUD="1") as address:
-        for name, file in (("gguf", "Modelfile"), ("directory", "chat/Modelfile")):
-            run("ollama", "create", name, "-f", file, OLLAMA_HOST=address, HOME=home)
-            options = {"num_predict": MAX_TOKENS, "num_thread": 1}
-            replies = [post(address, "/api/generate", {"model": name, "prompt": q, "stream": False, "options": options}) for q in QUESTIONS]
-            # Ollama's own converter doesn't know the pre-tokenizer of this model, so the results from the directory are only reported.
-            ids = [r["context"][: r["prompt_eval_count"]] for r in replies]
-            report(f"Ollama, from the {name}", "token ids", ids, want["ids"], allowed=0 if name == "gguf" else len(ids))
-            report(f"Ollama, from the {name}", "answers", [r["response"].strip() for r in replies], want["answers"], allowed=1 if name == "gguf" else len(ids))
-
-
 def main() -> None:
     if sys.argv[1:] == ["--python"]:  # in a process of its own for each version of transformers
         check_python(json.loads(pathlib.Path("want.json").read_text()))
@@ -196,7 +144,6 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("dlnode", type=os.path.abspath)
     parser.add_argument("--transformers4", type=os.path.abspath, required=True, help="a directory with the packages of transformers 4")
-    parser.add_argument("--converter", type=os.path.abspath, required=True, help="convert_hf_to_gguf.py of llama.cpp")
     parser.add_argument("--dir", help="keep the files in this directory, and reuse its runs")
     args, script = parser.parse_args(), os.path.abspath(__file__)
     with tempfile.TemporaryDirectory() as temporary:
@@ -205,9 +152,6 @@ def main() -> None:
         os.environ["DLNODE_DATA"] = os.path.abspath("cache")
         want = prepare(args.dlnode)
         pathlib.Path("want.json").write_text(json.dumps(want))
-        run(sys.executable, args.converter, "chat", "--outtype", "f32", "--outfile", "chat.gguf")
-        check_llama_cpp(want)
-        check_ollama(want)
         for env in ({"PYTHONPATH": args.transformers4}, {}):
             if subprocess.run([sys.executable, script, "--python"], env=os.environ | env).returncode != 0:
                 failures.append("Python")
