@@ -46,7 +46,7 @@ func (r *Run) ReadBase(ctx context.Context, published *hub.Model) error {
 		return errors.New(published.Name + " has changed since the run began")
 	}
 	names, err := published.Files(ctx, Companions...)
-	r.base.dtype, r.base.files = get(d.config, "dtype", get(d.config, "torch_dtype", "float32")), map[string][]byte{}
+	r.base.dtype, r.base.files = dtypeOf(d.config), map[string][]byte{}
 	for _, name := range names {
 		if content := d.read(name); content != nil {
 			r.base.files[name] = content
