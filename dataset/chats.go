@@ -145,7 +145,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 		if err := writer.prepare(keys, unchecked); err != nil {
 			return rows.Errorf(slices.Min(rows.Train), "%w", err)
 		}
-		if err := rows.Identify(ctx, record.Chat, writer.appendInputs); err != nil {
+		if err := writer.identify(ctx); err != nil {
 			return err
 		}
 		rows.Arrange()
@@ -163,11 +163,25 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 	})
 }
 
-// appendInputs appends what identifies a chat. An invalid one is reported when it is encoded.
-func (c *chatWriter) appendInputs(dst []byte, fields [][]byte) []byte {
-	parsed, invalid := c.parse(fields)
-	if invalid != nil {
-		return dst
+// identify gives the chats their keys. An edit of the system prompt makes no new record, unless it is what tells most chats apart.
+func (c *chatWriter) identify(ctx context.Context) error {
+	by := func(rows *source.Records, scheme record.Scheme) error {
+		return rows.Identify(ctx, scheme, func(dst []byte, fields [][]byte) []byte {
+			parsed, invalid := c.parse(fields)
+			if invalid != nil { // it is reported when it is encoded
+				return dst
+			}
+			return parsed.AppendInputs(dst, scheme == record.ChatWithSystem)
+		})
 	}
-	return parsed.AppendInputs(dst)
+	most := cmp.Or(len(c.rows.Evaluated), c.rows.Len()) / 2
+	if err := by(c.rows, record.Chat); err != nil || c.rows.Repeats <= most {
+		return err
+	}
+	whole := *c.rows
+	err := by(&whole, record.ChatWithSystem)
+	if whole.Repeats <= most {
+		*c.rows = whole
+	}
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -215,6 +216,12 @@ func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Datas
 	}
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", env.Packed, err), Close(train, test))
+	}
+	switch spec.(type) {
+	case *CSV, *TextCSV, *Chats, *ImageFolder, *TextFolder, *NPZ:
+		if manifestOf(train).Keys == nil && !numerics.SplitByPosition.In(env.Numerics) {
+			env.log().Warn("the data was packed by an earlier release, and is split differently than its files; pack it again for new runs", "path", env.Packed)
+		}
 	}
 	return train, test, nil
 }

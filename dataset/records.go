@@ -111,8 +111,11 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 
 // prepareRecords decides whether the records are split by their keys. They are identified by their encoder, which knows the inputs.
 func prepareRecords(env Env, spec Spec, r *source.Records) error {
-	if other, ok := spec.(*Other); ok && other.Required && !r.Has(other.Part) {
-		return other.noSuchSplit()
+	if other, ok := spec.(*Other); ok {
+		if other.Required && !r.Has(other.Part) {
+			return other.noSuchSplit()
+		}
+		r.Evaluated = r.Rows(other.Part)
 	}
 	_, notBuiltIn := lookup(spec.Kind())
 	if notBuiltIn == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change

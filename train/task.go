@@ -48,7 +48,8 @@ func NewTask(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 }
 
 // Fork is like [NewTask], but training starts from the weights in a checkpoint of another run, and from its optimizer state if both
-// use the same optimizer. The tensor shapes must match.
+// use the same optimizer. The tensor shapes must match. Unlike [Config].Fork, it doesn't know the records of that run, so the caller must
+// keep them out of the validation and test sets.
 func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
 	return taskOrError(step.Fork(j, train, test, ownModel(from)))
 }

@@ -100,7 +100,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 		err = cmd.explain(ctx, n, err)
 		if cmd.jobBefore != nil { // so that the earlier command still resumes
 			cmd.stderr.messagef("restoring %s\n", n.jobFile)
-			err = errors.Join(err, writeInPlace(n.jobFile, cmd.jobBefore))
+			err = errors.Join(err, rewriteJob(n.jobFile, cmd.jobText, string(cmd.jobBefore)))
 		}
 	}
 	return cmd.unlessInterrupted(n.end.exit(err))

@@ -42,10 +42,10 @@ var projectJobs = map[string]string{
 	"chats":  "data: {chats: {path: $/data.csv, prompt: [text], completion: label, sequence_length: 64, test_split: 0.2}}\npretrained: $/llama\n",
 }
 
-// save writes the data. A table also has a row number and a comment, which change but are no features, and several spellings of numbers.
+// save writes the data. Row numbers, comments, the system prompt and the spelling of numbers change, but make no new records.
 func (p *project) save() {
 	check(p.t, os.RemoveAll(filepath.Join(p.dir, "data")))
-	table, digits := "id,x,z,text,label\n", p.IntN(3)
+	table, digits := "id,x,z,text,system,label\n", p.IntN(3)
 	for line, r := range p.records {
 		label := []string{"bad", "good"}[p.labels[r]]
 		text := strings.NewReplacer("0", "the ", "1", "soup ").Replace(fmt.Sprintf("%08b", r))
@@ -56,7 +56,7 @@ func (p *project) save() {
 			check(p.t, os.MkdirAll(filepath.Join(p.dir, "data", label), 0o755))
 			writeFile(p.t, filepath.Join(p.dir, "data", label), fmt.Sprintf("%03d.png", line+2), string(stripes(4, 4, r)))
 		}
-		table += fmt.Sprintf("%d,%.*f,%d,%q,%s\n", line, digits, float64(r), r%3, text, label)
+		table += fmt.Sprintf("%d,%.*f,%d,%q,%s,%s\n", line, digits, float64(r), r%3, text, []string{"good", "bad", "the"}[digits], label)
 	}
 	writeFile(p.t, p.dir, "data.csv", table)
 }

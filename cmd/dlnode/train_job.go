@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/startup"
@@ -115,6 +116,7 @@ func (cmd *trainCommand) reuseJob(ctx context.Context, text string) error {
 	if updated, err = changed.Apply(updated); err != nil {
 		return exit(codeUsage, err)
 	}
+	cmd.warnOfNewTables(j)
 	if updated == text {
 		cmd.stderr.messagef("using %s, which this command wrote earlier\n", in.output)
 		return nil
@@ -123,7 +125,40 @@ func (cmd *trainCommand) reuseJob(ctx context.Context, text string) error {
 	if changed[draft.Base] == "" { // the job needs the new place of its base in any case
 		cmd.jobBefore = []byte(text)
 	}
-	return writeInPlace(in.output, []byte(updated))
+	return rewriteJob(in.output, text, updated)
+}
+
+// rewriteJob replaces the text of a job file atomically, unless the user has edited the file since it had the text old.
+func rewriteJob(path, old, text string) error {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(target)
+	if err != nil {
+		return err
+	}
+	if now, err := os.ReadFile(target); err != nil || string(now) != old {
+		return cmp.Or(err, fmt.Errorf("%s was edited meanwhile, and is left as it is", path))
+	}
+	return files.ReplaceAs(target, []byte(text), info.Mode().Perm(), -1)
+}
+
+// warnOfNewTables warns if a job names the only table of a folder, which has several now.
+func (cmd *trainCommand) warnOfNewTables(j *job.Job) {
+	var path string
+	switch data := j.Data.(type) {
+	case *dataset.CSV:
+		path = data.Path
+	case *dataset.TextCSV:
+		path = data.Path
+	case *dataset.Chats:
+		path = data.Path
+	}
+	folder := filepath.Clean(cmd.data)
+	if path != "" && path != folder && filepath.Dir(path) == folder && source.TableIn(folder) == "." {
+		cmd.notef("warning: %s has more files now, but %s reads only %s (to read all, set its path to %[1]s)", folder, cmd.init.output, path)
+	}
 }
 
 // changedSettings returns the settings of the command that have to be written into a job, and the job with a comment that records them.

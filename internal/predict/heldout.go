@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -58,6 +59,7 @@ func (l *Labeled) LeaveOutTrained(ctx context.Context, known *ledger.Ledger) err
 	if err != nil {
 		return err
 	}
+	isTest := l.Data == l.Task.Test
 	l.LeftOut += len(trained)
 	l.Data = dataset.Filter(l.Data, func(i int) bool {
 		_, found := slices.BinarySearch(trained, i)
@@ -66,6 +68,12 @@ func (l *Labeled) LeaveOutTrained(ctx context.Context, known *ledger.Ledger) err
 	if l.Data == nil {
 		return inference.Incompatible(fmt.Errorf("the model was trained on all %d samples of this split (use --on with other data)", l.LeftOut))
 	}
+	validation, test := l.Data, dataset.Dataset(nil)
+	if isTest {
+		validation, test = test, validation
+	}
+	duplicates := diagnose.Overlap(ctx, l.Task.Train, validation, test, diagnose.Quick) // they are other records
+	l.Notes = append(l.Notes, slices.DeleteFunc(duplicates, func(n dataset.Note) bool { return !n.Warning })...)
 	return nil
 }
 

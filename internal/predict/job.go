@@ -31,7 +31,7 @@ func (r *Run) Places(file string, load func(path string) (*job.Job, error)) (all
 	jobs, err := r.jobs(file, load)
 	dirs := locate.WorkDirs(r.Path)
 	if file != "" {
-		dirs = slices.Compact([]string{".", filepath.Dir(file)})
+		dirs = slices.Compact(slices.Concat([]string{"."}, dirs, []string{filepath.Dir(file)}))
 	}
 	for _, j := range jobs {
 		for _, dir := range dirs {

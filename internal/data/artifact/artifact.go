@@ -21,7 +21,7 @@ type marker struct {
 	beside []string // the other artifacts in the directory, which matter if that is the data's own directory
 }
 
-var runFiles = []string{"job-file", "about.json", "samples.json", "checkpoints", "tensorboard", "logs"}
+var runFiles = []string{"job-file", "job-as-started.yaml", "work-dir", "scores.json", "about.json", "samples.json", "checkpoints", "tensorboard", "logs"}
 
 // markers are listed by their file names.
 var markers = map[string]marker{

@@ -5,11 +5,13 @@
 package record
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"math/bits"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/text/unicode/norm"
@@ -24,18 +26,25 @@ type Key uint64
 // only within one scheme.
 type Scheme string
 
-// The schemes without details.
+// The schemes other than those of tables.
 const (
 	Text  Scheme = "text"
 	Image Scheme = "image"
 	Chat  Scheme = "chat"
 	Array Scheme = "array"
+
+	ChatWithSystem Scheme = "chat: with system prompts"
 )
 
-// Kind returns the scheme without its details.
+// Kind returns the kind of data that a scheme is for. Schemes of one kind may describe the same records.
 func (s Scheme) Kind() string {
-	kind, _, _ := strings.Cut(string(s), ":")
-	return kind
+	name, _, _ := strings.Cut(string(s), ":")
+	return cmp.Or(kinds[name], name)
+}
+
+// kinds includes the datasets that earlier releases have packed without keys.
+var kinds = map[string]string{
+	"text": "table", "csv": "table", "text_csv": "table", "text_folder": "table", "image_folder": "image", "chats": "chat", "npz": "array",
 }
 
 // A List holds the key of each sample of a dataset.
@@ -70,7 +79,8 @@ func AppendText(dst, text []byte) []byte {
 	return append(dst, 0)
 }
 
-// AppendField is like AppendText for a field of a table. All spellings of a missing value are the same, and so are 1.5, 1.50 and 1,5.
+// AppendField is like AppendText for a field of a table. All spellings of a missing value are the same, and so are 1.5, 1.50 and 1,5,
+// and 2024-03-04 and 3/4/2024.
 func AppendField(dst, field []byte) []byte {
 	field = column.Trim(field)
 	if mayBeNumber(field) {
@@ -79,10 +89,24 @@ func AppendField(dst, field []byte) []byte {
 			return binary.LittleEndian.AppendUint32(append(dst, 1), math.Float32bits(value))
 		}
 	}
+	if date, ok := parseDate(field); ok {
+		year, month, day := date.Date()
+		hour, minute, second := date.Clock()
+		low, high := min(int(month), day), max(int(month), day) // which of them comes first is not known here
+		return append(dst, 2, byte(year>>8), byte(year), byte(low), byte(high), byte(hour), byte(minute), byte(second))
+	}
 	if column.IsMissing(field) {
 		field = nil
 	}
 	return AppendText(dst, field)
+}
+
+func parseDate(field []byte) (time.Time, bool) {
+	if !mayBeNumber(field) {
+		return time.Time{}, false
+	}
+	date, _, ok := column.ParseDate(field, column.DayFirst)
+	return date, ok
 }
 
 // mayBeNumber reports whether a field begins with a digit, a sign or a separator, and ends with a digit.
@@ -90,8 +114,9 @@ func mayBeNumber(field []byte) bool {
 	return len(field) > 0 && '+' <= field[0] && field[0] <= '9' && field[len(field)-1]-'0' <= 9
 }
 
-// Number converts the digests of inputs, in file order, to the keys of records. The first of equal inputs keeps its digest.
-func Number(keys []Key) {
+// Number converts the digests of inputs, in file order, to the keys of records. The first of equal inputs keeps its digest. It returns the
+// number of the others. A digest of 0 stands for no record.
+func Number(keys []Key) (repeats int) {
 	// A map of all keys would take longer than hashing them, so two bit sets first find the few that may be repeated.
 	words := Key(len(keys)/4 + 1)
 	once, twice := make([]uint64, words), make([]uint64, words)
@@ -102,14 +127,16 @@ func Number(keys []Key) {
 	}
 	seen := map[Key]Key{}
 	for i, k := range keys {
-		if twice[k/64%words]>>(k%64)&1 == 0 {
+		if k == 0 || twice[k/64%words]>>(k%64)&1 == 0 {
 			continue
 		}
 		if before := seen[k]; before > 0 {
 			keys[i] = k.With(before)
+			repeats++
 		}
 		seen[k]++
 	}
+	return repeats
 }
 
 // Shuffle sorts rows by a random function of their keys, so that no row changes the order of the others. Seed 0 keeps the order.

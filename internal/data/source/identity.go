@@ -20,7 +20,7 @@ type Order struct {
 	CutTest bool   // the test set is a fraction of the training files
 }
 
-// Identify sets Scheme and Keys. inputs appends what the model reads of a record to dst; it is called concurrently. A record that can't be
+// Identify sets Scheme, Keys and Repeats. inputs appends what the model reads of a record to dst; it is called concurrently. A record that can't be
 // read gets some key, and is reported when it is encoded.
 func (r *Records) Identify(ctx context.Context, scheme record.Scheme, inputs func(dst []byte, fields [][]byte) []byte) error {
 	raw := *r
@@ -31,6 +31,9 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, inputs fun
 		ids = max(ids, r.ID(row)+1)
 	}
 	r.Scheme, r.Keys = scheme, make([]record.Key, ids)
+	if r.Evaluated != nil {
+		rows = InFileOrder(r.Evaluated)
+	}
 	const rowsPerTask = 512
 	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (struct{}, error) {
 		var fields [][]byte
@@ -44,7 +47,7 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, inputs fun
 		}
 		return struct{}{}, ctx.Err()
 	}, func(struct{}) error { return nil })
-	record.Number(r.Keys)
+	r.Repeats = record.Number(r.Keys)
 	return err
 }
 

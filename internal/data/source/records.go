@@ -54,6 +54,8 @@ type Records struct {
 	Order       Order
 	Scheme      record.Scheme // of Keys
 	Keys        []record.Key  // by ID; nil until the records are identified
+	Repeats     int           // rows with the inputs of an earlier one
+	Evaluated   []int         // if not nil, the only rows to identify, so that a copy of a training row has the key of that row
 	SplitColumn string        // the column that named the splits, and is hidden; "" if there is none
 
 	// Clean, if set, changes the fields of each row before they are returned. It must be safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -27,6 +28,10 @@ func (g *openTable) obeySplitColumn(ctx context.Context, names []string, held []
 		train, validation, test, others := rows[split.Train], rows[split.Validation], rows[split.Test], rows[split.None]
 		namesSplits := len(train) > 0 && len(validation)+len(test) > 0 && 2*len(others) <= len(g.Train)
 		if !namesSplits {
+			if len(validation)+len(test) > 0 && max(len(validation), len(test)) < len(g.Train) {
+				g.Notes.Warn("column %s has rows named validation or test, but is not used to split the data, because no row is named train "+
+					"or most have other values", name)
+			}
 			continue
 		}
 		for _, row := range InFileOrder(others) {
@@ -68,8 +73,11 @@ func splitNamed(value []byte) split.Split {
 	if len(value) == 0 || column.IsMissing(value) {
 		return split.Train
 	}
-	if s, rest := split.Of(string(value)); rest == "" {
+	switch s, rest := split.Of(string(value)); strings.ReplaceAll(rest, " ", "") {
+	case "":
 		return s
+	case "holdout", "heldout":
+		return split.Test
 	}
 	return split.None
 }

@@ -57,7 +57,8 @@ func runDirOf(checkpoint string) string {
 	}
 	dir := checkpoint
 	for range 4 { // the levels of RUN/checkpoints/FINGERPRINT/VERSION
-		if files.Exists(filepath.Join(dir, JobPointerName)) || files.Exists(filepath.Join(dir, TrialJobName)) {
+		isTrial := files.Exists(filepath.Join(dir, TrialJobName)) && files.Exists(SearchFile(filepath.Join(dir, "..", "..")))
+		if isTrial || files.Exists(filepath.Join(dir, JobPointerName)) {
 			return dir
 		}
 		dir = filepath.Join(dir, "..")

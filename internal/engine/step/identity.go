@@ -105,5 +105,6 @@ func differentStart(canonical []byte) string {
 	if json.Unmarshal(canonical, &j) == nil && j.Weights != nil {
 		return "initial state: the weights.from files differ, or one run was forked from a checkpoint"
 	}
-	return "initial state: only one run was forked, or the runs were forked from different checkpoints"
+	return "initial state: only one run was forked, or the runs were forked from different checkpoints, " +
+		"or only one of these has its run's ledger.bin (start a node without --fork to take the state of the others)"
 }

@@ -17,8 +17,10 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
@@ -35,7 +37,7 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 		return nil, err
 	}
 	a.saver = saver
-	if err := a.resumeNumerics(); err != nil {
+	if err := a.resumeNumerics(ctx); err != nil {
 		return nil, err
 	}
 	if a.cfg.fork != nil {
@@ -77,7 +79,7 @@ func (a *agent) keepStart() {
 }
 
 // resumeNumerics switches the task to the numerics version of a run in the directory that differs in nothing else.
-func (a *agent) resumeNumerics() error {
+func (a *agent) resumeNumerics(ctx context.Context) error {
 	runs, err := a.saver.store.Trajectories()
 	if err != nil || slices.ContainsFunc(runs, func(r checkpoint.Run) bool { return r.ID == a.task.Trajectory }) {
 		return err
@@ -87,12 +89,37 @@ func (a *agent) resumeNumerics() error {
 		if version == numerics.Of(a.task.Job.Numerics) {
 			continue
 		}
-		if t, err := a.task.WithNumerics(version); err == nil && (t.Trajectory == r.ID || t.Earlier(r.ID, r.Job) != nil) {
+		continues := func(t *step.Task) bool { return t.Trajectory == r.ID || t.Earlier(r.ID, r.Job) != nil }
+		t, err := a.task.WithNumerics(version)
+		if err != nil {
+			continue
+		}
+		if !continues(t) && a.cfg.Reopen == nil && a.cfg.FromPeers == nil { // a Go program has opened the data, by the newest rules
+			t = reread(ctx, t, continues)
+		}
+		if continues(t) {
 			a.task = t
 			return nil
 		}
 	}
 	return nil
+}
+
+// reread returns a task whose files are read again by the rules of its numerics version, if that one is wanted, and otherwise t.
+func reread(ctx context.Context, t *step.Task, wanted func(*step.Task) bool) *step.Task {
+	env := dataset.Env{Offline: true}
+	if t.Job.Pretrained != nil {
+		env.Fitted = dataset.PreprocessingOf(t.Train.Info())
+	}
+	train, test, err := task.OpenData(ctx, new(*t.Job), env)
+	if err != nil {
+		return t
+	}
+	if again, err := step.Fork(t.Job, train, test, t.ForkStart()); err == nil && wanted(again) {
+		return again
+	}
+	_ = dataset.Close(train, test) // they were only read
+	return t
 }
 
 // start joins the cluster with state s. After an error the caller must call stop.

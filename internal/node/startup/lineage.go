@@ -22,7 +22,7 @@ import (
 // The samples to leave out become a part of its initial state, and the records a part of its own ledger.
 
 // Begin is like [Loader.Task] for a run that may be starting now. from is the result of [Loader.InitialState] for fork. If the run begins
-// from another run, Begin also returns its ledger, for [KeepLedger].
+// from trained weights, Begin also returns its ledger, for [KeepLedger].
 func (l Loader) Begin(ctx context.Context, j *job.Job, e Existing, from *checkpoint.Snapshot, fork string) (*step.Task, *ledger.Ledger, error) {
 	source := fork
 	switch {
@@ -53,23 +53,15 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 	if find == nil {
 		find = locate.FindRun
 	}
-	found, noRun := find(source)
-	if noRun != nil || found.Single && found.Entries[0].Err != nil { // a published model, or a weights file
-		return t, nil, nil
-	}
 	own, err := ledger.Of(ctx, t)
 	if err != nil {
 		return nil, nil, DataError{err}
 	}
-	earlier, unknown := l.ledgerOf(ctx, found, snap)
-	switch {
-	case unknown == nil:
-		own.Inherit(earlier)
-	case step.DataUseOf(snap).Fingerprint == own.Data: // the split is the same
-		own.Partial = descendsFromRun(t.Job, snap)
-	default:
-		own.Partial = true
-		l.notify("the records of %s are unknown: %v", source, unknown)
+	if found, noRun := find(source); noRun == nil && (!found.Single || found.Entries[0].Err == nil) {
+		l.inheritRecords(ctx, own, found, snap)
+	} else if t.Job.Pretrained == nil { // a weights file, which names its job if it is an export
+		exportOf, _, _ := describeFile(source) // it has just been loaded
+		own.Partial = len(exportOf) > 0
 	}
 	if t.HeldOut() == nil {
 		return t, own, nil
@@ -82,6 +74,20 @@ func (l Loader) holdOut(ctx context.Context, t *step.Task, source string, snap *
 		return nil, nil, &agent.ConfigError{Err: err}
 	}
 	return fewer, own, nil
+}
+
+// inheritRecords adds the trained records of a run to a ledger, or marks that as partial. snap is a checkpoint of the run, or nil.
+func (l Loader) inheritRecords(ctx context.Context, own *ledger.Ledger, found *locate.Checkpoints, snap *checkpoint.Snapshot) {
+	earlier, unknown := l.ledgerOf(ctx, found, snap)
+	switch {
+	case unknown == nil:
+		own.Inherit(earlier)
+	case step.DataUseOf(snap).Fingerprint == own.Data: // the split is the same
+		own.Partial = descendsFromRun(snap)
+	default:
+		own.Partial = true
+		l.notify("%s has no list of its records, and its data was not found unchanged", found.Path)
+	}
 }
 
 // ledgerOf returns the ledger of a run. If it has none, as older runs don't, its data is read again. snap is one of its checkpoints, or nil.
@@ -112,13 +118,17 @@ func (l Loader) ledgerOf(ctx context.Context, found *locate.Checkpoints, snap *c
 	return data.Ledger, nil
 }
 
-// descendsFromRun reports whether a checkpoint shows that its run started from another run. snap may be nil.
-func descendsFromRun(j *job.Job, snap *checkpoint.Snapshot) bool {
-	if origin, err := family.OriginOf(&j.Maths); err == nil && origin.Merged {
+// descendsFromRun reports whether a checkpoint shows that its run started from another run.
+func descendsFromRun(snap *checkpoint.Snapshot) bool {
+	maths, err := job.Restore(snap.Job)
+	if err != nil || step.DataUseOf(snap).LeftOut != nil {
+		return true
+	}
+	if origin, err := family.OriginOf(maths); err == nil && origin.Merged {
 		return true
 	}
 	var meta step.Meta
-	return snap != nil && json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
+	return json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
 }
 
 // KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is from [Loader.Begin], or nil.
@@ -132,7 +142,8 @@ func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledge
 	if own, err = ledger.Of(ctx, t); err != nil {
 		return err
 	}
-	start := t.ForkStart()
-	own.Partial = descendsFromRun(t.Job, start) || start != nil && t.Job.Weights == nil
+	if start := t.ForkStart(); start != nil { // it came from another node, or from the run directory
+		own.Partial = t.Job.Pretrained == nil || descendsFromRun(start)
+	}
 	return own.Write(dir)
 }

@@ -52,12 +52,19 @@ func (l Loader) OpenOwn(ctx context.Context, run *predict.Run, places []predict.
 	if !verifiable && t.Trajectory != run.Snapshot.Trajectory {
 		own.warn("the data may have changed since training, which %s is too old to tell; if so, the scores include trained records", run.Path)
 	}
+	if own.Dir != places[0].Dir && known != nil && l.Env.Packed == "" {
+		own.Notes = append(own.Notes, dataset.Note{Text: "the data of the run was found unchanged in " + own.Dir})
+	}
+	now, err := ledger.Of(ctx, t)
+	if err != nil {
+		closeData(t)
+		return nil, DataError{err}
+	}
 	if known == nil {
-		if own.Ledger, err = ledger.Of(ctx, t); err != nil {
-			closeData(t)
-			return nil, DataError{err}
-		}
-		own.Ledger.Partial = descendsFromRun(t.Job, run.Snapshot)
+		now.Partial = descendsFromRun(run.Snapshot)
+		own.Ledger = now
+	} else if now.Schemes[0] == known.Schemes[0] && !slices.Equal(now.Held, known.Held) {
+		own.warn("the test set has changed since training")
 	}
 	return own, nil
 }
@@ -147,10 +154,13 @@ func (l Loader) changed(ctx context.Context, run *predict.Run, places []predict.
 			return t, DataError{err}
 		}
 		added, removed, kept := known.Compare(now)
-		if kept == 0 {
-			return t, changedError(run, "none of the run's records can be recognized in it")
+		if kept <= min(added, removed)/4 { // neither is a large part of the other
+			return t, changedError(run, "few or none of the run's records can be recognized in it")
 		}
 		own.warn("the data has changed since training (records added: %d, removed: %d; labels and order are not compared)", added, removed)
+		if own.Dir != "." {
+			own.Notes = append(own.Notes, dataset.Note{Text: "its relative paths start in " + own.Dir})
+		}
 		return t, nil
 	})
 	return own, err
