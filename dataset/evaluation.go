@@ -148,17 +148,40 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 	return o.openRaw(ctx, env)
 }
 
-// openRecords reads chats, or documents if the records hold no chats.
+// openRecords reads chats. Records without their usual keys are read as dlnode init would read them, or else as documents.
 func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windows) (train, test Dataset, err error) {
 	train, test, noChats := c.decode(ctx, env, o, model, o.Part)
 	if !errors.Is(noChats, chat.ErrNoChats) {
 		return train, test, noChats
 	}
 	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
+	if g, unclear := guessRecords(ctx, c.table(), Hints{}, env); unclear == nil && c.unset() && model.TextKey == "" {
+		switch guessed := g.Spec.(type) {
+		case *Corpus:
+			documents.Text = guessed.Text
+		case *Chats:
+			return o.openGuessed(ctx, env, *c, guessed.ChatKeys, g.Notes)
+		}
+	}
 	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like, Required: o.Required}).openCorpus(ctx, env, documents, model); err != nil {
-		err = fmt.Errorf("%w; as documents: %w", noChats, err)
+		err = fmt.Errorf("%w; as documents: %w\nTo read the data as a job does, specify the job file with --on", noChats, err)
 	}
 	return train, test, err
+}
+
+// openGuessed reads chats with keys that the notes explain.
+func (o *Other) openGuessed(ctx context.Context, env Env, c Chats, keys ChatKeys, notes []string) (train, test Dataset, err error) {
+	c.ChatKeys = keys
+	spec := *o
+	spec.Spec = &c
+	if train, test, err = c.decode(ctx, env, &spec, o.Like.Preprocess.Windows, o.Part); err != nil {
+		return nil, nil, err
+	}
+	m := manifestOf(train)
+	for _, text := range notes {
+		m.Notes = append(m.Notes, diag.Note{Text: text})
+	}
+	return train, test, nil
 }
 
 // evaluated returns the number of tokens in a sample for evaluation. The whole context of a published model may need more memory than
