@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -125,4 +126,11 @@ func (o Output) Margin(out []float32) float32 {
 		return p[1] - p[0]
 	}
 	return p[len(p)-1]
+}
+
+func (classes) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	names := o.Label.ClassNames
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+		return Mark{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
+	}, Measure{"accuracy", "accuracy", Binary})
 }

@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 
@@ -83,4 +84,8 @@ func languageTuning(k Kind, d Data, command string) Plan {
 		m.Epochs = min(max(int(math.Ceil(minLoraSteps/m.steps(d))), minLoraEpochs), maxLoraEpochs)
 	}
 	return Plan{Kind: k, Loss: classLoss, Metrics: []string{"accuracy"}, Method: m}
+}
+
+func (corpus) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	return scoreLosses(ctx, o, s, "loss per token")
 }

@@ -2,8 +2,10 @@ package recipe
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/nn"
@@ -64,4 +66,24 @@ func (labels) Head(o Output) Head {
 		h.Names = o.data.TargetNames()
 	}
 	return h
+}
+
+// Score gives a record the F1 score 1 if it has no labels and none are predicted.
+func (k labels) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	names := k.Head(o).Names
+	present := func(flags []float32) (all []string) {
+		for i, flag := range flags {
+			if flag == 1 {
+				all = append(all, nameOf(names, float32(i)))
+			}
+		}
+		return all
+	}
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+		expected, given := present(truth), present(predicted)
+		if slices.Equal(expected, given) {
+			return listed(expected, given, 1, 1)
+		}
+		return listed(expected, given, overlap(expected, given), 0)
+	}, Measure{"f1_score_samples", "F1 per record", Fraction}, Measure{"exact_match", "all labels right", Binary})
 }

@@ -1,13 +1,15 @@
 // Package recipe defines the tasks that a model can learn, such as classification, regression and chat. One file for each task decides
 // how its data is recognized, which loss and hyperparameters its first job gets, what its trivial baseline is, how an output becomes an
-// answer, and which head an export declares.
+// answer, how a record is scored, and which head an export declares.
 //
 //	data, published model ─► Adapt, PlanFor ─► Plan ─► package draft writes the job
-//	job, labels, network ─► Outputs ─► Output.Kind ─► Check, Baseline, Decode, Head, Usage
+//	job, labels, network ─► Outputs ─► Output.Kind ─► Check, Baseline, Decode, Score, Head, Usage
 //
 // The task of a model is never stored. It is derived from the labels that the loss takes and from the data, so it is known for every
 // checkpoint and for custom losses. Other packages ask this one, and don't compare the names of losses.
 package recipe
+
+import "context"
 
 // The tasks that other packages refer to.
 var (
@@ -40,6 +42,8 @@ type Kind interface {
 	Baseline(Output) *Baseline
 	// Decode interprets the output's values for one sample. top limits the number of classes.
 	Decode(o Output, values []float32, top int) Answer
+	// Score runs a model on some records, and marks its answer to each.
+	Score(context.Context, Output, Subject) (*Sheet, error)
 	// Head describes the output layer for other frameworks.
 	Head(Output) Head
 	// Usage returns the command that uses such a model.

@@ -1,8 +1,10 @@
 package recipe
 
 import (
+	"context"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"strconv"
 
@@ -68,4 +70,29 @@ func (regression) Decode(Output, []float32, int) Answer { return Answer{} }
 
 func (regression) Head(o Output) Head {
 	return Head{Activation: "linear", ProblemType: "regression", Content: "numbers", Names: o.Label.ClassNames}
+}
+
+// Score is the absolute error in the units of the data, averaged over the targets.
+func (regression) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	if o.loss.Custom {
+		return scoreLosses(ctx, o, s, "loss")
+	}
+	columns := o.Columns()
+	original := func(values []float32, i int) float64 {
+		if len(columns) != len(values) || len(columns[i].Names) > 0 {
+			return float64(values[i])
+		}
+		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center
+	}
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+		var expected, given []string
+		var sum float64
+		for i := range truth {
+			want, got := original(truth, i), original(predicted, i)
+			expected = append(expected, fmt.Sprintf("%.6g", want))
+			given = append(given, fmt.Sprintf("%.6g", got))
+			sum += math.Abs(got - want)
+		}
+		return listed(expected, given, errorValue(sum/float64(len(truth))))
+	}, Measure{"mean_absolute_error", "mean absolute error", Error})
 }

@@ -1,8 +1,10 @@
 package recipe
 
 import (
+	"context"
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -32,4 +34,20 @@ func (steps) Decode(o Output, values []float32, _ int) (a Answer) {
 
 func (steps) Head(o Output) Head {
 	return Head{Activation: "softmax", Content: Classes.Head(o).Content + ", for each step", Names: o.Label.ClassNames}
+}
+
+// Score weighs all sequences equally, whatever their length.
+func (steps) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+		var expected, given []string
+		var right float64
+		for t, class := range truth {
+			if class != dataset.Padding {
+				expected = append(expected, nameOf(o.Label.ClassNames, class))
+				given = append(given, nameOf(o.Label.ClassNames, predicted[t]))
+				right += binaryValue(class == predicted[t])
+			}
+		}
+		return listed(expected, given, right/float64(len(expected)), binaryValue(slices.Equal(expected, given)))
+	}, Measure{"step_accuracy", "accuracy per step", Fraction}, Measure{"exact_match", "all steps right", Binary})
 }

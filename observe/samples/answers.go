@@ -44,28 +44,10 @@ func (p *panel) choosePrompts(ctx context.Context) error {
 	for _, i := range p.shown[:min(prompts, len(p.shown))] {
 		p.prompts = append(p.prompts, first[i].Prompt)
 		p.previews = append(p.previews, observe.Prediction{
-			Sample: strconv.Itoa(i), Text: short(question(text, first[i].Prompt), maxLetters), Label: short(text.Tokenizer.Decode(first[i].Answer), maxLetters),
+			Sample: strconv.Itoa(i), Text: short(recipe.Question(text, first[i].Prompt), maxLetters), Label: short(text.Tokenizer.Decode(first[i].Answer), maxLetters),
 		})
 	}
 	return nil
-}
-
-// question returns the user's message in a prompt. It finds what the template puts around a message by rendering a marker. If that is
-// not in the prompt, it returns all of its text.
-func question(w *dataset.Windows, prompt []int32) string {
-	const marker = "9f3b1c"
-	const user, assistant = `{"role":"user","content":"` + marker + `"}`, `{"role":"assistant","content":"` + marker + `"}`
-	text := w.Tokenizer.DecodeAll(prompt)
-	for _, messages := range []string{user, user + "," + assistant + "," + user} { // after the template's system prompt, or after a turn
-		rendered, err := w.Render([]byte("["+messages+"]"), true)
-		if parts := strings.Split(rendered, marker); err == nil && len(parts) > 1 {
-			before, after := parts[len(parts)-2], parts[len(parts)-1]
-			if i := strings.LastIndex(text, before); i >= 0 && before != "" {
-				return strings.TrimSuffix(text[i+len(before):], after)
-			}
-		}
-	}
-	return w.Tokenizer.Decode(prompt)
 }
 
 // answers returns a model's answers to the prompts, by greedy decoding. One that was cut short ends with an ellipsis.

@@ -17,12 +17,16 @@ const File = "scores.json"
 // A Card holds the scores of a model on some records.
 type Card struct {
 	Model   string   `json:"model_sha256,omitempty"` // as in the result of the run; the card of another model is outdated
-	Base    string   `json:"base,omitempty"`         // what the model is compared with, as in "base" or "most frequent class"
+	Base    string   `json:"base,omitempty"`         // what the model is compared with, as in "base"
 	Split   string   `json:"split,omitempty"`        // from which the records are taken
 	Records int      `json:"records"`
 	Of      int      `json:"of"`              // the number of records from which they were chosen
 	Scores  []Score  `json:"scores"`          // the most important one first
 	Notes   []string `json:"notes,omitempty"` // what limits the scores, such as cut answers
+
+	Cut       int `json:"cut_answers,omitempty"` // generated answers that reached their limit of tokens
+	BaseCut   int `json:"base_cut_answers,omitempty"`
+	Truncated int `json:"truncated_records,omitempty"` // those of Records that are not scored, because the expected answer is incomplete
 }
 
 // A Score is one row of a Card.

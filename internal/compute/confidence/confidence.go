@@ -1,0 +1,99 @@
+// Package confidence computes two-sided 95 % confidence intervals of means. Held-out sets often have only a few dozen records, so none of
+// the methods relies on a large sample.
+package confidence
+
+import (
+	"math"
+	"slices"
+)
+
+// tail is the probability with which an interval may miss on each side.
+const tail = 0.025
+
+// An Interval is an estimate with its bounds.
+type Interval struct{ Value, Low, High float64 }
+
+// Proportion returns the exact interval for k successes in n trials (Clopper and Pearson 1934).
+func Proportion(k, n int) Interval {
+	return Interval{float64(k) / float64(n), lowerBound(k, n), 1 - lowerBound(n-k, n)}
+}
+
+// lowerBound returns the probability of success at which k or more successes in n trials have the probability tail.
+func lowerBound(k, n int) float64 {
+	if k == 0 {
+		return 0
+	}
+	lo, hi := 0.0, float64(k)/float64(n)
+	for range 40 {
+		if p := float64((lo + hi) / 2); atLeast(k, n, p) < tail {
+			lo = p
+		} else {
+			hi = p
+		}
+	}
+	return lo
+}
+
+// atLeast returns the probability of k or more successes in n trials. p is below k/n, so the terms decrease.
+func atLeast(k, n int, p float64) (sum float64) {
+	ways := logFactorial(n) - logFactorial(k) - logFactorial(n-k)
+	term := math.Exp(ways + float64(float64(k)*math.Log(p)) + float64(float64(n-k)*math.Log1p(-p)))
+	for ; term > 1e-18; k++ {
+		sum += term
+		term = term * float64(n-k) * p / (float64(k+1) * (1 - p))
+	}
+	return sum
+}
+
+func logFactorial(n int) float64 {
+	x, _ := math.Lgamma(float64(n + 1))
+	return x
+}
+
+// PairedProportions returns the difference of two proportions in n pairs, of which wins have a success only on the first side, and losses
+// only on the second. The difference is the share of these pairs times the lead among them, and the interval is the product of their exact
+// intervals. So it excludes 0 if and only if McNemar's exact test rejects.
+func PairedProportions(wins, losses, n int) Interval {
+	unequal := Proportion(wins+losses, n)
+	least := func(k int) float64 {
+		lead := float64(2*lowerBound(k, wins+losses)) - 1
+		return min(lead*unequal.Low, lead*unequal.High)
+	}
+	return Interval{float64(wins-losses) / float64(n), least(wins), -least(losses)}
+}
+
+// Mean returns Student's interval. Its bounds are NaN for fewer than two values.
+func Mean(values []float64) Interval {
+	var sum, squares float64
+	for _, v := range values {
+		sum += v
+	}
+	n := float64(len(values))
+	mean := sum / n
+	for _, v := range values {
+		squares += float64((v - mean) * (v - mean))
+	}
+	margin := float64(student(max(1, len(values)-1)) * math.Sqrt(squares/(n-1)/n))
+	return Interval{mean, mean - margin, mean + margin}
+}
+
+// CautiousMean is like Mean, but computes the lower bound as if least had also been observed, and the upper one likewise with most. A few
+// values that happen to agree then give a wide interval, as they do with Proportion.
+func CautiousMean(values []float64, least, most float64) Interval {
+	values = slices.Clip(values)
+	return Interval{Mean(values).Value, Mean(append(values, least)).Low, Mean(append(values, most)).High}
+}
+
+// Within returns the part of the interval that is possible.
+func (i Interval) Within(least, most float64) Interval {
+	return Interval{i.Value, max(i.Low, least), min(i.High, most)}
+}
+
+// student returns the quantile 1 - tail of Student's t distribution, to three decimals.
+func student(degrees int) float64 {
+	if few := []float64{12.7062, 4.3027, 3.1824, 2.7764}; degrees <= len(few) {
+		return few[degrees-1]
+	}
+	d := float64(degrees)
+	return 1.959964 + (2.372271+(2.822499+(2.555850+1.589534/d)/d)/d)/d // the Cornish-Fisher expansion
+}

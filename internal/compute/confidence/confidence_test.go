@@ -1,0 +1,52 @@
+package confidence
+
+import (
+	"math"
+	"testing"
+)
+
+// The values are those of binomtest(k, n).proportion_ci() and t.ppf(0.975, degrees).
+func TestBoundsEqualThoseOfSciPy(t *testing.T) {
+	for _, c := range []struct {
+		k, n      int
+		low, high float64
+	}{{0, 10, 0, 0.3084971078}, {7, 30, 0.0993378650, 0.4228365230}, {133, 192, 0.6222227475, 0.7571300427}, {9000, 10000, 0.8939531001, 0.9058127883}} {
+		if got := Proportion(c.k, c.n); !(math.Abs(got.Low-c.low)+math.Abs(got.High-c.high) < 1e-9) {
+			t.Errorf("%d of %d: got %v, want %v to %v", c.k, c.n, got, c.low, c.high)
+		}
+	}
+	for degrees, want := range map[int]float64{1: 12.706205, 4: 2.776445, 5: 2.570582, 9: 2.262157, 29: 2.045230, 1000: 1.962339} {
+		if got := student(degrees); math.Abs(got-want) > 5e-4 {
+			t.Errorf("%d degrees of freedom: got %v, want %v", degrees, got, want)
+		}
+	}
+}
+
+func TestPairedProportionsCoverTheTrueDifference(t *testing.T) {
+	for _, n := range []int{1, 5, 12, 30} {
+		for _, p := range [][2]float64{{0.02, 0.02}, {0.5, 0.5}, {0.1, 0}, {0.7, 0}, {0.3, 0.1}, {0.05, 0.9}} {
+			covered := 0.0
+			for wins := range n + 1 {
+				for losses := range n - wins + 1 {
+					if i := PairedProportions(wins, losses, n); i.Low <= p[0]-p[1] && p[0]-p[1] <= i.High {
+						ties := n - wins - losses
+						ways := math.Exp(logFactorial(n) - logFactorial(wins) - logFactorial(losses) - logFactorial(ties))
+						covered += ways * math.Pow(p[0], float64(wins)) * math.Pow(p[1], float64(losses)) * math.Pow(1-p[0]-p[1], float64(ties))
+					}
+				}
+			}
+			if covered < 0.95 {
+				t.Errorf("%d pairs with the probabilities %v: the coverage is %v", n, p, covered)
+			}
+		}
+	}
+}
+
+func TestFewValuesThatAgreeProveNothing(t *testing.T) {
+	if five, six := PairedProportions(5, 0, 100), PairedProportions(6, 0, 100); five.Low > 0 || six.Low <= 0 {
+		t.Errorf("McNemar's test needs six wins, but five give %v and six %v", five, six)
+	}
+	if got := CautiousMean([]float64{0.5, 0.5, 0.5}, -1, 1); got.Value != 0.5 || got.Low > 0 {
+		t.Errorf("three equal differences give %v", got)
+	}
+}

@@ -1,0 +1,87 @@
+package recipe
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"math/big"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// structure is the content of an answer that is JSON or calls tools. It is zero for any other answer.
+type structure struct {
+	values []any    // one object or array, or several calls
+	tools  []string // that the values name
+	tagged bool     // the values are in toolCall tags
+}
+
+// toolCall matches a call in the templates that don't write it as plain JSON.
+var toolCall = regexp.MustCompile(`(?s)<tool_call>(.*?)</tool_call>`)
+
+// structureOf parses an answer. Text outside of tagged calls is ignored. Plain JSON must stand alone, as a program needs it.
+func structureOf(answer string) (s structure) {
+	if calls := toolCall.FindAllStringSubmatch(answer, -1); calls != nil {
+		s.tagged, answer = true, ""
+		for _, call := range calls {
+			answer += call[1]
+		}
+	}
+	if answer = strings.TrimSpace(answer); !strings.HasPrefix(answer, "{") && !strings.HasPrefix(answer, "[") {
+		return structure{}
+	}
+	decoder := json.NewDecoder(strings.NewReader(answer))
+	decoder.UseNumber()
+	for {
+		var v any
+		err := decoder.Decode(&v)
+		if errors.Is(err, io.EOF) && len(s.values) <= max(1, len(s.tools)) {
+			return s
+		}
+		if err != nil {
+			return structure{}
+		}
+		s.values = append(s.values, v)
+		s.tools = append(s.tools, toolsIn(v, s.tagged)...)
+	}
+}
+
+// toolsIn returns the names of the tools in a call or a list of calls. Without tags or arguments, a name may be that of anything.
+func toolsIn(v any, tagged bool) (names []string) {
+	switch v := v.(type) {
+	case []any:
+		for _, call := range v {
+			names = append(names, toolsIn(call, tagged)...)
+		}
+	case map[string]any:
+		if name, ok := v["name"].(string); ok && (tagged || v["arguments"] != nil || v["parameters"] != nil) {
+			return []string{name}
+		}
+		if name, ok := v["tool"].(string); ok {
+			return []string{name}
+		}
+		return toolsIn(v["function"], tagged)
+	}
+	return names
+}
+
+// sameValue compares JSON values. 1.0 equals 1, but long IDs that round to the same float64 differ.
+func sameValue(a, b any) bool {
+	switch a := a.(type) {
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, sameValue)
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, sameValue)
+	case json.Number:
+		const bits = 256
+		b, _ := b.(json.Number)
+		x, okX := new(big.Float).SetPrec(bits).SetString(a.String())
+		y, okY := new(big.Float).SetPrec(bits).SetString(b.String())
+		return okX && okY && x.Cmp(y) == 0
+	}
+	return a == b
+}

@@ -1,0 +1,128 @@
+package recipe
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	chatdata "github.com/dlnode/dlnode/internal/data/chat"
+)
+
+// answerMeasures describes the result of answerValues.
+var answerMeasures = []Measure{
+	{"exact_match", "exact match", Binary},
+	{"rouge_l", "ROUGE-L", Fraction},
+	{"valid_json", "valid JSON", Binary},
+	{"right_tool", "right tool", Binary},
+	{"ended", "answers that end", Binary},
+}
+
+// answerValues compares two answers without their reasoning.
+func answerValues(expected, given string, ended bool) []float64 {
+	expected, given = afterReasoning(expected), afterReasoning(given)
+	same, valid, rightTool := expected == given, math.NaN(), math.NaN()
+	if want := structureOf(expected); want.values != nil {
+		got := structureOf(given)
+		parses := got.values != nil && got.tagged == want.tagged
+		same = parses && sameValue(want.values, got.values)
+		valid = binaryValue(parses)
+		if want.tools != nil {
+			rightTool = binaryValue(parses && slices.Equal(want.tools, got.tools))
+		}
+	}
+	return []float64{binaryValue(same && ended), rougeL(expected, given), valid, rightTool, binaryValue(ended)}
+}
+
+func afterReasoning(answer string) string {
+	if _, rest, found := strings.Cut(answer, "</think>"); found {
+		answer = rest
+	}
+	return strings.TrimSpace(answer)
+}
+
+// AnswerLimit returns the number of tokens at which a generated answer is cut, given that of the expected one.
+func AnswerLimit(expected int) int { return 2*expected + 32 }
+
+// Score generates one answer of each chat, from the messages before it.
+func (chat) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+	text, sheet := o.data.Windows, &Sheet{Measures: answerMeasures}
+	var requests []Request
+	var asked []int // the mark of each request
+	err := s.Samples(ctx, func(x, label []float32) {
+		mark, request := ask(text, chatdata.Turns(x, label), len(x))
+		if !mark.Truncated {
+			requests = append(requests, request)
+			asked = append(asked, len(sheet.Marks))
+		}
+		sheet.Marks = append(sheet.Marks, mark)
+	})
+	if err != nil {
+		return nil, err
+	}
+	answers, err := s.Generate(ctx, requests)
+	for i, a := range answers {
+		m := &sheet.Marks[asked[i]]
+		m.Given, m.Cut = strings.TrimSpace(text.Tokenizer.Decode(a.Tokens)), !a.Ended
+		m.Values = answerValues(m.Expected, m.Given, a.Ended)
+	}
+	return sheet, err
+}
+
+// ask returns the unanswered mark of a chat, whose sample has room for length tokens, and the request for its answer.
+func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (Mark, Request) {
+	m := Mark{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}
+	if len(turns) == 0 {
+		return m, Request{}
+	}
+	m.Turn = scoredTurn(text, turns)
+	prompt, answer := turns[m.Turn].Prompt, turns[m.Turn].Answer
+	if last := len(answer) - 1; slices.Contains(text.Ends(), answer[last]) {
+		answer = answer[:last]
+	}
+	m.Truncated = len(prompt)+len(answer) >= length
+	given := emptyReasoning(text, answer)
+	m.Input, m.Expected = Question(text, prompt), strings.TrimSpace(text.Tokenizer.Decode(answer[given:]))
+	return m, Request{slices.Concat(prompt, answer[:given]), AnswerLimit(len(answer) - given)}
+}
+
+// scoredTurn returns the last answer that calls a tool, since what follows only retells the result, or else the last answer.
+func scoredTurn(text *dataset.Windows, turns []chatdata.Turn) int {
+	for i, turn := range slices.Backward(turns) {
+		if structureOf(afterReasoning(text.Tokenizer.Decode(turn.Answer))).tools != nil {
+			return i
+		}
+	}
+	return len(turns) - 1
+}
+
+// emptyReasoning returns how many tokens at the start of an answer are an empty think block. In a prompt they switch thinking off, which
+// would otherwise use up the tokens of a base model.
+func emptyReasoning(text *dataset.Windows, answer []int32) int {
+	const block = "<think>\n\n</think>\n\n"
+	for n := range min(len(answer), len(block)) + 1 {
+		if text.Tokenizer.DecodeAll(answer[:n]) == block {
+			return n
+		}
+	}
+	return 0
+}
+
+// Question returns the user's message in a prompt. It finds what the template puts around a message by rendering a marker. If that is
+// not in the prompt, it returns all of its text.
+func Question(w *dataset.Windows, prompt []int32) string {
+	const marker = "9f3b1c"
+	const user, assistant = `{"role":"user","content":"` + marker + `"}`, `{"role":"assistant","content":"` + marker + `"}`
+	text := w.Tokenizer.DecodeAll(prompt)
+	for _, messages := range []string{user, user + "," + assistant + "," + user} { // after the template's system prompt, or after a turn
+		rendered, err := w.Render([]byte("["+messages+"]"), true)
+		if parts := strings.Split(rendered, marker); err == nil && len(parts) > 1 {
+			before, after := parts[len(parts)-2], parts[len(parts)-1]
+			if i := strings.LastIndex(text, before); i >= 0 && before != "" {
+				return strings.TrimSuffix(text[i+len(before):], after)
+			}
+		}
+	}
+	return w.Tokenizer.Decode(prompt)
+}

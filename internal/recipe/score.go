@@ -1,0 +1,139 @@
+package recipe
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// A Subject is one output of a model, with the records on which it is scored. Its methods keep the order of the records.
+type Subject interface {
+	// Samples visits the input and the label of each record. They are valid during the call.
+	Samples(ctx context.Context, visit func(x, label []float32)) error
+	// Predict is like Samples, and also passes the values of the output.
+	Predict(ctx context.Context, visit func(x, label, values []float32)) error
+	// Losses returns the loss of each record.
+	Losses(ctx context.Context) ([]float64, error)
+	// Generate continues prompts by greedy decoding.
+	Generate(ctx context.Context, requests []Request) ([]Completion, error)
+}
+
+// A Request is a prompt to continue.
+type Request struct {
+	Prompt    []int32
+	MaxTokens int
+}
+
+// A Completion is the continuation of a prompt.
+type Completion struct {
+	Tokens []int32 // without the end token
+	Ended  bool
+}
+
+// A Sheet holds how a model did on each record.
+type Sheet struct {
+	Measures []Measure // the most important one first
+	Marks    []Mark
+}
+
+// A Measure is a score that is the mean of one value for each record.
+type Measure struct {
+	Name, Title string // as in scorecard.Score
+	Scale       Scale
+}
+
+// Scale says which values a measure has, and so how its confidence interval is computed.
+type Scale int
+
+// The scales.
+const (
+	Binary   Scale = iota // 1 is right, and 0 is wrong
+	Fraction              // from 0 to 1, which is best
+	Error                 // 0 is best, and there is no upper limit
+)
+
+// A Mark is the result for one record.
+type Mark struct {
+	Input           string // empty unless it is a text
+	Expected, Given string
+	Values          []float64 // one for each measure; NaN if that does not apply to the record
+
+	Turn      int  // which of the record's answers is scored
+	Cut       bool // Given has reached its limit of tokens
+	Truncated bool // the sample lacks the end of Expected, so no measure applies
+}
+
+// SampledRecords is the number of records on which a language model is scored by default.
+const SampledRecords = 200
+
+// ScoredRecords returns the default limit on the number of records that are scored.
+func (o Output) ScoredRecords() int {
+	if o.language {
+		return SampledRecords
+	}
+	return math.MaxInt
+}
+
+// scorePredictions implements Kind.Score for the tasks that need one forward pass. mark gets the vectors that a Baseline compares.
+func scorePredictions(ctx context.Context, o Output, s Subject, mark func(truth, predicted []float32) Mark, measures ...Measure) (*Sheet, error) {
+	sheet, b := &Sheet{Measures: measures}, o.Kind.Baseline(o)
+	return sheet, s.Predict(ctx, func(x, label, values []float32) {
+		m := mark(b.Truth(label), b.Predicted(values))
+		m.Input = o.text(x)
+		sheet.Marks = append(sheet.Marks, m)
+	})
+}
+
+// scoreLosses implements Kind.Score for the tasks that have no single right answer.
+func scoreLosses(ctx context.Context, o Output, s Subject, title string) (*Sheet, error) {
+	losses, err := s.Losses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sheet := &Sheet{Measures: []Measure{{"loss", title, Error}}}
+	return sheet, s.Samples(ctx, func(x, _ []float32) {
+		sheet.Marks = append(sheet.Marks, Mark{Input: o.text(x), Values: []float64{errorValue(losses[len(sheet.Marks)])}})
+	})
+}
+
+// text returns the text of a sample, or "" if it has none.
+func (o Output) text(x []float32) string {
+	switch {
+	case o.language:
+		return o.data.Windows.Text(x)
+	case o.data != nil && o.data.Text != nil:
+		return (&dataset.Preprocessing{Preprocess: o.data}).Words(x)
+	}
+	return ""
+}
+
+// listed returns a mark whose answers are lists.
+func listed(expected, given []string, values ...float64) Mark {
+	return Mark{Expected: strings.Join(expected, "; "), Given: strings.Join(given, "; "), Values: values}
+}
+
+// nameOf returns the name of a class or a label, or else its ID.
+func nameOf(names []string, id float32) string {
+	if int(id) < len(names) {
+		return names[int(id)]
+	}
+	return strconv.Itoa(int(id))
+}
+
+func binaryValue(right bool) float64 {
+	if right {
+		return 1
+	}
+	return 0
+}
+
+// errorValue keeps a prediction that is NaN from counting as a record to which the measure does not apply.
+func errorValue(e float64) float64 {
+	if math.IsNaN(e) {
+		return math.Inf(1)
+	}
+	return e
+}

@@ -1,0 +1,96 @@
+package recipe
+
+import (
+	"fmt"
+	"math"
+	"testing"
+)
+
+func TestRougeL(t *testing.T) {
+	for _, c := range []struct {
+		expected, given string
+		want            float64
+	}{
+		// RougeScorer(["rougeL"]) of rouge-score 0.1.2
+		{"The quick brown fox jumps over the lazy dog.", "the lazy dog jumps over a quick fox", 0.35294117647058826},
+		{"find . -name '*.txt' -mtime +7 | xargs rm", `find /tmp -mtime 7 -name "*.TXT" -delete`, 0.42857142857142855},
+		{"It's a well-known snake_case name, v2.0", "it is a well known snake case name: v2", 0.8421052631578948},
+		{"Don’t pay $3.50 — it’s “free”", "do not pay 3,50: it's free", 0.75},
+		{"a b a b a", "b a b", 0.75},
+		{"yes", "", 0},
+		{"?!", "?!", 0},
+
+		// Other scripts, which that package drops
+		{"今天天气很好。", "今天天气很好。", 1},
+		{"我用Go写", "他用Go写", 0.75},
+		{"Добрый день", "добрый вечер", 0.5},
+		{"नमस्ते दुनिया", "नमस्ते दोस्त", 0.5},
+	} {
+		if got := rougeL(c.expected, c.given); !(math.Abs(got-c.want) < 1e-12) {
+			t.Errorf("%q and %q: got %v, want %v", c.expected, c.given, got, c.want)
+		}
+	}
+}
+
+func TestAnswersAreComparedAsValues(t *testing.T) {
+	const call = `{"name": "find", "arguments": {"n": 1}}`
+	tagged := func(s string) string { return "<tool_call>\n" + s + "\n</tool_call>" }
+	for _, c := range [][3]string{ // the expected and the given answer; exact match, valid JSON and right tool
+		{"ls -l", " ls -l\n", "1 NaN NaN"},
+		{"ls -l", "ls -L", "0 NaN NaN"},
+		{"[ -f a ]", "[ -f a ]", "1 NaN NaN"},
+		{"<think>a</think> 4", "<think>b</think>4", "1 NaN NaN"},
+		{`{"name": "é", "n": [1, null]}`, `{"n":[1.0,null],"name":"\u00e9"}`, "1 1 NaN"},
+		{`[9007199254740993]`, `[9007199254740992]`, "0 1 NaN"},
+		{`[1]`, `["1"]`, "0 1 NaN"},
+		{`[1]`, `[1] is it`, "0 0 NaN"},
+		{`[1]`, `[1][1]`, "0 0 NaN"},
+		{`[1]`, `[1`, "0 0 NaN"},
+		{`{"tool": "a"}`, `{"tool": "b"}`, "0 1 0"},
+		{call, `{"name": "find", "arguments": {}}`, "0 1 1"},
+		{tagged(call), "One moment. " + tagged(call), "1 1 1"},
+		{tagged(call), call, "0 0 0"},
+		{tagged(call) + tagged(call), tagged(call), "0 1 0"},
+	} {
+		v := answerValues(c[0], c[1], true)
+		if got := fmt.Sprint(v[0], v[2], v[3]); got != c[2] {
+			t.Errorf("%q and %q: got %s, want %s", c[0], c[1], got, c[2])
+		}
+	}
+	if v := answerValues("a", "a", false); v[0] != 0 {
+		t.Error("an answer that does not end is an exact match")
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	sheet := func(scale Scale, digits string) *Sheet {
+		s := &Sheet{Measures: []Measure{{Scale: scale}}}
+		for _, d := range digits {
+			s.Marks = append(s.Marks, Mark{Values: []float64{float64(d - '0')}, Truncated: d == '-'})
+		}
+		return s
+	}
+	for _, c := range []struct {
+		scale           Scale
+		own, base, want string
+	}{
+		{Binary, "1111111", "0000001", "better on 7"},
+		{Binary, "0000001", "1111111", "worse on 7"},
+		{Binary, "1111111", "-000001", "may be chance on 6"},
+		{Binary, "10", "01", "may be chance on 2"},
+		{Binary, "10", "10", "same on 2"},
+		{Fraction, "111", "000", "may be chance on 3"},
+		{Error, "12345678", "23456789", "better on 8"}, // only pairing shows it
+		{Error, "12", "23", "may be chance on 2"},
+	} {
+		s := sheet(c.scale, c.own).Card(sheet(c.scale, c.base)).Scores[0]
+		if got := fmt.Sprintf("%s on %d", s.Verdict, s.Records); got != c.want {
+			t.Errorf("%s against %s: got %s, want %s", c.own, c.base, got, c.want)
+		}
+	}
+	diverged := sheet(Error, "123")
+	diverged.Marks[1].Values[0] = errorValue(math.NaN())
+	if card := diverged.Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 || diverged.Worst(1)[0] != 1 {
+		t.Errorf("a prediction that is NaN gives %+v", card)
+	}
+}

@@ -1,0 +1,160 @@
+package recipe
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/compute/confidence"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+)
+
+// Card returns the mean of each measure that applies to some record. base has the marks of another model for the same records, or is nil.
+// A record counts only if both models have a value for it.
+func (s *Sheet) Card(base *Sheet) *scorecard.Card {
+	card := &scorecard.Card{Records: len(s.Marks), Scores: []scorecard.Score{}}
+	other := cmp.Or(base, s)
+	var pairs [][2]*Mark
+	for i := range s.Marks {
+		a, b := &s.Marks[i], &other.Marks[i]
+		if a.Truncated || b.Truncated || a.Turn != b.Turn {
+			card.Truncated++
+			continue
+		}
+		pairs = append(pairs, [2]*Mark{a, b})
+		if a.Cut {
+			card.Cut++
+		}
+		if b.Cut && base != nil {
+			card.BaseCut++
+		}
+	}
+	card.Notes = notesOn(card)
+	for k, m := range s.Measures {
+		var own, theirs []float64
+		for _, p := range pairs {
+			if a, b := p[0].Values[k], p[1].Values[k]; !math.IsNaN(a + b) {
+				own = append(own, a)
+				theirs = append(theirs, b)
+			}
+		}
+		if own == nil {
+			continue
+		}
+		score := m.compare(own, theirs)
+		if math.IsNaN(score.Tuned.High + score.Base.High) {
+			card.Notes = append(card.Notes, m.Title+" is not shown: it needs at least two records, and finite predictions")
+			continue
+		}
+		if base == nil {
+			score.Base, score.Difference, score.Verdict = nil, nil, ""
+		}
+		card.Scores = append(card.Scores, score)
+	}
+	return card
+}
+
+func notesOn(c *scorecard.Card) (notes []string) {
+	if c.Cut+c.BaseCut > 0 {
+		text := fmt.Sprintf("answers that were cut at twice the expected length plus %d tokens: %d", AnswerLimit(0), c.Cut)
+		if c.BaseCut > 0 {
+			text += fmt.Sprintf(", and %d of the other model", c.BaseCut)
+		}
+		notes = append(notes, text)
+	}
+	if c.Truncated > 0 {
+		notes = append(notes, fmt.Sprintf("chats that are not scored, because sequence_length cuts their expected answer: %d", c.Truncated))
+	}
+	return notes
+}
+
+// compare returns the score for the values of two models on the same records.
+func (m Measure) compare(own, base []float64) scorecard.Score {
+	differences := make([]float64, len(own))
+	for i := range own {
+		differences[i] = own[i] - base[i]
+	}
+	d := m.Scale.difference(differences)
+	s := scorecard.Score{
+		Name: m.Name, Title: m.Title, Records: len(own),
+		Tuned: scorecard.Estimate(m.Scale.mean(own)), Base: new(scorecard.Estimate(m.Scale.mean(base))), Difference: new(scorecard.Estimate(d)),
+	}
+	switch {
+	case slices.Equal(own, base):
+		s.Verdict = scorecard.Same
+	case d.Low <= 0 && d.High >= 0:
+		s.Verdict = scorecard.Chance
+	case m.Scale.shortfall(s.Tuned.Value) < m.Scale.shortfall(s.Base.Value):
+		s.Verdict = scorecard.Better
+	default:
+		s.Verdict = scorecard.Worse
+	}
+	return s
+}
+
+func (s Scale) mean(values []float64) confidence.Interval {
+	switch s {
+	case Binary:
+		return confidence.Proportion(occurrences(values, 1), len(values))
+	case Fraction:
+		return confidence.CautiousMean(values, 0, 1).Within(0, 1)
+	}
+	return confidence.Mean(values).Within(min(0, slices.Min(values)), math.Inf(1)) // a custom loss may be negative
+}
+
+func (s Scale) difference(values []float64) confidence.Interval {
+	switch s {
+	case Binary:
+		return confidence.PairedProportions(occurrences(values, 1), occurrences(values, -1), len(values))
+	case Fraction:
+		return confidence.CautiousMean(values, -1, 1).Within(-1, 1)
+	}
+	largest := max(slices.Max(values), -slices.Min(values))
+	return confidence.CautiousMean(values, -largest, largest)
+}
+
+// shortfall returns how far a value is from the best one.
+func (s Scale) shortfall(value float64) float64 {
+	if s == Error {
+		return value
+	}
+	return 1 - value
+}
+
+func occurrences(values []float64, x float64) (n int) {
+	for _, v := range values {
+		if v == x {
+			n++
+		}
+	}
+	return n
+}
+
+// Worst returns the indices of at most n marks that are wrong by the first measure, the worst first. The other measures break ties.
+func (s *Sheet) Worst(n int) (wrong []int) {
+	shortfalls := make([][]float64, len(s.Marks))
+	for i, mark := range s.Marks {
+		for k, m := range s.Measures {
+			shortfalls[i] = append(shortfalls[i], m.Scale.shortfall(mark.Values[k]))
+		}
+		if shortfalls[i][0] > 0 {
+			wrong = append(wrong, i)
+		}
+	}
+	slices.SortStableFunc(wrong, func(a, b int) int { return slices.Compare(shortfalls[b], shortfalls[a]) })
+	return wrong[:min(n, len(wrong))]
+}
+
+// Join adds the sheet of one of several outputs, which has the same records.
+func (s *Sheet) Join(output string, part *Sheet) {
+	for _, m := range part.Measures {
+		s.Measures = append(s.Measures, Measure{output + "_" + m.Name, output + ": " + m.Title, m.Scale})
+	}
+	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
+	for i, p := range part.Marks {
+		m := s.Marks[i]
+		s.Marks[i] = Mark{Input: p.Input, Expected: join(m.Expected, p.Expected), Given: join(m.Given, p.Given), Values: append(m.Values, p.Values...)}
+	}
+}
