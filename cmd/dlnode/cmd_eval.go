@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,8 @@ func newEvalCommand(m *Main) *cobra.Command {
 		Long: "Compute the loss and the metrics of a checkpoint on the data of its job. The paths of local data\n" +
 			"files are taken from the job file that started the run, or from --job. Records that the model was\n" +
 			"trained on are left out of the validation and test sets, also after the data has changed.\n\n" +
+			"A chat model also generates answers, which are scored against those of the data. --against compares\n" +
+			"two models of any task on the same records, and says whether the difference may be chance.\n\n" +
 			"--on evaluates on other labeled data: a directory or an archive with one folder per class, a table\n" +
 			"with the columns of the training table, or a dataset as written in a job file. The data is preprocessed\n" +
 			"as in training (same image size, vocabulary and normalization), and classes are matched by name.\n" +
@@ -33,7 +36,11 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.jobFile, "job", "", jobUsage)
 	fl.StringVar(&cmd.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
-	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of misclassified samples with their source files, the most confident first")
+	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of wrong answers with their source files, the worst first")
+	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
+	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model, or else all)")
+	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
 	alias(fl, "split", "data")
 	alias(fl, "plots", "pictures")
@@ -45,7 +52,9 @@ func newEvalCommand(m *Main) *cobra.Command {
 type evalCommand struct {
 	*Main
 	part, jobFile, on, plotDir string
-	worst                      int
+	against, answersFile       string
+	records                    recordCount
+	worst, threads             int
 	threshold                  float64 // 0 if not given
 	json                       bool
 	given                      func(flag string) bool
@@ -56,10 +65,19 @@ func checkThreshold(x float64, given bool) error {
 	return field.Check(x > 0 && x < 1 || !given, "--threshold", x, "a number above 0 and below 1")
 }
 
+func (cmd *evalCommand) checkFlags() error {
+	if cmd.given("records") && cmd.records == 0 && (cmd.against != "" || cmd.answersFile != "" || cmd.worst > 0) {
+		return usage("--records 0 leaves no records for --against, --answers or --worst")
+	}
+	return invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, predict.Splits...),
+		field.AtLeast("--worst", cmd.worst, 0), field.AtLeast("--threads", cmd.threads, 0), checkAnswersFile(cmd.answersFile))
+}
+
 func (cmd *evalCommand) run(ctx context.Context, args []string) error {
-	if err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, predict.Splits...), field.AtLeast("--worst", cmd.worst, 0)); err != nil {
+	if err := cmd.checkFlags(); err != nil {
 		return err
 	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmd.threads))
 	if cmd.on == "" && predict.IsPublished(args[0]) {
 		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", args[0])
 	}
@@ -76,22 +94,33 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := needClasses(data); err != nil && cmd.plotDir != "" {
+		return err
+	}
+	other, err := cmd.openRival(ctx, run, data)
+	if err != nil {
+		return dataError(ctx, fmt.Errorf("--against %s: %w", cmd.against, err))
+	}
 	for _, n := range data.Notes {
 		cmd.notef("%s", noteLine(n))
 	}
-	if cmd.threshold != 0 {
-		if data.Task, err = data.Task.WithThreshold(cmd.threshold); err != nil {
-			return usage("--threshold: %w", err)
-		}
+	if err := cmd.applyThreshold(data); err != nil {
+		return err
 	}
 	r, err := cmd.evaluate(ctx, run, data)
+	if err == nil {
+		err = cmd.addScores(ctx, run, data, other, r)
+	}
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
 	if err != nil {
 		return err
 	}
 	if cmd.json {
 		cmd.stdout.jsonLine(r)
 	} else {
-		r.print(cmd.stdout, data.Task.PositiveText())
+		r.print(cmd.stdout, data.Task)
 	}
 	for _, text := range r.Assessment.Warnings {
 		cmd.notef("warning: %s", text)
@@ -99,8 +128,19 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// evaluate computes all that the command prints.
+func (cmd *evalCommand) applyThreshold(data *predict.Labeled) (err error) {
+	if cmd.threshold == 0 {
+		return nil
+	}
+	if data.Task, err = data.Task.WithThreshold(cmd.threshold); err != nil {
+		return usage("--threshold: %w", err)
+	}
+	return nil
+}
+
+// evaluate computes all that the command prints, except for the scores.
 func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *predict.Labeled) (*evalResult, error) {
+	data.Progress = cmd.lateProgress()
 	e, err := run.Evaluate(ctx, data)
 	if err != nil {
 		return nil, dataError(ctx, err)
@@ -120,7 +160,7 @@ func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *pr
 		subject.History = nil
 	}
 	r.Assessment = diagnose.Assess(ctx, subject)
-	if cmd.worst > 0 || cmd.plotDir != "" {
+	if (cmd.worst > 0 || cmd.plotDir != "") && needClasses(data) == nil {
 		err = cmd.addMistakes(ctx, e, r)
 	}
 	return r, err

@@ -40,7 +40,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 			"a table or a folder of images. The job for it is written to NAME.yaml, where you can edit it, and the run\n" +
 			"is saved in runs/NAME. With --from, the job fine-tunes a published model.\n\n" +
 			"Ctrl-C saves a checkpoint, and the same command resumes from there. With --listen, other machines can\n" +
-			"join the run at any time.\n\n" +
+			"join the run at any time. At the end, the saved model and its base are scored on held-out records.\n\n" +
 			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
 			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
 			"lists the changes and the commands that continue.",
@@ -84,9 +84,10 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 	defer n.keepPage()()
 	ctx, stop := untilInterrupted(c.Context())
 	defer stop()
-	started := false
+	started, scores := false, &closingScores{}
 	n.started = func(t *step.Task) {
 		started = true
+		scores.begin(n, t)
 		if grown := cmd.outgrown(n.jobFile, t.AllData.Len()); grown != "" {
 			n.out.log.Warn(grown)
 		}
@@ -103,7 +104,11 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 			err = errors.Join(err, rewriteJob(n.jobFile, cmd.jobText, string(cmd.jobBefore)))
 		}
 	}
-	return cmd.unlessInterrupted(n.end.exit(err))
+	if err != nil || !n.result.Finished {
+		return cmd.unlessInterrupted(n.end.exit(err))
+	}
+	scores.print(ctx, n.result.ModelSHA256) // n is no longer used, so its memory can be freed
+	return nil
 }
 
 // newNode returns the node that the flags describe, without its job.

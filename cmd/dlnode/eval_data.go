@@ -31,6 +31,7 @@ func (cmd *evalCommand) jobData(ctx context.Context, run *predict.Run) (*predict
 	}
 	data := &predict.Labeled{Task: t, Data: predict.SplitOf(t, cmd.part), Dir: own.Dir, Notes: own.Notes}
 	data.Spec, _ = t.Job.Data.(dataset.Spec)
+	data.From = predict.Other{Spec: data.Spec, Split: cmd.part, Validation: t.Job.Validation}
 	switch cmd.part {
 	case "train":
 		return data, nil
@@ -77,9 +78,13 @@ func (cmd *evalCommand) otherData(ctx context.Context, run *predict.Run) (*predi
 	if err != nil {
 		return nil, dataError(ctx, err)
 	}
+	data.From = other
 	known, err := run.Ledger()
 	if err != nil {
 		cmd.notef("warning: %v", err)
+	}
+	if known != nil && cmd.against != "" && cmd.part != "train" { // they would favor this model
+		return data, exit(codeData, data.RemoveTrained(ctx, known))
 	}
 	return data, exit(codeData, data.CountTrained(ctx, known))
 }

@@ -26,21 +26,26 @@ type mistake struct {
 	Source    string `json:"source,omitempty"` // the file, or the line of a table
 }
 
-// addMistakes predicts all samples for --worst and --plots.
-func (cmd *evalCommand) addMistakes(ctx context.Context, e *predict.Evaluation, r *evalResult) error {
-	switch outputs := e.Task.Outputs(); {
+// needClasses returns the error of --plots unless the model is a classifier, whose mistakes are ranked by their probability.
+func needClasses(data *predict.Labeled) error {
+	switch outputs := data.Task.Outputs(); {
 	case outputs[0].Name != "":
-		return usage("--worst and --plots require a model with a single output, but this one has %d", len(outputs))
+		return usage("--plots requires a model with a single output, but this one has %d", len(outputs))
 	case outputs[0].Kind != recipe.Classes:
-		return usage("--worst and --plots require one class per sample, but this is %v", outputs[0].Kind)
-	case e.Data.Info().Classes == 0:
-		return usage("--worst and --plots require one class per sample, but the labels of the data are numeric")
+		return usage("--plots requires one class per sample, but this is %v", outputs[0].Kind)
+	case data.Data.Info().Classes == 0:
+		return usage("--plots requires one class per sample, but the labels of the data are numeric")
 	}
+	return nil
+}
+
+// addMistakes predicts all samples with a classifier, for --worst and --plots.
+func (cmd *evalCommand) addMistakes(ctx context.Context, e *predict.Evaluation, r *evalResult) error {
 	worst, confusion, err := e.Mistakes(ctx, cmp.Or(cmd.worst, defaultWorst))
 	if err != nil {
 		return dataError(ctx, err)
 	}
-	if cmd.worst > 0 {
+	if cmd.worst > 0 && len(worst) > 0 {
 		r.Worst = cmd.describe(ctx, e.Labeled, worst)
 	}
 	if err = ctx.Err(); err == nil && cmd.plotDir != "" {
@@ -49,19 +54,24 @@ func (cmd *evalCommand) addMistakes(ctx context.Context, e *predict.Evaluation, 
 	return err
 }
 
+// sourcesOf returns the file or the line of each sample by its ID, if they are available.
+func (cmd *evalCommand) sourcesOf(ctx context.Context, data *predict.Labeled) map[uint64]string {
+	if data.Spec == nil {
+		return nil
+	}
+	env := task.DataEnv(data.Task.Job, cmd.dataEnv())
+	env.Dir = data.Dir
+	env.Progress = nil // it was shown when the data was opened
+	sources, err := dataset.Origins(ctx, data.Spec, env)
+	if err != nil && ctx.Err() == nil { // the samples may have come from a cache or a peer
+		cmd.notef("can't determine the source files of the samples: %v", err)
+	}
+	return sources
+}
+
 // describe returns mistakes with their class names and texts, and with their sources if these are available.
 func (cmd *evalCommand) describe(ctx context.Context, data *predict.Labeled, worst []predict.Mistake) (all []mistake) {
-	var sources map[uint64]string
-	if data.Spec != nil && len(worst) > 0 {
-		env := task.DataEnv(data.Task.Job, cmd.dataEnv())
-		env.Dir = data.Dir
-		env.Progress = nil // it was shown when the data was opened
-		var err error
-		if sources, err = dataset.Origins(ctx, data.Spec, env); err != nil && ctx.Err() == nil { // the samples may have come from a cache or a peer
-			cmd.notef("can't determine the source files of the samples: %v", err)
-		}
-	}
-	info := data.Data.Info()
+	sources, info := cmd.sourcesOf(ctx, data), data.Data.Info()
 	for _, w := range worst {
 		m := mistake{Sample: w.Sample, ID: w.ID, Source: sources[w.ID]}
 		m.Class, m.Predicted = choiceOf(w.Class, w.Probability-w.Lead, info.ClassNames), choiceOf(w.Predicted, w.Probability, info.ClassNames)
@@ -117,10 +127,8 @@ func printMistakes(out *printer, all []mistake) {
 		if all[0].Source != "" {
 			row = append(row, m.Source)
 		}
-		if text := []rune(m.Text); len(text) > maxShown {
-			row = append(row, string(text[:maxShown-1])+"…")
-		} else if m.Text != "" {
-			row = append(row, m.Text)
+		if m.Text != "" {
+			row = append(row, shortened(m.Text, maxShown))
 		}
 		t.add(row...)
 	}

@@ -9,8 +9,10 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -37,9 +39,13 @@ type evalResult struct {
 	PerTarget []targetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
 
 	Assessment *train.Assessment `json:"assessment"`
+
+	Scores       map[string]float64 `json:"scores,omitempty"` // the model's values in Card
+	Card         *scorecard.Card    `json:"scorecard,omitempty"`
+	WorstAnswers []scoredRecord     `json:"worst_answers,omitempty"` // instead of Worst, unless the model is a classifier
 }
 
-func (r *evalResult) print(out *printer, positiveClass string) {
+func (r *evalResult) print(out *printer, of *step.Task) {
 	t := table{{"checkpoint", r.Checkpoint}}
 	if !predict.IsPublished(r.Checkpoint) {
 		t.add("trained", fmt.Sprintf("%d steps, %d epochs", r.Step, r.Epoch))
@@ -51,7 +57,7 @@ func (r *evalResult) print(out *printer, positiveClass string) {
 	if r.LeftOut > 0 {
 		t.add("left out", ui.Plural(r.LeftOut, "sample")+" that the model was trained on")
 	}
-	if positiveClass != "" {
+	if positiveClass := of.PositiveText(); positiveClass != "" {
 		t.add("positive class", positiveClass)
 	}
 	if r.Threshold != 0 {
@@ -59,9 +65,17 @@ func (r *evalResult) print(out *printer, positiveClass string) {
 	}
 	t.add("loss", fmt.Sprintf("%.6g", float64(r.Values[0].Value)))
 	for _, v := range r.Values[1:] {
-		t.add(v.Name, metricText("%.6g", v.Value))
+		text := metricText("%.6g", v.Value)
+		if of.PredictsTokens() && strings.HasSuffix(v.Name, "accuracy") { // the name stays, for the programs that read it
+			text += " per token"
+		}
+		t.add(v.Name, text)
 	}
 	for _, c := range r.Assessment.Comparisons {
+		if c.Metric == recipe.EndProbability { // its baseline is near 0 for all data
+			t.add("end token", fmt.Sprintf("probability %.3g after an expected answer", c.Model))
+			continue
+		}
 		text := c.BaselineText()
 		if strings.Contains(c.Metric, "weighted_") {
 			text += " with sample weights, which the metrics above ignore"
@@ -79,6 +93,10 @@ func (r *evalResult) print(out *printer, positiveClass string) {
 	}
 	printMistakes(out, r.Worst)
 	out.lines(r.Pictures...)
+	if r.Card != nil {
+		printCard(out, r.Card, "model")
+		printWorstAnswers(out, r.WorstAnswers, r.Card)
+	}
 }
 
 // targetMetrics are the metrics of one numeric target, or of one label of a multi-label model.

@@ -157,7 +157,9 @@ func bestEpoch(j *job.Job, r train.Result) string {
 	if e.Validation != nil {
 		e.Train = nil
 	}
-	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), joinFunc(journal.EpochValues(r.Scalars, e), ", ", valueText))
+	kind := recipe.OfJob(&j.Named().Maths)
+	values := journal.Labeled(journal.EpochValues(r.Scalars, e), kind == recipe.Chat || kind == recipe.Corpus)
+	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), joinFunc(values, ", ", valueText))
 	switch {
 	case !r.Finished:
 	case restored:

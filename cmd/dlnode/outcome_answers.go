@@ -21,7 +21,7 @@ func printAnswers(w *printer, dir string, savedEpoch int) {
 	if after == nil || !slices.ContainsFunc(after.Samples, func(s observe.Prediction) bool { return s.Reply != nil }) {
 		return
 	}
-	w.messagef("\nAnswers to %s prompts (loss and metrics count tokens, not whole answers):\n", cmp.Or(after.Part, observe.Validation))
+	w.messagef("\nAnswers to %s prompts:\n", cmp.Or(after.Part, observe.Validation))
 	row := func(name, text string) { w.messagef("%-14s %s\n", name, ui.Clean(text)) }
 	for i, s := range after.Samples {
 		w.lines("")

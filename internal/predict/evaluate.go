@@ -25,9 +25,18 @@ type Labeled struct {
 	Spec  dataset.Spec    // from which Data was read; nil if a Go program supplied it
 	Notes []dataset.Note  // how data other than the job's were parsed, and what was skipped
 	Dir   string          // from which the relative paths of Spec start
+	From  Other           // names the same data for another model
+
+	Progress func(dataset.Progress) // of Evaluate and Score; may be nil
 
 	Trained int // samples of Data that the model is known to have been trained on
 	LeftOut int // samples of the split that are not in Data for that reason
+}
+
+func (l *Labeled) report(doing, what string, done, total int) {
+	if l.Progress != nil {
+		l.Progress(dataset.Progress{Doing: doing, File: what, Done: int64(done), Total: int64(total)})
+	}
 }
 
 // Other names labeled data other than that of the run's job.
@@ -126,7 +135,11 @@ func (r *Run) OpenSplits(ctx context.Context, j *job.Job, env dataset.Env) (t *s
 	if err != nil {
 		return nil, err
 	}
-	if t, err = step.NewTask(j, train, test); err == nil {
+	build := step.NewTask     // a ledger needs the fingerprints
+	if r.Checkpoints == nil { // a published model may be too large to train
+		build = step.ForEvaluation
+	}
+	if t, err = build(j, train, test); err == nil {
 		err = r.checkMeaning(t, env.Fitted)
 	}
 	if err != nil {
@@ -193,7 +206,8 @@ func (r *Run) Evaluate(ctx context.Context, l *Labeled) (e *Evaluation, err erro
 	if e.Task, e.Params, err = l.Task.WithWeights(r.Snapshot); err != nil {
 		return nil, inference.Incompatible(err)
 	}
-	if e.Evaluation, err = e.Task.Evaluate(ctx, e.Params, l.Data); err != nil {
+	progress := func(done, total int) { l.report("computing", "the loss", done, total) }
+	if e.Evaluation, err = e.Task.EvaluateWithProgress(ctx, e.Params, l.Data, progress); err != nil {
 		return nil, err
 	}
 	for i, name := range l.Task.Scalars() {

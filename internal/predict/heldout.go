@@ -53,13 +53,12 @@ func (l *Labeled) CountTrained(ctx context.Context, known *ledger.Ledger) error 
 	return err
 }
 
-// LeaveOutTrained removes the samples that the model was trained on from Data, and adds their number to LeftOut. It fails if none remain.
-func (l *Labeled) LeaveOutTrained(ctx context.Context, known *ledger.Ledger) error {
+// RemoveTrained removes the samples that the model was trained on from Data, and adds their number to LeftOut. It fails if none remain.
+func (l *Labeled) RemoveTrained(ctx context.Context, known *ledger.Ledger) error {
 	trained, err := l.trainedIn(ctx, known)
 	if err != nil {
 		return err
 	}
-	isTest := l.Data == l.Task.Test
 	l.LeftOut += len(trained)
 	l.Data = dataset.Filter(l.Data, func(i int) bool {
 		_, found := slices.BinarySearch(trained, i)
@@ -67,6 +66,15 @@ func (l *Labeled) LeaveOutTrained(ctx context.Context, known *ledger.Ledger) err
 	})
 	if l.Data == nil {
 		return inference.Incompatible(fmt.Errorf("the model was trained on all %d samples of this split (use --on with other data)", l.LeftOut))
+	}
+	return nil
+}
+
+// LeaveOutTrained is RemoveTrained for a held-out split of the model's own data. It also warns of duplicates of training samples.
+func (l *Labeled) LeaveOutTrained(ctx context.Context, known *ledger.Ledger) error {
+	isTest := l.Data == l.Task.Test
+	if err := l.RemoveTrained(ctx, known); err != nil {
+		return err
 	}
 	validation, test := l.Data, dataset.Dataset(nil)
 	if isTest {

@@ -2,6 +2,7 @@
 // compute the same results. A [Run] is the opened model; its methods find its job and evaluate it on labeled data.
 //
 //	path ─► Opener ─► Run ─► Job, OpenOther ─► Labeled ─► Evaluate ─► Evaluation ─► Mistakes
+//	                                            └─► Sample ─► Score ─► recipe.Sheet
 //
 // An error about data or a job that does not fit the model matches inference.ErrIncompatible.
 package predict

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -40,7 +41,9 @@ func (a *agent) startAssessment(ctx context.Context) {
 			r.Warnings = append(r.Warnings, skippedText(s))
 		}
 		for _, c := range r.Comparisons {
-			a.log.Info("saved model: " + c.String())
+			if c.Metric != recipe.EndProbability { // a warning reports it if it is low
+				a.log.Info("saved model: " + c.String())
+			}
 		}
 		for _, w := range r.Warnings {
 			a.log.Warn(w)

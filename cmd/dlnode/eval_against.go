@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/predict"
+)
+
+// A rival is the model with which another one is compared.
+type rival struct {
+	name    string
+	run     *predict.Run
+	data    *predict.Labeled
+	indices []int // in data, for each sample of the other model
+}
+
+// openSharing opens a model. If it is a checkpoint, those of its tensors that equal known ones take no memory.
+func (m *Main) openSharing(ctx context.Context, path string, known []checkpoint.Tensor) (*predict.Run, error) {
+	o := m.opener()
+	o.Find = func(path string) (*locate.Checkpoints, error) {
+		found, err := findRun(path)
+		if err == nil {
+			found.Store.Decoder.Known = known
+		}
+		return found, err
+	}
+	return o.Model(ctx, path)
+}
+
+// openRival opens the model of --against, if there is one. It reduces data to the records that both models read and, unless the training
+// set was asked for, that neither was trained on.
+func (cmd *evalCommand) openRival(ctx context.Context, first *predict.Run, data *predict.Labeled) (r *rival, err error) {
+	if cmd.against == "" {
+		return nil, nil
+	}
+	r = &rival{name: cmd.against}
+	if r.run, err = cmd.openSharing(ctx, cmd.against, first.Snapshot.Model); err != nil {
+		return nil, err
+	}
+	if r.run.SameRun(first) && r.run.Snapshot.Step == 0 {
+		r.name = "base"
+	} else {
+		cmd.noteUnfinished(r.run)
+	}
+	env := cmd.dataEnv()
+	env.Dir = data.Dir
+	if r.data, err = r.run.OpenLike(ctx, first, data, env); err != nil {
+		return nil, err
+	}
+	known, err := r.run.Ledger()
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case cmd.part == "train", r.run.SameRun(first):
+	case known != nil:
+		if err := r.data.RemoveTrained(ctx, known); err != nil {
+			return nil, err
+		}
+	case r.run.Checkpoints != nil:
+		cmd.notef("warning: %s does not list the records that it was trained on; if some are among these, its scores are too optimistic", r.name)
+	}
+	for _, n := range r.data.Notes {
+		if n.Warning && !slices.Contains(data.Notes, n) {
+			cmd.notef("warning: %s: %s", r.name, n.Text)
+		}
+	}
+	if err := cmd.applyThreshold(r.data); err != nil {
+		return nil, err
+	}
+	r.indices, err = data.Match(ctx, r.data)
+	return r, err
+}
