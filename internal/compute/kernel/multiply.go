@@ -96,8 +96,8 @@ func (s *Scratch) widened(f *Factor, p patch) matrix {
 func (s *Scratch) halfProduct(p Product) {
 	const widenCost = 16 // multiply-adds per element
 	sharePatches(s, ProductCost(p.M+widenCost, p.N, p.K), p.M, p.N, p, func(p Product, s *Scratch, at patch) {
-		if at.i1-at.i0 == 1 {
-			s.halfRow(&p, at)
+		if rows := at.i1 - at.i0; rows == 1 || rows <= fewRows && !p.B.Transposed {
+			s.halfRows(&p, at)
 			return
 		}
 		v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
@@ -137,15 +137,32 @@ func (s *Scratch) halfProduct(p Product) {
 	})
 }
 
-// halfRow computes one row of c. That takes as long as reading b, so it reads b in the order of its memory.
-func (s *Scratch) halfRow(p *Product, at patch) {
-	const deep, width = 768, 8 // of the parts that are widened
-	a, c, first := p.A.matrix(), p.C[at.i0*p.Stride:], at.j0
-	if !p.B.Transposed {
-		start(c[at.j0:at.j1], p.Accumulate)
-		first += p.B.Half.addRows(c[at.j0:at.j1], a.from(at.i0, 0), a.cs, at.j0, p.B.Stride, p.K)
-		start(c[at.j0:first], true) // for its canonical NaN
+// fewRows is the number of rows of c up to which it is faster to widen b again for each than to copy it.
+const fewRows = 3
+
+// halfRows computes a few rows of c. That takes about as long as reading b, so it reads b once, in the order of its memory.
+func (s *Scratch) halfRows(p *Product, at patch) {
+	const deep = 32 // rows of b that stay in the cache
+	a, done := p.A.matrix(), 0
+	for q := 0; q < p.K && !p.B.Transposed; q += deep {
+		for i := at.i0; i < at.i1; i++ {
+			c := p.C[i*p.Stride:][at.j0:at.j1]
+			if q == 0 {
+				start(c, p.Accumulate)
+			}
+			done = p.B.Half.addRows(c, a.from(i, q), a.cs, p.B.at(q, at.j0), p.B.Stride, min(deep, p.K-q))
+		}
 	}
+	for i := at.i0; i < at.i1; i++ {
+		s.finishHalfRow(p, patch{i, i + 1, at.j0, at.j1}, at.j0+done)
+	}
+}
+
+// finishHalfRow computes a row of c from column first on, and applies the epilogue to all of it.
+func (s *Scratch) finishHalfRow(p *Product, at patch, first int) {
+	const deep, width = 768, 8 // of the parts that are widened
+	a, c := p.A.matrix(), p.C[at.i0*p.Stride:]
+	start(c[at.j0:first], true) // for its canonical NaN
 	for j := first; j < at.j1; j += width {
 		for q := 0; q < p.K; q += deep {
 			b := patch{q, min(q+deep, p.K), j, min(j+width, at.j1)}

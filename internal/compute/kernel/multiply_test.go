@@ -104,6 +104,20 @@ func TestA16BitFactorChangesNoBit(t *testing.T) {
 	})
 }
 
+func TestAFewRowsOfA16BitProductChangeNoBit(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src, s := source(52), new(Scratch)
+		for m := 2; m <= fewRows+1; m++ {
+			for options := range 32 {
+				p, half := randomProduct(t, &src, m, 37, 70, options)
+				want := multiplied(t, s, p)
+				p.B.Values = Values{Half: half}
+				sameBits(t, fmt.Sprintf("m=%d options=%d", m, options), multiplied(t, s, p), want)
+			}
+		}
+	})
+}
+
 // BenchmarkMultiply has the products of a feed-forward layer of SmolLM2-135M. Its weights don't fit in the caches.
 func BenchmarkMultiply(b *testing.B) {
 	const n, k, layers = 1536, 576, 48
