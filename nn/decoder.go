@@ -1,7 +1,6 @@
 package nn
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -115,7 +114,7 @@ func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 		e.Past, e.Steps, e.Outputs = d.past, steps, steps
 		d.pool.Reserve(&e.Sequence, d.past, d.past+steps)
 	}
-	out := d.forward(params, x, extensions)
+	out := d.Extend(params, x, extensions, nil)
 	d.Softmax(out)
 	d.past += steps
 	return out
@@ -125,33 +124,17 @@ func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 func (d *Decoder) NewCache() *kvcache.Pool { return kvcache.NewPool(d.cached) }
 
 // Extend is like Read for sequences of different lengths, whose caches the caller keeps. x holds the timesteps of one extension after
-// another, in total no more than Read accepts. The result has only the outputs that they ask for, before [Decoder.Softmax]. Extend fails
-// only if ctx is done. Caches are internal to dlnode: other programs generate batches with package infer.
-func (d *Decoder) Extend(ctx context.Context, params, x []float32, extensions []kvcache.Extension) ([]float32, error) {
-	d.w.Cancelled = func() bool { return ctx.Err() != nil }
-	out := d.forward(params, x, extensions)
-	d.w.Cancelled = nil
-	return out, context.Cause(ctx)
-}
-
-// Softmax applies the model's final softmax, if it has one, to outputs of [Decoder.Extend]. Calls may be concurrent.
-func (d *Decoder) Softmax(logits []float32) {
-	if d.classes > 0 && len(logits) > 0 {
-		rows := len(logits) / d.classes
-		kernel.Softmax(logits, logits, make([]float32, rows), make([]float32, rows))
-	}
-}
-
-// forward returns the wanted outputs, or nil if it was cancelled. After the last attention, no row affects another, so it computes only
-// the wanted ones from there on.
-func (d *Decoder) forward(params, x []float32, extensions []kvcache.Extension) []float32 {
+// another, in total no more than Read accepts. The result has only the outputs that they ask for, before [Decoder.Softmax]. It is nil if
+// cancelled, which is optional, returns true. Caches are internal to dlnode: other programs generate batches with package infer.
+func (d *Decoder) Extend(params, x []float32, extensions []kvcache.Extension, cancelled func() bool) []float32 {
 	w, pass := d.w, d.w.decoding
+	w.Cancelled = cancelled
 	pass.begin(extensions)
 	w.begin(params, &Batch{N: len(pass.positions), X: x}, Key{}, false)
 	narrowed := false
 	for i := range w.stages {
 		w.forwardStage(i)
-		if pass.cached == d.cached && !narrowed && !w.aborted {
+		if pass.cached == d.cached && !narrowed && !w.aborted { // after the last attention, no row affects another
 			d.narrow(i)
 			narrowed = true
 		}
@@ -160,6 +143,14 @@ func (d *Decoder) forward(params, x []float32, extensions []kvcache.Extension) [
 		}
 	}
 	return w.stages[len(w.stages)-1].y
+}
+
+// Softmax applies the model's final softmax, if it has one, to outputs of [Decoder.Extend]. Calls may be concurrent.
+func (d *Decoder) Softmax(logits []float32) {
+	if d.classes > 0 && len(logits) > 0 {
+		rows := len(logits) / d.classes
+		kernel.Softmax(logits, logits, make([]float32, rows), make([]float32, rows))
+	}
 }
 
 // narrow reduces the batch to the wanted rows after a stage.

@@ -89,10 +89,10 @@ func checkUneven(t *rapid.T, d *Decoder, params, x, want []float32, n int) {
 			next = append(next, x[end-e.Steps:end]...)
 			wanted = append(wanted, rows(want, end-e.Outputs, end, width)...)
 		}
-		got, err := d.Extend(t.Context(), params, next, pass)
+		got := d.Extend(params, next, pass, nil)
 		d.Softmax(got)
-		if err != nil || !slices.Equal(got, wanted) {
-			t.Fatalf("with %d steps left: %v, want %v (%v)", left, got, wanted, err)
+		if !slices.Equal(got, wanted) {
+			t.Fatalf("with %d steps left: %v, want %v", left, got, wanted)
 		}
 		left -= len(next)
 	}

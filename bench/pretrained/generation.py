@@ -7,7 +7,7 @@ MODEL is the directory of a chat model, such as an export. PROMPTS has a list of
 answer, or is a CSV file with a prompt and an answer in its first two columns. The programs take turns, and the table has the median times.
 
 dlnode's time includes starting the process, loading the model and tokenizing. The other times include only generation. Transformers
-computes in float32, on batches of prompts of similar length. Use a build of llama.cpp without BLAS, which is faster. The older dlnode
+computes in float32, on batches of prompts of similar length. Build llama.cpp for the processor and without BLAS. The older dlnode
 answers a few prompts one by one, and its time is scaled to all of them.
 """
 import argparse

@@ -186,9 +186,9 @@ func (s *scheduler) forward(ctx context.Context) (ready []*sequence, err error) 
 			return nil, err
 		}
 	}
-	logits, err := s.decoder.Extend(ctx, s.params, s.input, s.extensions)
-	if err != nil {
-		return nil, err
+	logits := s.decoder.Extend(s.params, s.input, s.extensions, func() bool { return ctx.Err() != nil })
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
 	s.computed += len(s.input)
 	for i, e := range s.extensions {
