@@ -31,7 +31,11 @@ func (r *Run) OpenLike(ctx context.Context, first *Run, l *Labeled, env dataset.
 	case l.Task.Outputs()[0].Kind == recipe.Corpus:
 		return r.onWindows(info.Preprocess.Windows, l.Data)
 	}
-	own, err := r.OpenOther(ctx, l.From, env)
+	whole, err := l.From.uncut()
+	if err != nil {
+		return nil, err
+	}
+	own, err := r.OpenOther(ctx, whole, env)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +43,6 @@ func (r *Run) OpenLike(ctx context.Context, first *Run, l *Labeled, env dataset.
 	if len(mine) > 0 && len(theirs) > 0 && !slices.Equal(mine, theirs) {
 		err := fmt.Errorf("the models predict different targets: %q and %q", theirs, mine)
 		return nil, inference.Incompatible(errors.Join(err, dataset.Close(own.Task.Train, own.Task.Test)))
-	}
-	if l.From.Split != "test" { // with other features, it has other validation records
-		own.Data = own.Task.AllData
 	}
 	return own, nil
 }

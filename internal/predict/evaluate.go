@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -96,13 +97,29 @@ func withoutTraining(j *job.Job) {
 }
 
 // isCut reports whether the split is a fraction of the data, and not a part that its files name.
-func (o Other) isCut() bool {
+func (o Other) isCut() bool { return o.cutsTest() || o.Validation != nil && o.Split != "test" }
+
+func (o Other) cutsTest() bool {
 	var spec struct {
 		TestSplit float64 `json:"test_split"`
 	}
 	fields, err := json.Marshal(o.Spec)
-	cutsTest := err == nil && json.Unmarshal(fields, &spec) == nil && spec.TestSplit > 0
-	return cutsTest || o.Validation != nil && o.Split != "test"
+	return err == nil && json.Unmarshal(fields, &spec) == nil && spec.TestSplit > 0
+}
+
+// uncut returns the part of the data that includes the split, whatever features decide where it is cut.
+func (o Other) uncut() (Other, error) {
+	o.Validation, o.Required = nil, false
+	if !o.cutsTest() {
+		return o, nil
+	}
+	if o.Split == "test" {
+		o.Split = "train"
+	}
+	spec := reflect.New(reflect.TypeOf(o.Spec).Elem())
+	spec.Elem().Set(reflect.ValueOf(o.Spec).Elem())
+	o.Spec = spec.Interface().(dataset.Spec)
+	return o, json.Unmarshal([]byte(`{"test_split": 0}`), o.Spec)
 }
 
 // openCut is OpenOther for such a split.
