@@ -56,35 +56,30 @@ func ReadVocabulary(tokenizer json.Marshaler) (*Vocabulary, error) {
 	if err := json.Unmarshal(file.Model.Vocab, &v.ids); err != nil {
 		return nil, err
 	}
-	if v.Pre == "" {
-		err = v.checkSentencePiece()
-	}
-	return v, err
-}
-
-// checkSentencePiece checks what llama.cpp assumes of SentencePiece: each byte has a token, and any two tokens that form a third are merged.
-func (v *Vocabulary) checkSentencePiece() error {
-	has := func(token string) bool {
-		_, ok := v.ids[token]
-		return ok
-	}
-	for b := range 256 {
-		if !has(byteName(b)) {
-			return fmt.Errorf("%w: it lacks the token %s", ErrTokenizer, byteName(b))
+	for b := 0; v.Pre == "" && b < 256; b++ {
+		if !v.has(byteName(b)) {
+			return nil, fmt.Errorf("%w: it lacks the token %s", ErrTokenizer, byteName(b))
 		}
 	}
-	pairs := 0
+	return v, nil
+}
+
+// has reports whether the BPE model has a token.
+func (v *Vocabulary) has(token string) bool {
+	_, ok := v.ids[token]
+	return ok
+}
+
+// pairs counts the pairs of tokens that form a third. SentencePiece merges all of them.
+func (v *Vocabulary) pairs() (n int) {
 	for token := range v.ids {
 		for i := range token {
-			if has(token[:i]) && has(token[i:]) {
-				pairs++
+			if v.has(token[:i]) && v.has(token[i:]) {
+				n++
 			}
 		}
 	}
-	if pairs > len(v.merges) {
-		return fmt.Errorf("%w: it has %d merges, where SentencePiece would have %d", ErrTokenizer, len(v.merges), pairs)
-	}
-	return nil
+	return n
 }
 
 func byteName(b int) string { return fmt.Sprintf("<0x%02X>", b) }
@@ -93,6 +88,9 @@ func byteName(b int) string { return fmt.Sprintf("<0x%02X>", b) }
 func (v *Vocabulary) Caveats() (all []string) {
 	if v.caveat != "" {
 		all = append(all, v.caveat)
+	}
+	if v.Pre == "" && v.pairs() > len(v.merges) {
+		all = append(all, "merge any two tokens that form a third")
 	}
 	for _, a := range v.added {
 		if a.Lstrip || a.Rstrip || a.SingleWord || a.Normalized && v.spacePrefix {
@@ -147,11 +145,10 @@ func (v *Vocabulary) tokens(size int) (tokens []string, types []int32) {
 		set(id, token, normalToken)
 	}
 	for _, a := range v.added {
-		_, learned := v.ids[a.Content]
 		switch {
 		case a.Special:
 			set(a.ID, a.Content, controlToken)
-		case v.Pre == "" && learned && strings.Trim(a.Content, "▁\t\n") == "":
+		case v.Pre == "" && v.has(a.Content) && strings.Trim(a.Content, "▁\t\n") == "":
 			// Gemma's runs of whitespace are left to the merges. As user tokens, Ollama would match the shortest one first.
 		default:
 			set(a.ID, a.Content, userToken)

@@ -56,11 +56,16 @@ func TestSentencePieceScoresFollowTheMerges(t *testing.T) {
 	checkList[int32](t, m, "token_type", 2, 1, 1, 1, 1, 1, 6)
 }
 
-func TestAddedTokensThatTakeSpacesHaveACaveat(t *testing.T) {
+func TestSmallDifferencesFromASchemeAreCaveats(t *testing.T) {
 	t.Parallel()
-	plain, stripping := read(t, byteLevel).Caveats(), read(t, strings.Replace(byteLevel, "special", "rstrip", 1)).Caveats()
-	if plain != nil || len(stripping) != 1 {
-		t.Errorf("got %q, and with rstrip %q", plain, stripping)
+	for _, c := range []struct{ tokenizer, old, new, want string }{
+		{byteLevel, "special", "rstrip", "such as <end>"},
+		{sentencePiece(), `["▁▁", "a"], `, "", "merge any two tokens"},
+	} {
+		before, after := read(t, c.tokenizer).Caveats(), read(t, strings.Replace(c.tokenizer, c.old, c.new, 1)).Caveats()
+		if before != nil || len(after) != 1 || !strings.Contains(after[0], c.want) {
+			t.Errorf("got %q, then %q; want none, then %q", before, after, c.want)
+		}
 	}
 }
 
@@ -73,7 +78,6 @@ func TestATokenizerThatDiffersFromEverySchemeIsRejected(t *testing.T) {
 		{byteLevel, `"BPE"`, `"BPE", "ignore_merges": true`, "BPE(ignore_merges)"},
 		{byteLevel, `"BPE"`, `"WordLevel"`, "WordLevel"},
 		{sentencePiece(), `<0x0A>`, `x`, "lacks the token <0x0A>"},
-		{sentencePiece(), `["▁▁", "a"], `, ``, "3 merges, where SentencePiece would have 4"},
 	} {
 		_, err := ReadVocabulary(json.RawMessage(strings.Replace(c.tokenizer, c.old, c.new, 1)))
 		if !errors.Is(err, ErrTokenizer) || !strings.Contains(err.Error(), c.want) {
