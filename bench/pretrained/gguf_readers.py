@@ -186,7 +186,7 @@ def check_llama_cpp(model: Model, kind: str) -> None:
 
 
 def check_ollama(model: Model) -> None:
-    """Ollama rounds keys and values to 16 bits, which decides the near ties of a random model, so its answers are only reported."""
+    """The answers of random models are only reported: Ollama rounds keys and values to 16 bits, and its sliding window is one token longer."""
     reader, home = f"{model.name}, Ollama", os.path.abspath("ollama")
     with serve("ollama serve", "/api/version", OLLAMA_HOST="127.0.0.1:{port}", OLLAMA_MODELS=home, HOME=home, OLLAMA_NO_CLOUD="1") as address:
         run("ollama", "create", model.name, "-f", f"{model.name}-f32.Modelfile", OLLAMA_HOST=address, HOME=home)
