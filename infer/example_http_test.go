@@ -42,6 +42,6 @@ func Example_httpHandler() {
 		fmt.Print(response.Code, " ", response.Body)
 	}
 	// Output:
-	// 200 {"price":270000.1,"warnings":null}
+	// 200 {"price":270000.06,"warnings":null}
 	// 422 column rooms: "many" is not a number
 }

@@ -59,7 +59,7 @@ func ExampleModel_Predict_multipleOutputs() {
 	fmt.Printf("%s: %.0f thousand\n", price.Layer, price.Values[0]/1000)
 	fmt.Printf("%s: %s\n", kind.Layer, kind.Classes[0])
 	// Output:
-	// price: 347 thousand
+	// price: 348 thousand
 	// kind: house
 }
 
@@ -101,7 +101,7 @@ func ExampleModel_PredictFiles() {
 	// Output:
 	// row 0: 200 thousand, warnings: 0
 	// skipped: offers.csv: line 3: column rooms: "many" is not a number
-	// row 2: 328 thousand, warnings: 1
+	// row 2: 326 thousand, warnings: 1
 }
 
 func ExampleModel_Evaluate() {

@@ -15,7 +15,10 @@ import (
 // to those of [Workspace.Forward] on the whole sequence.
 //
 // A Decoder is not safe for concurrent use.
-type Decoder struct {
+type Decoder struct{ *decoderState }
+
+// decoderState is behind a pointer, so that a Decoder is comparable.
+type decoderState struct {
 	w        *Workspace
 	steps    int
 	cached   int         // values of a timestep in the KV cache
@@ -81,7 +84,7 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	if _, err := b.build(spec, step); err != nil {
 		return nil, err
 	}
-	d := &Decoder{steps: input[0], cached: b.cached, sequences: make([]kvcache.Extension, batch)}
+	d := &Decoder{&decoderState{steps: input[0], cached: b.cached, sequences: make([]kvcache.Extension, batch)}}
 	if s, ok := b.last().(softmax); ok {
 		d.classes = s.width
 		b.chain.plans = b.chain.plans[:len(b.chain.plans)-1]

@@ -69,12 +69,12 @@ func fill(pointer any) {
 	}
 }
 
-// compare checks that each exported field of got is in want too, with the same value. Reopen is not a setting: package startup derives
-// it from the job.
+// compare checks that each exported field of got is in want too, with the same value. Reopen and Accepted are no settings: package startup
+// derives them from the job.
 func compare(t *testing.T, got, want any) {
 	for f, v := range reflect.ValueOf(got).Fields() {
 		w := reflect.ValueOf(want).FieldByName(f.Name)
-		if f.IsExported() && f.Name != "Reopen" && !(w.IsValid() && (v.IsZero() && w.IsZero() || reflect.DeepEqual(v.Interface(), w.Interface()))) {
+		if f.IsExported() && f.Name != "Reopen" && f.Name != "Accepted" && !(w.IsValid() && (v.IsZero() && w.IsZero() || reflect.DeepEqual(v.Interface(), w.Interface()))) {
 			t.Errorf("%T.%s is %v, want %v", got, f.Name, v, w)
 		}
 	}

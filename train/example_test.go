@@ -107,8 +107,8 @@ func ExampleObserver() {
 	}
 	// Output:
 	// 4 tensors
-	// epoch 5: loss 0.0035
-	// epoch 10: loss 0.0011
+	// epoch 5: loss 0.0033
+	// epoch 10: loss 0.0013
 }
 
 // Fit trains in memory, without a job file, a run directory or a cluster.

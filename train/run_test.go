@@ -2,7 +2,9 @@ package train_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -199,5 +201,37 @@ func TestATaskDescribesItsJob(t *testing.T) {
 	}
 	if _, err := task.LoadWeights(filepath.Join(t.TempDir(), "missing.safetensors")); err == nil || !strings.Contains(err.Error(), "missing.safetensors") {
 		t.Errorf("got %v, want an error that names the missing file", err)
+	}
+}
+
+func TestAProgramThatOpensATableResumesARunWithItsOwnSplit(t *testing.T) {
+	dir := t.TempDir()
+	for _, cache := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
+		t.Setenv(cache, dir)
+	}
+	table := filepath.Join(dir, "t.csv")
+	if err := os.WriteFile(table, []byte("x,y\n1.5,2\n2.5,5\n3.5,6\n4.5,9\n5.5,11\n6.5,12\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var states []string
+	for _, version := range []string{"numerics: 5", ""} {
+		j, err := job.Parse("job.yaml", fmt.Appendf(nil, "data: {csv: {path: %q, target: y}}\nmodel: [dense: {units: 1}]\nloss: mse\n%s", table, version))
+		if err != nil {
+			t.Fatal(err)
+		}
+		data, _, err := train.OpenData(t.Context(), j, dataset.Env{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer dataset.Close(data)
+		task, err := train.NewTask(j, data, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg := train.Config{Task: task, Dir: dir, Checkpoints: filepath.Join(dir, "checkpoints"), Gossip: cluster.Config{Name: "a"}}
+		states = append(states, run(t, cfg).StateSHA256)
+	}
+	if states[0] != states[1] {
+		t.Errorf("the states differ: %v", states)
 	}
 }

@@ -24,7 +24,7 @@ type prediction struct {
 	answer
 	Outputs map[string]answer `json:"outputs,omitempty"` // by layer, if the model has several; Output then concatenates them
 
-	Text   *string            `json:"text,omitempty"` // a language model's answer to a prompt, in place of Output
+	Text   *string            `json:"text,omitempty"` // a language model's answer to a prompt; Output is then empty
 	Reason infer.FinishReason `json:"finish_reason,omitempty"`
 }
 
@@ -39,7 +39,7 @@ type answer struct {
 	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
 	Steps       []choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
 	Labels      []choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
-	Output      []real          `json:"output,omitempty"`  // of the model
+	Output      []real          `json:"output"`            // of the model
 	Targets     map[string]real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
 }
 

@@ -27,6 +27,6 @@ func splitNotes(d subject) []string {
 	if test == 0 || d.Held || d.Samples >= fewSamples {
 		return nil
 	}
-	held := test + (1-test)*validationFor(d.Samples)
+	held := test + float64((1-test)*validationFor(d.Samples))
 	return []string{fmt.Sprintf("%.0f%% of the samples are held out for testing and early stopping; to train on more, remove test_split from the job", 100*held)}
 }

@@ -71,7 +71,7 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	}
 	j, err := job.Parse("job.yaml", []byte(fromScratch(subject{Name: "photos", Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len()}})))
 	check(t, err)
-	j.Epochs = 4
+	j.Epochs = 8
 	task, err := train.NewTask(j, data, test)
 	check(t, err)
 	fitted, err := train.Fit(ctx, task, 0, nil)

@@ -127,6 +127,7 @@ data: {corpus: {path: ., sequence_length: 6}}
 model: [{embedding: {input_dim: 6, output_dim: 8}}, {dense: {units: 6, activation: softmax}}]
 loss: sparse_categorical_crossentropy`, `"; no," is "n": 3 classes`, observe.Training},
 		"classes of a table": {homes, `
+numerics: 5
 data: {csv: {path: homes.csv, target: kind, missing: median}}
 model: [{dense: {units: 2, activation: softmax}}]
 loss: categorical_crossentropy
