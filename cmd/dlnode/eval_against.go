@@ -9,6 +9,9 @@ import (
 	"github.com/dlnode/dlnode/internal/predict"
 )
 
+// withoutLedger is the warning for a run that has no ledger.
+const withoutLedger = "warning: %s does not list the records that it was trained on; if some are among these, its scores are too optimistic"
+
 // A rival is the model with which another one is compared.
 type rival struct {
 	name    string
@@ -55,13 +58,15 @@ func (cmd *evalCommand) openRival(ctx context.Context, first *predict.Run, data 
 		return nil, err
 	}
 	switch {
-	case cmd.part == "train", r.run.SameRun(first):
+	case cmd.part == "train":
+		cmd.notef("warning: the models are compared on training records, which favors a model that was trained on them")
+	case r.run.SameRun(first):
 	case known != nil:
 		if err := r.data.RemoveTrained(ctx, known); err != nil {
 			return nil, err
 		}
 	case r.run.Checkpoints != nil:
-		cmd.notef("warning: %s does not list the records that it was trained on; if some are among these, its scores are too optimistic", r.name)
+		cmd.notef(withoutLedger, r.name)
 	}
 	for _, n := range r.data.Notes {
 		if n.Warning && !slices.Contains(data.Notes, n) {

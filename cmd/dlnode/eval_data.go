@@ -83,6 +83,9 @@ func (cmd *evalCommand) otherData(ctx context.Context, run *predict.Run) (*predi
 	if err != nil {
 		cmd.notef("warning: %v", err)
 	}
+	if known == nil && run.Checkpoints != nil {
+		cmd.notef(withoutLedger, run.Checkpoints.Path)
+	}
 	if known != nil && cmd.against != "" && cmd.part != "train" { // they would favor this model
 		return data, exit(codeData, data.RemoveTrained(ctx, known))
 	}

@@ -11,8 +11,10 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
@@ -110,7 +112,26 @@ func (c *closingScores) compute(ctx context.Context) (*scorecard.Card, error) {
 	for _, note := range data.Notes {
 		s.card.Notes = append(s.card.Notes, noteLine(note))
 	}
-	return s.card, nil
+	if base == nil {
+		err = addBaseline(ctx, run, data, s.card)
+	}
+	return s.card, err
+}
+
+// addBaseline adds a comparison with the trivial baseline, for a model that has no base to be compared with. The log has one only for the
+// validation set.
+func addBaseline(ctx context.Context, run *predict.Run, data *predict.Labeled, card *scorecard.Card) error {
+	if card.Split != "test" {
+		return nil
+	}
+	t, params, err := data.Task.WithWeights(run.Snapshot)
+	if err != nil {
+		return err
+	}
+	for _, c := range diagnose.Assess(ctx, diagnose.Subject{Task: &t.Task, Params: params, Data: data.Data, Split: card.Split}).Comparisons {
+		card.Notes = append(card.Notes, "baseline: "+c.BaselineText())
+	}
+	return ctx.Err()
 }
 
 // command returns the command that computes the scores.

@@ -76,7 +76,7 @@ func (a *announcer) logStart(p *train.Progress) {
 	switch p.Step {
 	case 0:
 	case p.Steps:
-		a.out.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs or early_stopping.patience in %s; "+
+		a.out.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs in %s, or early_stopping.patience if it stopped early; "+
 			"to train again, use --dir %s", p.Steps, a.jobFile, shellText([]string{unusedPath(filepath.Clean(a.dir), "")})))
 	default:
 		a.out.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))

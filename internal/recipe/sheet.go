@@ -58,9 +58,9 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 
 func notesOn(c *scorecard.Card) (notes []string) {
 	if c.Cut+c.BaseCut > 0 {
-		text := fmt.Sprintf("answers that were cut at twice the expected length plus %d tokens: %d", AnswerLimit(0), c.Cut)
+		text := fmt.Sprintf("answers that had not ended after twice the expected length plus %d tokens, and were cut: %d", AnswerLimit(0), c.Cut)
 		if c.BaseCut > 0 {
-			text += fmt.Sprintf(", and %d of the other model", c.BaseCut)
+			text += fmt.Sprintf(" (first column: %d)", c.BaseCut)
 		}
 		notes = append(notes, text)
 	}

@@ -157,13 +157,24 @@ func (l Loader) changed(ctx context.Context, run *predict.Run, places []predict.
 		if kept <= min(added, removed)/4 { // neither is a large part of the other
 			return t, changedError(run, "few or none of the run's records can be recognized in it")
 		}
-		own.warn("the data has changed since training (records added: %d, removed: %d; labels and order are not compared)", added, removed)
+		own.warn("the data has changed since training%s", changeText(added, removed))
 		if own.Dir != "." {
 			own.Notes = append(own.Notes, dataset.Note{Text: "its relative paths start in " + own.Dir})
 		}
 		return t, nil
 	})
 	return own, err
+}
+
+func changeText(added, removed int) string {
+	if added+removed == 0 {
+		return ", but has the same records: their labels, order or spelling, or a system prompt, differ"
+	}
+	text := fmt.Sprintf(" (records added: %d, removed: %d)", added, removed)
+	if added > 0 && removed > 0 {
+		text += "; a trained record whose inputs were edited counts as a new one, and makes the scores too optimistic"
+	}
+	return text
 }
 
 func changedError(run *predict.Run, why string) error {
