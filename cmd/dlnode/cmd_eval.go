@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -38,7 +39,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
 	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of wrong answers with their source files, the worst first")
 	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
-	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model, or else all)")
+	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model or a custom loss, or else all)")
 	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
 	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
@@ -58,6 +59,8 @@ type evalCommand struct {
 	threshold                  float64 // 0 if not given
 	json                       bool
 	given                      func(flag string) bool
+
+	base []checkpoint.Tensor // of the model of --against, if they are already in memory
 }
 
 // checkThreshold checks the flag --threshold, which is 0 only if it is not given.
@@ -81,7 +84,7 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	if cmd.on == "" && predict.IsPublished(args[0]) {
 		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", args[0])
 	}
-	run, err := cmd.opener().Model(ctx, args[0])
+	run, err := cmd.openSharing(ctx, args[0], nil)
 	if err != nil {
 		return dataError(ctx, err)
 	}
@@ -100,6 +103,10 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	other, err := cmd.openRival(ctx, run, data)
 	if err != nil {
 		return dataError(ctx, fmt.Errorf("--against %s: %w", cmd.against, err))
+	}
+	if other != nil {
+		cmd.noteUnknownRecords(ctx, args[0], run, other.run)
+		cmd.noteUnknownRecords(ctx, cmd.against, other.run, run)
 	}
 	for _, n := range data.Notes {
 		cmd.notef("%s", noteLine(n))

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"runtime/debug"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // withoutLedger is the warning for a run that has no ledger.
@@ -20,7 +22,7 @@ type rival struct {
 	indices []int // in data, for each sample of the other model
 }
 
-// openSharing opens a model. If it is a checkpoint, those of its tensors that equal known ones take no memory.
+// openSharing opens a model without its optimizer state. If it is a checkpoint, those of its tensors that equal known ones take no memory.
 func (m *Main) openSharing(ctx context.Context, path string, known []checkpoint.Tensor) (*predict.Run, error) {
 	o := m.opener()
 	o.Find = func(path string) (*locate.Checkpoints, error) {
@@ -30,7 +32,12 @@ func (m *Main) openSharing(ctx context.Context, path string, known []checkpoint.
 		}
 		return found, err
 	}
-	return o.Model(ctx, path)
+	run, err := o.Model(ctx, path)
+	if err == nil && run.Snapshot.State != nil {
+		run.Snapshot.State = nil
+		debug.FreeOSMemory()
+	}
+	return run, err
 }
 
 // openRival opens the model of --against, if there is one. It reduces data to the records that both models read and, unless the training
@@ -40,7 +47,7 @@ func (cmd *evalCommand) openRival(ctx context.Context, first *predict.Run, data 
 		return nil, nil
 	}
 	r = &rival{name: cmd.against}
-	if r.run, err = cmd.openSharing(ctx, cmd.against, first.Snapshot.Model); err != nil {
+	if r.run, err = cmd.openSharing(ctx, cmd.against, slices.Concat(cmd.base, first.Snapshot.Model)); err != nil {
 		return nil, err
 	}
 	if r.run.SameRun(first) && r.run.Snapshot.Step == 0 {
@@ -76,6 +83,22 @@ func (cmd *evalCommand) openRival(ctx context.Context, first *predict.Run, data 
 	if err := cmd.applyThreshold(r.data); err != nil {
 		return nil, err
 	}
-	r.indices, err = data.Match(ctx, r.data)
+	if own := data.SystemPrompt(); own != r.data.SystemPrompt() && (cmd.on != "" || own == "") { // a run's own chats have its prompt
+		cmd.notef("the models have different default system prompts; in chats without a system message, each gets its own")
+	}
+	r.indices, err = data.Match(r.data)
 	return r, err
+}
+
+// noteUnknownRecords says that a local model directory has no ledger, unless it is the base of the run with which it is compared.
+func (cmd *evalCommand) noteUnknownRecords(ctx context.Context, path string, model, other *predict.Run) {
+	if model.Checkpoints != nil || !files.Exists(path) {
+		return
+	}
+	if other.Checkpoints != nil {
+		if match, _ := locate.MatchBase(ctx, path, other.Snapshot.Job, cmd.dataEnv()); match != locate.Other && match != locate.Replaced {
+			return
+		}
+	}
+	cmd.notef("%s is not a run, so the records that it was trained on are unknown, and may be among these", path)
 }

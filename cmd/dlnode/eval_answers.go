@@ -9,6 +9,8 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -69,7 +71,7 @@ func (cmd *evalCommand) addAnswers(ctx context.Context, data *predict.Labeled, s
 	}
 	return createNew(cmd.answersFile, func(file io.Writer) error {
 		w := bufio.NewWriter(file)
-		write := answerWriters[strings.ToLower(filepath.Ext(cmd.answersFile))](w, s.card)
+		write := answerWriters[strings.ToLower(filepath.Ext(cmd.answersFile))](w, s.card, data.Task.PredictsTokens())
 		for i := range s.samples {
 			if err := write(record(i)); err != nil {
 				return err
@@ -79,8 +81,10 @@ func (cmd *evalCommand) addAnswers(ctx context.Context, data *predict.Labeled, s
 	})
 }
 
-// answerWriters has the formats of --answers, by extension.
-var answerWriters = map[string]func(io.Writer, *scorecard.Card) func(scoredRecord) error{".csv": answersAsCSV, ".jsonl": answersAsJSON}
+// answerWriters has the formats of --answers, by extension. language is set for a language model.
+var answerWriters = map[string]func(w io.Writer, card *scorecard.Card, language bool) func(scoredRecord) error{
+	".csv": answersAsCSV, ".jsonl": answersAsJSON,
+}
 
 // checkAnswersFile checks --answers before the work begins.
 func checkAnswersFile(path string) error {
@@ -94,19 +98,29 @@ func checkAnswersFile(path string) error {
 	return nil
 }
 
-func answersAsJSON(w io.Writer, _ *scorecard.Card) func(scoredRecord) error {
+func answersAsJSON(w io.Writer, _ *scorecard.Card, _ bool) func(scoredRecord) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return func(r scoredRecord) error { return enc.Encode(r) }
 }
 
-func answersAsCSV(w io.Writer, card *scorecard.Card) func(scoredRecord) error {
+// numberLike matches the texts of digits and signs that a spreadsheet may turn into a number, a date or a time, such as 007 and 1-2.
+var numberLike = regexp.MustCompile(`^[\s\p{Sc}(.,+-]*\d[\d\s\p{Sc}).,:/%eE+-]*$`)
+
+func answersAsCSV(w io.Writer, card *scorecard.Card, language bool) func(scoredRecord) error {
+	const byteOrderMark = "\uFEFF" // without it, Excel does not assume UTF-8
+	asText := func(cell string) string {
+		if language && numberLike.MatchString(cell) {
+			return "'" + cell
+		}
+		return cell
+	}
 	begun := false
 	return func(r scoredRecord) error {
-		header, row := []string{"source", "prompt", "expected"}, []string{r.Source, r.Prompt, r.Expected}
+		header, row := []string{"source", "prompt", "expected"}, []string{r.Source, asText(r.Prompt), asText(r.Expected)}
 		add := func(prefix string, a scoredAnswer) {
 			header = append(header, prefix+"given")
-			row = append(row, a.Given)
+			row = append(row, asText(a.Given))
 			for _, s := range card.Scores {
 				cell := ""
 				if v, applies := a.Scores[s.Name]; applies {
@@ -115,14 +129,22 @@ func answersAsCSV(w io.Writer, card *scorecard.Card) func(scoredRecord) error {
 				header = append(header, prefix+s.Name)
 				row = append(row, cell)
 			}
+			if language {
+				header = append(header, prefix+"cut")
+				row = append(row, strconv.FormatBool(a.Cut))
+			}
 		}
 		add("", r.scoredAnswer)
 		if r.Against != nil {
 			add("against_", *r.Against)
 		}
+		if language {
+			header = append(header, "truncated")
+			row = append(row, strconv.FormatBool(r.Truncated))
+		}
 		text := spreadsheetLine(row)
 		if !begun {
-			text = spreadsheetLine(header) + text
+			text = byteOrderMark + spreadsheetLine(header) + text
 			begun = true
 		}
 		_, err := io.WriteString(w, text)

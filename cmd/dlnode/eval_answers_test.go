@@ -9,10 +9,21 @@ import (
 
 func TestAnswersAreNoFormulas(t *testing.T) {
 	var file strings.Builder
-	write := answersAsCSV(&file, &scorecard.Card{Scores: []scorecard.Score{{Name: "rouge_l"}}})
+	write := answersAsCSV(&file, &scorecard.Card{Scores: []scorecard.Score{{Name: "rouge_l"}}}, false)
 	own := scoredAnswer{Given: "=A1", Scores: map[string]real{"rouge_l": 0.5}}
 	check(t, write(scoredRecord{Source: "a:1", Prompt: "@b", Expected: "c\nd", scoredAnswer: own, Against: &scoredAnswer{Given: "-e"}}))
-	if want := "source,prompt,expected,given,rouge_l,against_given,against_rouge_l\na:1,'@b,\"c\nd\",'=A1,0.5,'-e,\n"; file.String() != want {
+	if want := "\uFEFFsource,prompt,expected,given,rouge_l,against_given,against_rouge_l\na:1,'@b,\"c\nd\",'=A1,0.5,'-e,\n"; file.String() != want {
 		t.Errorf("got %q, want %q", &file, want)
+	}
+}
+
+func TestAnswersOfLanguageModelsStayText(t *testing.T) {
+	for language, want := range map[bool]string{true: "given,cut,truncated\na,'007,'1-2,'-3,true,false\n", false: "given\na,007,1-2,-3\n"} {
+		var file strings.Builder
+		write := answersAsCSV(&file, &scorecard.Card{}, language)
+		check(t, write(scoredRecord{Source: "a", Prompt: "007", Expected: "1-2", scoredAnswer: scoredAnswer{Given: "-3", Cut: true}}))
+		if !strings.HasSuffix(file.String(), want) {
+			t.Errorf("got %q, want it to end in %q", &file, want)
+		}
 	}
 }

@@ -43,7 +43,7 @@ func (cmd *evalCommand) recordsToScore(data *predict.Labeled) int {
 	case cmd.given("records"):
 		return int(cmd.records)
 	case o.Kind == recipe.Chat, cmd.json, cmd.against != "", cmd.answersFile != "", cmd.worst > 0 && needClasses(data) != nil:
-		return o.ScoredRecords()
+		return data.ScoredRecords()
 	}
 	return 0
 }
@@ -55,6 +55,11 @@ func (cmd *evalCommand) addScores(ctx context.Context, run *predict.Run, data *p
 		return nil
 	}
 	s, err := cmd.score(ctx, run, data, other, n)
+	asked := cmd.given("records") || cmd.against != "" || cmd.answersFile != "" || cmd.worst > 0
+	if err != nil && !asked && ctx.Err() == nil {
+		cmd.notef("warning: cannot compute the scores: %v", err)
+		return nil
+	}
 	if err != nil {
 		return exit(codeData, err)
 	}

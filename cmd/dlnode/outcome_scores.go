@@ -22,9 +22,8 @@ import (
 // closingScores is the dlnode eval with which dlnode train ends. It refers to neither the node nor its task, whose memory it needs.
 type closingScores struct {
 	evalCommand
-	dir, checkpoints string              // of the node
-	run              [32]byte            // the run fingerprint
-	base             []checkpoint.Tensor // already in memory; nil if the initial model can't do the task
+	dir, checkpoints string   // of the node
+	run              [32]byte // the run fingerprint
 }
 
 // begin notes what to score, once a node has its task.

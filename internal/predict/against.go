@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -75,40 +74,39 @@ func (r *Run) onWindows(own *dataset.Windows, data dataset.Dataset) (*Labeled, e
 }
 
 // Match removes the records from Data that other, which was read from the same files, lacks. For each that remains, it returns the index
-// in other.
-func (l *Labeled) Match(ctx context.Context, other *Labeled) (indices []int, err error) {
-	mine, errMine := dataset.KeysOf(ctx, l.Data)
-	theirs, errTheirs := dataset.KeysOf(ctx, other.Data)
-	if err := cmp.Or(errMine, errTheirs); err != nil {
-		return nil, err
+// in other. It compares sample IDs, which are positions in the files: the key of a record depends on a model's features, and on the equal
+// inputs that were read before it.
+func (l *Labeled) Match(other *Labeled) (indices []int, err error) {
+	indexOf := make(map[uint64]int, other.Data.Len())
+	for i := range other.Data.Len() {
+		indexOf[other.Data.ID(i)] = i
 	}
-	if pre := l.Data.Info().Preprocess; mine.Scheme != theirs.Scheme || pre != nil && pre.Table != nil { // the keys cover only the features of a model
-		mine.Keys, theirs.Keys = positionsOf(l.Data), positionsOf(other.Data)
-	}
-	indexOf := make(map[record.Key]int, len(theirs.Keys))
-	for i, key := range theirs.Keys {
-		indexOf[key] = i
-	}
-	l.Data = dataset.Filter(l.Data, func(i int) bool {
-		at, found := indexOf[mine.Keys[i]]
+	all, trained := l.Data, 0
+	l.Data = dataset.Filter(all, func(i int) bool {
+		at, found := indexOf[all.ID(i)]
 		if found {
 			indices = append(indices, at)
+		} else if other.removed[all.ID(i)] {
+			trained++
 		}
 		return found
 	})
 	if l.Data == nil {
 		return nil, inference.Incompatible(errors.New("there is no record that both models can read and that neither was trained on (use --on with other data)"))
 	}
-	if n := len(mine.Keys); len(indices) < n {
-		l.warn("%d of %d records are left out, because the other model was trained on them or does not read them", n-len(indices), n)
+	if trained > 0 {
+		l.warn("%d of %d records are left out, because the other model was trained on them", trained, all.Len())
+	}
+	if unread := all.Len() - len(indices) - trained; unread > 0 {
+		l.warn("%d of %d records are left out, because the other model cannot read them", unread, all.Len())
 	}
 	return indices, nil
 }
 
-// positionsOf identifies records by their positions in their files.
-func positionsOf(d dataset.Dataset) (keys []record.Key) {
-	for i := range d.Len() {
-		keys = append(keys, record.Key(d.ID(i)))
+// SystemPrompt returns the system prompt that the model adds to chats without one, or "".
+func (l *Labeled) SystemPrompt() string {
+	if !l.Task.PredictsTokens() {
+		return ""
 	}
-	return keys
+	return cmp.Or(l.Data.Info().Preprocess.Windows.Model, &dataset.LanguageSettings{}).System
 }

@@ -32,6 +32,8 @@ type Labeled struct {
 
 	Trained int // samples of Data that the model is known to have been trained on
 	LeftOut int // samples of the split that are not in Data for that reason
+
+	removed map[uint64]bool // the IDs of the samples that RemoveTrained has removed
 }
 
 func (l *Labeled) report(doing, what string, done, total int) {

@@ -60,10 +60,12 @@ func (l *Labeled) RemoveTrained(ctx context.Context, known *ledger.Ledger) error
 		return err
 	}
 	l.LeftOut += len(trained)
-	l.Data = dataset.Filter(l.Data, func(i int) bool {
-		_, found := slices.BinarySearch(trained, i)
-		return !found
-	})
+	all := l.Data
+	l.removed = make(map[uint64]bool, len(trained))
+	for _, i := range trained {
+		l.removed[all.ID(i)] = true
+	}
+	l.Data = dataset.Filter(all, func(i int) bool { return !l.removed[all.ID(i)] })
 	if l.Data == nil {
 		return inference.Incompatible(fmt.Errorf("the model was trained on all %d samples of this split (use --on with other data)", l.LeftOut))
 	}

@@ -11,9 +11,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/job"
 )
@@ -67,6 +71,9 @@ func (o Opener) Skipped(path string, err error) {
 
 // Model is like Run, but also opens a published model.
 func (o Opener) Model(ctx context.Context, path string) (*Run, error) {
+	if info, err := os.Stat(path); err == nil && !info.IsDir() && strings.EqualFold(filepath.Ext(path), ".gguf") {
+		return nil, inference.Incompatible(fmt.Errorf("%s: dlnode does not read GGUF files (use the run or the model directory that it was made from)", path))
+	}
 	if IsPublished(path) {
 		return o.published(ctx, path)
 	}

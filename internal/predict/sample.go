@@ -29,6 +29,15 @@ func (l *Labeled) Sample(ctx context.Context, n int) ([]int, error) {
 	return all, nil
 }
 
+// ScoredRecords returns the number of records that are scored by default.
+func (l *Labeled) ScoredRecords() int {
+	n := l.Data.Len()
+	for _, o := range l.Task.Outputs() {
+		n = min(n, o.ScoredRecords())
+	}
+	return n
+}
+
 // The cost model of Affordable. A pass is a forward pass over a sample without padding.
 const (
 	budgetShare    = 0.1    // of the work of training
@@ -57,7 +66,7 @@ func (l *Labeled) Affordable(ctx context.Context, steps uint64) (_ int, err erro
 		flops += layer.FLOPs
 	}
 	budget := max(budgetShare*float64(trained)*reading, minBudgetFLOPs/float64(flops))
-	return min(int(min(budget/scoring, maxAffordable)), o.ScoredRecords(), l.Data.Len()), nil
+	return min(int(min(budget/scoring, maxAffordable)), l.ScoredRecords()), nil
 }
 
 // chatPasses returns the mean work of reading a chat, and of answering it twice: with the expected length, and up to the limit. A prefix

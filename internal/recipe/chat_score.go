@@ -21,6 +21,9 @@ var answerMeasures = []Measure{
 
 // answerValues compares two answers without their reasoning.
 func answerValues(expected, given string, ended bool) []float64 {
+	if stillThinking(expected, given) {
+		given = ""
+	}
 	expected, given = afterReasoning(expected), afterReasoning(given)
 	same, valid, rightTool := expected == given, math.NaN(), math.NaN()
 	if want := structureOf(expected); want.values != nil {
@@ -33,6 +36,13 @@ func answerValues(expected, given string, ended bool) []float64 {
 		}
 	}
 	return []float64{binaryValue(same && ended), rougeL(expected, given), valid, rightTool, binaryValue(ended)}
+}
+
+// stillThinking reports whether the given answer stops within its reasoning. If the expected one only closes a think block, the prompt
+// has opened it.
+func stillThinking(expected, given string) bool {
+	inPrompt := strings.Contains(expected, "</think>") && !strings.Contains(expected, "<think>")
+	return (inPrompt || strings.HasPrefix(given, "<think>")) && !strings.Contains(given, "</think>")
 }
 
 func afterReasoning(answer string) string {
@@ -65,6 +75,7 @@ func (chat) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
 	for i, a := range answers {
 		m := &sheet.Marks[asked[i]]
 		m.Given, m.Cut = strings.TrimSpace(text.Tokenizer.Decode(a.Tokens)), !a.Ended
+		m.Thinking = stillThinking(m.Expected, m.Given)
 		m.Values = answerValues(m.Expected, m.Given, a.Ended)
 	}
 	return sheet, err

@@ -87,5 +87,5 @@ func languageTuning(k Kind, d Data, command string) Plan {
 }
 
 func (corpus) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	return scoreLosses(ctx, o, s, "loss per token")
+	return scoreLosses(ctx, o, s, "loss", "loss per token")
 }

@@ -72,12 +72,22 @@ func (regression) Head(o Output) Head {
 	return Head{Activation: "linear", ProblemType: "regression", Content: "numbers", Names: o.Label.ClassNames}
 }
 
-// Score is the absolute error in the units of the data, averaged over the targets.
+// Score is the absolute error in the units of the data. Each column of a table has its own; other targets are averaged.
 func (regression) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	if o.loss.Custom {
-		return scoreLosses(ctx, o, s, "loss")
+	switch {
+	case o.loss.Custom && o.Name != "":
+		return scoreLosses(ctx, o, s, "total_loss", "weighted loss of all outputs")
+	case o.loss.Custom:
+		return scoreLosses(ctx, o, s, "loss", "loss")
 	}
-	columns := o.Columns()
+	columns, absolute := o.Columns(), Measure{"mean_absolute_error", "mean absolute error", Error}
+	measures := []Measure{absolute}
+	if len(columns) > 1 && len(columns) == o.Units {
+		measures = nil
+		for _, c := range columns {
+			measures = append(measures, absolute.of(c.Name))
+		}
+	}
 	original := func(values []float32, i int) float64 {
 		if len(columns) != len(values) || len(columns[i].Names) > 0 {
 			return float64(values[i])
@@ -86,13 +96,13 @@ func (regression) Score(ctx context.Context, o Output, s Subject) (*Sheet, error
 	}
 	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
 		var expected, given []string
-		var sum float64
+		values, targets := make([]float64, len(measures)), len(truth)/len(measures)
 		for i := range truth {
 			want, got := original(truth, i), original(predicted, i)
 			expected = append(expected, fmt.Sprintf("%.6g", want))
 			given = append(given, fmt.Sprintf("%.6g", got))
-			sum += math.Abs(got - want)
+			values[i/targets] += errorValue(math.Abs(got-want)) / float64(targets)
 		}
-		return listed(expected, given, errorValue(sum/float64(len(truth))))
-	}, Measure{"mean_absolute_error", "mean absolute error", Error})
+		return listed(expected, given, values...)
+	}, measures...)
 }

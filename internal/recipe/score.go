@@ -15,7 +15,7 @@ type Subject interface {
 	Samples(ctx context.Context, visit func(x, label []float32)) error
 	// Predict is like Samples, and also passes the values of the output.
 	Predict(ctx context.Context, visit func(x, label, values []float32)) error
-	// Losses returns the loss of each record.
+	// Losses returns the loss of each record: the weighted sum over all outputs of the model.
 	Losses(ctx context.Context) ([]float64, error)
 	// Generate continues prompts by greedy decoding.
 	Generate(ctx context.Context, requests []Request) ([]Completion, error)
@@ -63,15 +63,16 @@ type Mark struct {
 
 	Turn      int  // which of the record's answers is scored
 	Cut       bool // Given has reached its limit of tokens
+	Thinking  bool // Given stops within its reasoning
 	Truncated bool // the sample lacks the end of Expected, so no measure applies
 }
 
-// SampledRecords is the number of records on which a language model is scored by default.
+// SampledRecords is the number of records on which a language model or a custom loss is scored by default.
 const SampledRecords = 200
 
 // ScoredRecords returns the default limit on the number of records that are scored.
 func (o Output) ScoredRecords() int {
-	if o.language {
+	if _, numbers := o.Kind.(regression); o.language || numbers && o.loss.Custom {
 		return SampledRecords
 	}
 	return math.MaxInt
@@ -88,12 +89,12 @@ func scorePredictions(ctx context.Context, o Output, s Subject, mark func(truth,
 }
 
 // scoreLosses implements Kind.Score for the tasks that have no single right answer.
-func scoreLosses(ctx context.Context, o Output, s Subject, title string) (*Sheet, error) {
+func scoreLosses(ctx context.Context, o Output, s Subject, name, title string) (*Sheet, error) {
 	losses, err := s.Losses(ctx)
 	if err != nil {
 		return nil, err
 	}
-	sheet := &Sheet{Measures: []Measure{{"loss", title, Error}}}
+	sheet := &Sheet{Measures: []Measure{{name, title, Error}}}
 	return sheet, s.Samples(ctx, func(x, _ []float32) {
 		sheet.Marks = append(sheet.Marks, Mark{Input: o.text(x), Values: []float64{errorValue(losses[len(sheet.Marks)])}})
 	})

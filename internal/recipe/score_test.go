@@ -62,6 +62,18 @@ func TestAnswersAreComparedAsValues(t *testing.T) {
 	}
 }
 
+func TestUnfinishedReasoningIsNoAnswer(t *testing.T) {
+	for expected, given := range map[string]string{"4": "<think>maybe 4", "so</think>4": "maybe 4"} {
+		if rouge := answerValues(expected, given, false)[1]; rouge != 0 {
+			t.Errorf("%q and %q: got ROUGE-L %v, want 0", expected, given, rouge)
+		}
+	}
+	card := (&Sheet{Marks: []Mark{{}}}).Card(&Sheet{Marks: []Mark{{Thinking: true}}})
+	if got, want := fmt.Sprint(card.Notes), "[answers that stop inside <think>, and are scored as empty: 0 (first column: 1)]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestVerdicts(t *testing.T) {
 	sheet := func(scale Scale, digits string) *Sheet {
 		s := &Sheet{Measures: []Measure{{Scale: scale}}}

@@ -17,6 +17,7 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 	card := &scorecard.Card{Records: len(s.Marks), Scores: []scorecard.Score{}}
 	other := cmp.Or(base, s)
 	var pairs [][2]*Mark
+	var thinking, baseThinking int
 	for i := range s.Marks {
 		a, b := &s.Marks[i], &other.Marks[i]
 		if a.Truncated || b.Truncated || a.Turn != b.Turn {
@@ -30,8 +31,14 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 		if b.Cut && base != nil {
 			card.BaseCut++
 		}
+		if a.Thinking {
+			thinking++
+		}
+		if b.Thinking && base != nil {
+			baseThinking++
+		}
 	}
-	card.Notes = notesOn(card)
+	card.Notes = notesOn(card, thinking, baseThinking)
 	for k, m := range s.Measures {
 		var own, theirs []float64
 		for _, p := range pairs {
@@ -56,17 +63,17 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 	return card
 }
 
-func notesOn(c *scorecard.Card) (notes []string) {
-	if c.Cut+c.BaseCut > 0 {
-		text := fmt.Sprintf("answers that had not ended after twice the expected length plus %d tokens, and were cut: %d", AnswerLimit(0), c.Cut)
-		if c.BaseCut > 0 {
-			text += fmt.Sprintf(" (first column: %d)", c.BaseCut)
+func notesOn(c *scorecard.Card, thinking, baseThinking int) (notes []string) {
+	count := func(what string, own, base int) {
+		if base > 0 {
+			notes = append(notes, fmt.Sprintf("%s: %d (first column: %d)", what, own, base))
+		} else if own > 0 {
+			notes = append(notes, fmt.Sprintf("%s: %d", what, own))
 		}
-		notes = append(notes, text)
 	}
-	if c.Truncated > 0 {
-		notes = append(notes, fmt.Sprintf("chats that are not scored, because sequence_length cuts their expected answer: %d", c.Truncated))
-	}
+	count(fmt.Sprintf("answers that had not ended after twice the expected length plus %d tokens, and were cut", AnswerLimit(0)), c.Cut, c.BaseCut)
+	count("answers that stop inside <think>, and are scored as empty", thinking, baseThinking)
+	count("chats that are not scored, because sequence_length cuts their expected answer", c.Truncated, 0)
 	return notes
 }
 
@@ -150,11 +157,16 @@ func (s *Sheet) Worst(n int) (wrong []int) {
 // Join adds the sheet of one of several outputs, which has the same records.
 func (s *Sheet) Join(output string, part *Sheet) {
 	for _, m := range part.Measures {
-		s.Measures = append(s.Measures, Measure{output + "_" + m.Name, output + ": " + m.Title, m.Scale})
+		s.Measures = append(s.Measures, m.of(output))
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	for i, p := range part.Marks {
 		m := s.Marks[i]
 		s.Marks[i] = Mark{Input: p.Input, Expected: join(m.Expected, p.Expected), Given: join(m.Given, p.Given), Values: append(m.Values, p.Values...)}
 	}
+}
+
+// of returns the measure for one of several outputs or columns.
+func (m Measure) of(part string) Measure {
+	return Measure{part + "_" + m.Name, part + ": " + m.Title, m.Scale}
 }

@@ -5,6 +5,8 @@ package confidence
 import (
 	"math"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // tail is the probability with which an interval may miss on each side.
@@ -37,7 +39,7 @@ func lowerBound(k, n int) float64 {
 // atLeast returns the probability of k or more successes in n trials. p is below k/n, so the terms decrease.
 func atLeast(k, n int, p float64) (sum float64) {
 	ways := logFactorial(n) - logFactorial(k) - logFactorial(n-k)
-	term := math.Exp(ways + float64(float64(k)*math.Log(p)) + float64(float64(n-k)*math.Log1p(-p)))
+	term := fmath.Exp(ways + float64(float64(k)*fmath.Log(p)) + float64(float64(n-k)*fmath.Log(1-p)))
 	for ; term > 1e-18; k++ {
 		sum += term
 		term = term * float64(n-k) * p / (float64(k+1) * (1 - p))
@@ -45,9 +47,18 @@ func atLeast(k, n int, p float64) (sum float64) {
 	return sum
 }
 
+// logFactorial uses Stirling's series where its error is below 1e-13. Unlike math.Lgamma, it has the same bits on all processors.
 func logFactorial(n int) float64 {
-	x, _ := math.Lgamma(float64(n + 1))
-	return x
+	x := float64(n)
+	if n >= 30 {
+		series := (1.0/12 - (1.0/360-1.0/1260/x/x)/x/x) / x
+		return float64(x*fmath.Log(x)) - x + float64(fmath.Log(2*math.Pi*x)/2) + series
+	}
+	product := 1.0
+	for ; x > 1; x-- {
+		product *= x
+	}
+	return fmath.Log(product)
 }
 
 // PairedProportions returns the difference of two proportions in n pairs, of which wins have a success only on the first side, and losses

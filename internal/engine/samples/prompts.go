@@ -52,6 +52,11 @@ func (r *Reader) promptRows(ctx context.Context, b *bufio.Reader, delimiter stri
 
 // promptFiller is Reader.rowFiller for the rows of promptRows.
 func (r *Reader) promptFiller(header []string) (rowFiller, error) {
+	if len(header) == 1 && len(r.Keep) > 0 { // a kept column is the prompt only if it would also be beside another one
+		if _, err := r.promptEncoder([]string{header[0], ""}, r.Column); errors.Is(err, chat.ErrNoPrompts) {
+			return nil, fmt.Errorf("%w: the only column, %q, is in FileOptions.Keep (if it is the prompt, also set FileOptions.Column)", chat.ErrNoPrompts, header[0])
+		}
+	}
 	encode, err := r.promptEncoder(header, r.Column)
 	return func(s Sample, fields []string) (Sample, []string) {
 		texts := slices.Clone(fields)

@@ -61,6 +61,8 @@ func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset
 // Validate returns the loss and the metrics of a state's parameters on the validation set, without a state change. It uses the memory and
 // the cached features of training, so no other computation may be running. progress is as in [Task.EvaluateWithProgress].
 func (p *Pool) Validate(ctx context.Context, params []float32, progress func(done, total int)) (*Evaluation, error) {
+	p.busy.Store(true)
+	defer p.busy.Store(false)
 	// Usual losses fit the grid of counts, so the samples are read once.
 	return p.evaluate(ctx, params, slices.Repeat([]int16{exact.CountExponent}, len(p.engine.task.metrics)), progress)
 }

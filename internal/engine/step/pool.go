@@ -21,7 +21,7 @@ type Pool struct {
 	team     *team.Team
 	started  chan func()    // computations of Compute
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
-	busy     atomic.Bool    // a computation of Compute is running
+	busy     atomic.Bool    // a computation of Compute or Validate is running
 	wg       sync.WaitGroup
 }
 

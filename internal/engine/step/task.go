@@ -54,6 +54,16 @@ func Fork(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*
 	return newTask(j, train, test, from, (*task.Task).SetTensors)
 }
 
+// WithoutState is like Fork, for a task that is only used through [Task.WithWeights]. It has the same [Task.DataUse], but no initial state
+// and no run fingerprint.
+func WithoutState(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot) (*Task, error) {
+	built, err := task.New(j, train, test)
+	if err != nil {
+		return nil, err
+	}
+	return stateless(*built, from)
+}
+
 func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
 	built, err := task.New(j, train, test)
 	if err != nil {
@@ -62,8 +72,8 @@ func newTask(j *job.Job, train, test dataset.Dataset, from *checkpoint.Snapshot,
 	return taskOf(*built, from, fill)
 }
 
-// taskOf adds the scheme, the metrics and the initial state to a task.
-func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
+// stateless adds the fingerprint of the data, the scheme and the metrics to a task.
+func stateless(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from}
 	t.dataFingerprint = t.fingerprintData()
 	if err := t.adoptLeftOut(); err != nil {
@@ -74,6 +84,15 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 		return nil, err
 	}
 	t.preprocessing = dataset.PreprocessingOf(t.Train.Info()).Encode()
+	return t, nil
+}
+
+// taskOf is like stateless, and also adds the initial state.
+func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, error) {
+	t, err := stateless(built, from)
+	if err != nil {
+		return nil, err
+	}
 	if err := t.checkStartFits(); err != nil {
 		return nil, err
 	}

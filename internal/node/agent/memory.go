@@ -52,6 +52,9 @@ func (a *agent) freeMemory() {
 // retireEngine frees the memory of training at the end of the run, so that the assessment of the model needs none beyond it.
 func (a *agent) retireEngine() {
 	const worthACollection = 4 << 20 // bytes
+	if a.base.running {              // its goroutine may not have reached the pool yet
+		return
+	}
 	if a.pool.Retire() > worthACollection {
 		debug.FreeOSMemory()
 	}

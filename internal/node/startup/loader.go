@@ -30,6 +30,8 @@ type Loader struct {
 	Find func(path string) (*locate.Checkpoints, error)
 	// Remote opens the store to which checkpoints are uploaded, like mirror.Store.
 	Remote func(context.Context) (store *checkpoint.Store, failed func() error, err error)
+
+	stateless bool // tasks are built by step.WithoutState
 }
 
 // DataError reports a dataset that can't be read.
@@ -151,7 +153,11 @@ func (l Loader) build(ctx context.Context, j *job.Job, from *checkpoint.Snapshot
 		return nil, nil, err
 	}
 	own := preprocessingOf(train)
-	t, err := step.Fork(j, train, test, from)
+	newTask := step.Fork
+	if l.stateless {
+		newTask = step.WithoutState
+	}
+	t, err := newTask(j, train, test, from)
 	if err != nil {
 		_ = dataset.Close(train, test) // err is what the user has to fix
 		return nil, own, &agent.ConfigError{Err: err}

@@ -120,12 +120,14 @@ func startOf(run *predict.Run) (start *checkpoint.Snapshot, verifiable bool, err
 
 // unchanged opens the data of a job, and fails if it is not that of a run. start and verifiable are from startOf.
 func (l Loader) unchanged(ctx context.Context, run *predict.Run, j *job.Job, start *checkpoint.Snapshot, verifiable bool) (*step.Task, error) {
+	data := step.DataUseOf(run.Snapshot).Fingerprint
+	l.stateless = data != "" // only the run fingerprint needs the state
 	t, err := l.TaskWithoutWeights(ctx, j, start)
 	if err != nil {
 		return nil, err
 	}
 	same := t.Trajectory == run.Snapshot.Trajectory
-	if data := step.DataUseOf(run.Snapshot).Fingerprint; data != "" {
+	if data != "" {
 		same = data == t.DataUse().Fingerprint
 	}
 	if err := run.CheckPreprocessing(t); err != nil || same || !verifiable {
