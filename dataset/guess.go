@@ -39,6 +39,7 @@ type Hints struct {
 	Encoding string // of texts and tables that are not Unicode; detected if empty
 	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
 	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
+	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
 
 	Model *Windows // the preprocessing of a published language model, or nil
 }

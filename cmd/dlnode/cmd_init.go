@@ -19,7 +19,9 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -29,6 +31,7 @@ type initCommand struct {
 	list     bool
 	output   string
 	from     string
+	task     string
 	target   []string // each may be a comma-separated list
 	encoding string
 	prompt   string
@@ -72,6 +75,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
 	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
+	fl.StringVar(&cmd.task, "task", "", "`task` to fine-tune for, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
@@ -120,6 +124,7 @@ func (cmd *initCommand) flags() (args []string) {
 		}
 	}
 	add("from", cmd.from, "")
+	add("task", cmd.task, "")
 	add("target", strings.Join(cmd.target, ","), "")
 	add("encoding", cmd.encoding, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
@@ -175,6 +180,9 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
 		return "", usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
 	}
+	if err := cmd.checkTask(); err != nil {
+		return "", err
+	}
 	makeJob, err := cmd.findSource(data)
 	if err != nil {
 		return "", err
@@ -197,6 +205,16 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
 	}
 	return text, nil
+}
+
+func (cmd *initCommand) checkTask() error {
+	switch {
+	case cmd.task == "":
+		return nil
+	case cmd.from == "":
+		return usage("--task needs a published model to fine-tune, such as --from sentence-transformers/all-MiniLM-L6-v2")
+	}
+	return invalid(field.OneOf("--task", cmd.task, recipe.Tasks()...))
 }
 
 const smallChatModel = "HuggingFaceTB/SmolLM2-135M-Instruct"
@@ -228,7 +246,7 @@ var measuredFor = 300 * time.Millisecond
 func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Settings: cmd.settings, Env: cmd.dataEnv(),
-		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding},
+		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task},
 		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },

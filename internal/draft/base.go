@@ -19,6 +19,7 @@ type baseModel struct {
 	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
 	advice     string        // on the length of the detected chats; may be empty
 	maxLength  int           // see recipe.Base
+	task       string        // likewise
 }
 
 // openBase reads the settings of a published model. It does not download the weights. An embedding model keeps its pooling, since its
@@ -59,7 +60,7 @@ func (b *baseModel) input() recipe.Input {
 func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
-		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model,
+		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task,
 	}
 }
 
@@ -76,6 +77,7 @@ func (b *baseModel) plan(ctx context.Context, d recipe.Data) (recipe.Plan, error
 
 // detect detects the format of files, and selects the form of the model that reads them. It fails if there is none.
 func (b *baseModel) detect(ctx context.Context, path string, r Request) (*dataset.Guess, error) {
+	b.task = r.Hints.Task
 	base := b.describe()
 	r.Hints.Input, r.Hints.Model = base.Hint(), b.Preprocessing.Preprocess.Windows
 	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
@@ -85,6 +87,9 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 	base.ChatLengths = g.ChatLengths
 	b.advice = base.LengthAdvice()
 	if !recipe.Adapt(g.Spec, base) {
+		if b.task != "" {
+			return nil, fmt.Errorf("%s and %s do not suit --task %s, which needs %s", r.From, path, b.task, recipe.Needs(b.task))
+		}
 		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataContents[g.Spec.Kind()], r.From, modelNeeds[base.Input])
 	}
 	if !base.Embeds {

@@ -1,6 +1,7 @@
 package recipe
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -20,14 +21,19 @@ type planner interface {
 // Adapt fits the spec of detected data to a published model, and the model's form to the data. It reports whether there is a task that the
 // model can learn from the data.
 func Adapt(spec dataset.Spec, b *Base) bool {
-	return slices.ContainsFunc(planners, func(p planner) bool { return p.adapt(spec, b) })
+	return slices.ContainsFunc(b.candidates(), func(p planner) bool { return p.adapt(spec, b) })
 }
 
-// PlanFor returns the plan for some data. b is nil for a model that is trained from scratch. Only reading the weights of b can fail.
-func PlanFor(d Data, b *Base) (Plan, error) { return firstPlan(planners, d, b) }
+// PlanFor returns the plan for some data. b is nil for a model that is trained from scratch. It can fail only with a model.
+func PlanFor(d Data, b *Base) (Plan, error) { return firstPlan(b.candidates(), d, b) }
 
 func firstPlan(tasks []planner, d Data, b *Base) (Plan, error) {
-	return tasks[slices.IndexFunc(tasks, func(p planner) bool { return p.suits(d, b) })].plan(d, b)
+	for _, p := range tasks {
+		if p.suits(d, b) {
+			return p.plan(d, b)
+		}
+	}
+	return Plan{}, fmt.Errorf("the data does not suit --task %s, which needs %s", b.Task, Needs(b.Task))
 }
 
 // Data describes a dataset that has been read.
@@ -51,6 +57,8 @@ const (
 
 // Base describes a published model.
 type Base struct {
+	Task string // one of Tasks, which the user asks for; "" leaves it to the data
+
 	Input         Input
 	Length        int   // maximum number of tokens
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task

@@ -13,9 +13,11 @@ import (
 // one of these kinds.
 type reranker struct{}
 
+const crossEncoderTask = "cross-encoder"
+
 // Hint returns the dataset.Hints.Input with which the model's data is detected.
 func (b *Base) Hint() string {
-	if b.scoresTexts() {
+	if b.Task == crossEncoderTask || b.Task == "" && b.scoresTexts() {
 		return "pair"
 	}
 	return string(b.Input)
