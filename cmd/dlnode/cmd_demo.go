@@ -119,7 +119,7 @@ func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) err
 			return err
 		}
 	}
-	if _, err := (&launchCommand{Main: cmd.Main}).prepareData(ctx, j); err != nil {
+	if _, err := (&launchCommand{Main: cmd.Main, dir: filepath.Join(dir, "several")}).prepareData(ctx, j); err != nil {
 		return err
 	}
 	path := filepath.Join(dir, "job.yaml")
