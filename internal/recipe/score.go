@@ -37,6 +37,8 @@ type Completion struct {
 type Sheet struct {
 	Measures []Measure // the most important one first
 	Marks    []Mark
+
+	Statistics []Statistic // they precede the measures on a card
 }
 
 // A Measure is a score that is the mean of one value for each record.

@@ -3,7 +3,10 @@ package recipe
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
 func TestRougeL(t *testing.T) {
@@ -104,5 +107,37 @@ func TestVerdicts(t *testing.T) {
 	diverged.Marks[1].Values[0] = errorValue(math.NaN())
 	if card := diverged.Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 || diverged.Worst(1)[0] != 1 {
 		t.Errorf("a prediction that is NaN gives %+v", card)
+	}
+}
+
+func TestVerdictsOnStatistics(t *testing.T) {
+	sheet := func(digits string, times int) *Sheet {
+		digits = strings.Repeat(digits, times)
+		return &Sheet{Marks: make([]Mark, len(digits)), Statistics: []Statistic{{Of: func(counts []int) float64 {
+			var sum, squares int
+			for i, d := range digits {
+				sum += counts[i] * int(d-'0')
+				squares += counts[i] * int(d-'0') * int(d-'0')
+			}
+			return float64(squares) / float64(sum)
+		}}}}
+	}
+	for _, c := range []struct {
+		own, base string
+		times     int
+		want      scorecard.Verdict
+	}{
+		{"56789", "56788", 6, scorecard.Better}, // only pairing shows it
+		{"56788", "56789", 6, scorecard.Worse},
+		{"12", "21", 10, scorecard.Chance},
+		{"12", "12", 10, scorecard.Same},
+		{"9", "1", 3, scorecard.Chance},
+	} {
+		if s := sheet(c.own, c.times).Card(sheet(c.base, c.times)).Scores[0]; s.Verdict != c.want {
+			t.Errorf("%s against %s: got %s with %v, want %s", c.own, c.base, s.Verdict, s.Difference, c.want)
+		}
+	}
+	if card := sheet("0", 20).Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 {
+		t.Errorf("an undefined statistic gives %+v", card)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// Card returns the mean of each measure that applies to some record. base has the marks of another model for the same records, or is nil.
-// A record counts only if both models have a value for it.
+// Card returns the statistics, and the mean of each measure that applies to some record. base has the marks of another model for the same
+// records, or is nil. A record counts in a mean only if both models have a value for it.
 func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 	card := &scorecard.Card{Records: len(s.Marks), Scores: []scorecard.Score{}}
 	other := cmp.Or(base, s)
@@ -39,6 +39,7 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 		}
 	}
 	card.Notes = notesOn(card, thinking, baseThinking)
+	s.addStatistics(card, base)
 	for k, m := range s.Measures {
 		var own, theirs []float64
 		for _, p := range pairs {
@@ -88,17 +89,20 @@ func (m Measure) compare(own, base []float64) scorecard.Score {
 		Name: m.Name, Title: m.Title, Records: len(own),
 		Tuned: scorecard.Estimate(m.Scale.mean(own)), Base: new(scorecard.Estimate(m.Scale.mean(base))), Difference: new(scorecard.Estimate(d)),
 	}
-	switch {
-	case slices.Equal(own, base):
-		s.Verdict = scorecard.Same
-	case d.Low <= 0 && d.High >= 0:
-		s.Verdict = scorecard.Chance
-	case m.Scale.shortfall(s.Tuned.Value) < m.Scale.shortfall(s.Base.Value):
-		s.Verdict = scorecard.Better
-	default:
-		s.Verdict = scorecard.Worse
-	}
+	s.Verdict = verdict(slices.Equal(own, base), d.Low <= 0 && d.High >= 0, m.Scale.shortfall(s.Tuned.Value) < m.Scale.shortfall(s.Base.Value))
 	return s
+}
+
+func verdict(same, mayBeChance, better bool) scorecard.Verdict {
+	switch {
+	case same:
+		return scorecard.Same
+	case mayBeChance:
+		return scorecard.Chance
+	case better:
+		return scorecard.Better
+	}
+	return scorecard.Worse
 }
 
 func (s Scale) mean(values []float64) confidence.Interval {
@@ -158,6 +162,9 @@ func (s *Sheet) Worst(n int) (wrong []int) {
 func (s *Sheet) Join(output string, part *Sheet) {
 	for _, m := range part.Measures {
 		s.Measures = append(s.Measures, m.of(output))
+	}
+	for _, statistic := range part.Statistics {
+		s.Statistics = append(s.Statistics, Statistic{output + "_" + statistic.Name, output + ": " + statistic.Title, statistic.Of})
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
 	for i, p := range part.Marks {

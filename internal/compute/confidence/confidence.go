@@ -1,5 +1,5 @@
-// Package confidence computes two-sided 95 % confidence intervals of means. Held-out sets often have only a few dozen records, so none of
-// the methods relies on a large sample.
+// Package confidence computes two-sided 95 % confidence intervals. Held-out sets often have only a few dozen records, so none of
+// the methods for means relies on a large sample. Other statistics are bootstrapped.
 package confidence
 
 import (

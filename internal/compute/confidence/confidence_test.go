@@ -50,3 +50,19 @@ func TestFewValuesThatAgreeProveNothing(t *testing.T) {
 		t.Errorf("three equal differences give %v", got)
 	}
 }
+
+func TestBootstrapOfAMeanIsCloseToStudentsInterval(t *testing.T) {
+	values := make([]float64, 400)
+	for i := range values {
+		values[i] = float64(i)
+	}
+	got := Bootstrap(len(values), func(counts []int) (mean float64) {
+		for i, n := range counts {
+			mean += float64(n) * values[i] / float64(len(values))
+		}
+		return mean
+	})[0].Interval()
+	if want := Mean(values); !(math.Abs(got.Low-want.Low)+math.Abs(got.High-want.High) < 0.08*(want.High-want.Low)) {
+		t.Errorf("got %v, want about %v", got, want)
+	}
+}

@@ -1,0 +1,69 @@
+package recipe
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/confidence"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+)
+
+// A Statistic is a score that is no mean over the records, such as an F1 score or a correlation. Higher is better. Its interval and its
+// verdict come from a paired bootstrap.
+type Statistic struct {
+	Name, Title string // as in scorecard.Score
+	// Of returns the score if record i of the sheet occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.
+	Of func(counts []int) float64
+}
+
+// enoughToResample is the number of records below which the intervals of a bootstrap are much too narrow.
+const enoughToResample = 20
+
+// addStatistics adds the statistics to a card. If base is not nil, it adds those that both sheets have.
+func (s *Sheet) addStatistics(card *scorecard.Card, base *Sheet) {
+	if s.Statistics == nil {
+		return
+	}
+	own := s.bootstrap()
+	theirs := own
+	if base != nil {
+		theirs = base.bootstrap()
+	}
+	few := len(s.Marks) < enoughToResample
+	if few {
+		card.Notes = append(card.Notes, fmt.Sprintf("with fewer than %d records, the intervals may be too narrow", enoughToResample))
+	}
+	for _, statistic := range s.Statistics {
+		a, b := own[statistic.Name], theirs[statistic.Name]
+		if b == nil {
+			continue
+		}
+		differences := a.Minus(b)
+		d := differences.Interval()
+		if math.IsNaN(d.High) {
+			card.Notes = append(card.Notes, statistic.Title+" is not shown: it is undefined on these records")
+			continue
+		}
+		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Marks), Tuned: scorecard.Estimate(a.Interval())}
+		if base != nil {
+			same := !slices.ContainsFunc(differences, func(v float64) bool { return math.Abs(v) > 0 })
+			score.Base, score.Difference = new(scorecard.Estimate(b.Interval())), new(scorecard.Estimate(d))
+			score.Verdict = verdict(same, few || d.Low <= 0 && d.High >= 0, d.Value > 0)
+		}
+		card.Scores = append(card.Scores, score)
+	}
+}
+
+// bootstrap returns the replicates of the statistics by name.
+func (s *Sheet) bootstrap() map[string]confidence.Replicates {
+	var all []func([]int) float64
+	for _, statistic := range s.Statistics {
+		all = append(all, statistic.Of)
+	}
+	byName := map[string]confidence.Replicates{}
+	for k, r := range confidence.Bootstrap(len(s.Marks), all...) {
+		byName[s.Statistics[k].Name] = r
+	}
+	return byName
+}
