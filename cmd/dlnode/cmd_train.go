@@ -82,7 +82,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 	cmd.init.prompt = promptOf(n.job) // a successor to the job may not be able to infer it
 
 	defer n.keepPage()()
-	ctx, stop := untilInterrupted(c.Context())
+	ctx, stop := cmd.untilStopped(c.Context(), false)
 	defer stop()
 	started, scores := false, &closingScores{}
 	n.started = func(t *step.Task) {

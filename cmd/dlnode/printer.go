@@ -25,8 +25,9 @@ type printer struct {
 	look     ui.Config // of a terminal
 	meter    *progressMeter
 
-	mu  sync.Mutex // orders the calls of w
-	err atomic.Pointer[error]
+	mu      sync.Mutex        // orders the calls of w
+	onError func(error) error // see handleErrors; guarded by mu
+	err     atomic.Pointer[error]
 }
 
 // newPrinter returns a printer for w. See https://no-color.org for NO_COLOR.
@@ -62,8 +63,18 @@ func (p *printer) write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, err := p.w.Write(b)
+	if err != nil && p.onError != nil && p.onError(err) == nil {
+		return len(b), nil
+	}
 	p.record(err)
 	return n, err
+}
+
+// handleErrors passes each error of writing to f, which must not print. If f returns nil, the output is dropped without an error.
+func (p *printer) handleErrors(f func(error) error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.onError = f
 }
 
 func (p *printer) record(err error) {

@@ -7,14 +7,13 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/dlnode/dlnode/internal/launch/interrupt"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/interrupt"
 )
 
 // newRootCommand returns the tree of commands.
@@ -151,7 +150,7 @@ func takes(names ...string) cobra.PositionalArgs {
 // pathOf returns the names of a command and of those above it, without the program's.
 func pathOf(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), "dlnode ") }
 
-// interruptible returns a context that Ctrl-C and SIGTERM end, so that the command can remove
+// interruptible returns a context that a request to stop ends, so that the command can remove
 // what is half written. The second Ctrl-C ends the process at once.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := untilInterrupted(ctx)
@@ -159,22 +158,35 @@ func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// untilInterrupted returns a context that Ctrl-C and SIGTERM end. Further signals do nothing until
+// untilInterrupted returns a context that a request to stop ends. Further signals do nothing until
 // cancel is called.
 func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
-	stop := interrupt.Watch(func(s os.Signal) { end(fmt.Errorf("%v signal received", s)) }, os.Interrupt, syscall.SIGTERM)
+	stop := interrupt.Watch(func(s os.Signal) { end(fmt.Errorf("%v signal received", s)) })
 	return ctx, func() { end(nil); stop() }
 }
 
-// untilStopped returns a context that ends when the process is asked to stop: by SIGTERM, by Ctrl-C
-// or, if it is supervised, by the end of its supervisor.
+// untilStopped returns a context that ends when the process has to save its work and exit: at a request to stop, when the pipe of its
+// output breaks or, if it is supervised, at the end of its supervisor. From then on, output that can't be written is no error.
 func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Context, context.CancelFunc) {
 	ctx, stop := untilInterrupted(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	onError := func(err error) error {
+		if ctx.Err() != nil {
+			return nil
+		}
+		if interrupt.IsBrokenPipe(err) {
+			m.stdout.record(err) // nobody asked for this stop, so the command fails
+			cancel()
+		}
+		return err
+	}
+	m.stdout.handleErrors(onError)
+	m.stderr.handleErrors(onError)
+	interrupt.SurviveBrokenPipes()
 	if !supervised {
 		return ctx, stop
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	go func() { // ends with standard input: a read of it can't be interrupted
 		supervise.AwaitParent(m.stdin)
 		cancel()

@@ -29,10 +29,9 @@ import (
 	"regexp"
 	"runtime"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/launch/interrupt"
+	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -139,9 +138,9 @@ func (s *Supervisor) Leave(id string) error {
 // Interrupt asks all nodes to leave. The second call kills them.
 func (s *Supervisor) Interrupt() { s.post(s.machine.interrupt) }
 
-// ForwardInterrupts calls Interrupt at each Ctrl-C, SIGTERM and SIGHUP of this process, until stop is called.
+// ForwardInterrupts calls Interrupt at each request to stop this process, until stop is called.
 func (s *Supervisor) ForwardInterrupts() (stop func()) {
-	return interrupt.Watch(func(os.Signal) { s.Interrupt() }, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	return interrupt.Watch(func(os.Signal) { s.Interrupt() })
 }
 
 // Wait waits until all nodes have ended, and returns how they ended,

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(childEnv) == "pipe" {
 		os.Exit(writeToBrokenPipe())
 	}
-	Watch(func(s os.Signal) { fmt.Println(s) }, syscall.SIGHUP, syscall.SIGTERM)
+	Watch(func(s os.Signal) { fmt.Println(s) })
 	fmt.Println("ready")
 	select {}
 }
@@ -40,19 +40,30 @@ func TestSeveralSignalsMayBeOneRequest(t *testing.T) {
 		{0, true}, {time.Millisecond, false}, {100 * time.Millisecond, false}, {499 * time.Millisecond, false},
 		{600 * time.Millisecond, true}, {700 * time.Millisecond, false}, {5 * time.Second, true},
 	} {
-		if got := r.isNew(begin.Add(c.after)); got != c.want {
+		if got := r.isNew(os.Interrupt, begin.Add(c.after)); got != c.want {
 			t.Errorf("a signal after %v is a new request: %v, want %v", c.after, got, c.want)
 		}
 	}
 }
 
-func TestAHangupIsARequest(t *testing.T) {
+func TestOnlyCtrlCMakesASecondRequest(t *testing.T) {
+	for _, s := range Signals() {
+		r := requests{last: time.Now()}
+		if got := r.isNew(s, r.last.Add(time.Minute)); got != (s == os.Interrupt) {
+			t.Errorf("%v is a second request: %v", s, got)
+		}
+	}
+}
+
+func TestSignalsOfTerminalsAndSchedulersAreRequests(t *testing.T) {
 	// Children of a process that handles a signal don't ignore it, also if nohup runs the tests.
 	handled := make(chan os.Signal, 1)
 	signal.Notify(handled, syscall.SIGHUP)
 	defer signal.Stop(handled)
-	if got := firstRequest(t, exec.Command(os.Args[0]), syscall.SIGHUP); got != "hangup" {
-		t.Errorf("got %q", got)
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
+		if got := firstRequest(t, exec.Command(os.Args[0]), s); got != s.String() {
+			t.Errorf("got %q, want %q", got, s)
+		}
 	}
 }
 
@@ -66,7 +77,7 @@ func TestNohupIsRespected(t *testing.T) {
 // writeToBrokenPipe asks this process to stop, and writes to standard output, which nobody reads. It returns 0 if it lives on.
 func writeToBrokenPipe() int {
 	asked := make(chan os.Signal)
-	Watch(func(s os.Signal) { asked <- s }, syscall.SIGTERM)
+	Watch(func(s os.Signal) { asked <- s })
 	if syscall.Kill(os.Getpid(), syscall.SIGTERM) != nil {
 		return 2
 	}
