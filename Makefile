@@ -23,7 +23,7 @@ export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -
 RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team \
 	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
-	./internal/launch/... ./internal/net/samehost ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
+	./internal/launch/... ./internal/sys/samehost ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
@@ -76,6 +76,10 @@ other-systems: ## build for ARM, macOS and Windows; takes minutes, and long test
 	for target in linux/arm64 darwin/arm64 windows/amd64; do \
 		GOOS=$${target%/*} GOARCH=$${target#*/} go build -o /dev/null ./cmd/dlnode; \
 	done
+
+.PHONY: wine
+wine: ## tests for Windows under Wine, and a cluster of a Windows and a Linux node (installs wine64 with apt-get)
+	scripts/wine.sh
 
 # The packages below the layers that compute the values of a training step.
 EXACT = ./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./optim \

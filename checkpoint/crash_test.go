@@ -121,12 +121,12 @@ func TestAKeptCheckpointIsDurable(t *testing.T) {
 // A first save that fails may leave directories that are not durable. The next save has to sync them.
 func TestASaveAfterOneThatFailedIsDurable(t *testing.T) {
 	ops := func() int {
-		p := memfs.NewDisk().Process()
+		p := newDisk().Process()
 		save(t, open(t, p), snapshot(1))
 		return p.Ops()
 	}()
 	for n := range ops {
-		d := memfs.NewDisk()
+		d := newDisk()
 		p := d.Process()
 		p.Before = func(op memfs.Op) error {
 			if op.N == n {

@@ -6,6 +6,8 @@ import "io"
 // apply.
 //
 // Each method documents when its effect is durable. Until then, the effect may or may not survive a power failure.
+//
+// As on Windows, Rename and RemoveAll may fail while a file at or below the path is open. A Store closes its own files first.
 type FS interface {
 	// Mkdir creates a directory whose parent exists. The new entry is durable once the parent is synced.
 	Mkdir(path string) error

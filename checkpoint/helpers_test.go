@@ -71,10 +71,17 @@ func save(t rapid.TB, s *checkpoint.Store, snap *checkpoint.Snapshot) checkpoint
 	return saved
 }
 
+// newDisk returns an empty disk with the rules of Windows, which are the strictest.
+func newDisk() *memfs.Disk {
+	d := memfs.NewDisk()
+	d.ProtectOpenFiles(true)
+	return d
+}
+
 // diskWith returns a disk that holds the checkpoints of these versions.
 func diskWith(t rapid.TB, versions ...uint64) *memfs.Disk {
 	t.Helper()
-	d := memfs.NewDisk()
+	d := newDisk()
 	s := open(t, d.Process())
 	for _, version := range versions {
 		save(t, s, snapshot(version))

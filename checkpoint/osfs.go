@@ -10,14 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // OS returns the operating system's file system.
 //
-// The hold of MkdirTemp is a lock (flock) on a file in the directory. The kernel releases it when the process exits, even after kill
+// The hold of MkdirTemp is a lock on a file in the directory. The kernel releases it when the process exits, even after kill
 // -9, and other processes see that, over NFS also on other hosts. Where locks are unsupported, no directory is considered abandoned.
 func OS() FS { return osFS{} }
 
@@ -37,7 +36,7 @@ func (osFS) MkdirTemp(parent, prefix string) (string, io.Closer, error) {
 	}
 	hold, err := lockNew(filepath.Join(path, holdName))
 	if err != nil {
-		return "", nil, errors.Join(err, os.RemoveAll(path))
+		return "", nil, errors.Join(err, files.RemoveAll(path))
 	}
 	return path, hold, nil
 }
@@ -78,7 +77,7 @@ func (l *fileLock) Close() (err error) {
 // remove closes the file first: network file systems keep an open file under another name.
 func (l *fileLock) remove() error {
 	err := l.lock.Close()
-	if gone := os.Remove(l.path); !errors.Is(gone, fs.ErrNotExist) {
+	if gone := files.Remove(l.path); !errors.Is(gone, fs.ErrNotExist) {
 		err = errors.Join(err, gone)
 	}
 	return err
@@ -86,7 +85,11 @@ func (l *fileLock) remove() error {
 
 func (osFS) Abandoned(path string) (bool, error) {
 	hold := filepath.Join(path, holdName)
-	lock, err := files.LockTemp(hold)
+	var lock io.Closer
+	err := files.WhileBusy(func() (err error) { // its writer may be removing it
+		lock, err = files.LockTemp(hold)
+		return err
+	})
 	free := err == nil
 	if errors.Is(err, errors.ErrUnsupported) {
 		_, err = os.Stat(hold)
@@ -105,7 +108,7 @@ func (osFS) Create(path string) (File, error) {
 }
 
 func (osFS) Open(path string) (io.ReadCloser, int64, error) {
-	f, err := os.Open(path)
+	f, err := files.Open(path)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -119,24 +122,16 @@ func (osFS) Open(path string) (io.ReadCloser, int64, error) {
 	return f, info.Size(), nil
 }
 
-// Rename relies on os.Rename, which never replaces a directory, not even an empty one.
-func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
+func (osFS) Rename(from, to string) error { return files.Rename(from, to) }
 
-// SyncDir returns nil if the file system can't sync directories.
-func (osFS) SyncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	err = f.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, f.Close())
-}
+func (osFS) SyncDir(path string) error { return files.SyncDir(path) }
 
 func (osFS) ReadDir(path string) ([]string, error) {
-	entries, err := os.ReadDir(path)
+	var entries []fs.DirEntry
+	err := files.WhileBusy(func() (err error) {
+		entries, err = os.ReadDir(path)
+		return err
+	})
 	names := make([]string, len(entries))
 	for i, e := range entries {
 		names[i] = e.Name()
@@ -144,4 +139,4 @@ func (osFS) ReadDir(path string) ([]string, error) {
 	return names, err
 }
 
-func (osFS) RemoveAll(path string) error { return os.RemoveAll(path) }
+func (osFS) RemoveAll(path string) error { return files.RemoveAll(path) }

@@ -51,7 +51,7 @@ func bases(d *memfs.Disk) []string {
 }
 
 func TestASharedBaseIsStoredOnceIn16Bits(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	store, snap, extended := open(t, d.Process()), withBase(7), withBase(9)
 	extended.Trajectory[0]++
 	for _, s := range []*checkpoint.Snapshot{withBase(0), snap, extended} {
@@ -74,7 +74,7 @@ func TestASharedBaseIsStoredOnceIn16Bits(t *testing.T) {
 	if half, _ := checkpoint.Find(got.Model, "half"); checkpoint.Digest(got) != checkpoint.Digest(snap) || len(half.Data) != 40_001 {
 		t.Error("the checkpoint does not read as its float32 form")
 	}
-	copied := memfs.NewDisk()
+	copied := newDisk()
 	if save(t, open(t, copied.Process()), got); !slices.Equal(bases(copied), bases(d)) {
 		t.Errorf("a copy has the files %v", copied.Paths())
 	}
@@ -86,7 +86,7 @@ func TestHashingCountsAsProgress(t *testing.T) {
 		snap := snapshot(7)
 		snap.Model = append(snap.Model, checkpoint.Tensor{Name: "large", Shape: []int{chunks << 14}, Data: make([]float32, chunks<<14)})
 		snap.Frozen, snap.SharedBase = map[string]bool{"large": true}, base
-		p := memfs.NewDisk().Process()
+		p := newDisk().Process()
 		fsys, progress := checkpoint.Watch(p)
 		store, ops := open(t, fsys), uint64(0)
 		p.Before = func(memfs.Op) error { ops++; return nil }
@@ -130,7 +130,7 @@ func TestABaseIsReadAgainOnlyIfItHasChanged(t *testing.T) {
 }
 
 func TestACorruptBaseIsNamedAndKeepStartRepairsIt(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	store := open(t, d.Process())
 	save(t, store, withBase(0))
 	path := save(t, store, withBase(7)).Path
@@ -148,7 +148,7 @@ func TestACorruptBaseIsNamedAndKeepStartRepairsIt(t *testing.T) {
 }
 
 func TestADecoderSavesMemoryAndChangesNoValue(t *testing.T) {
-	store, snap := open(t, memfs.NewDisk().Process()), withBase(7)
+	store, snap := open(t, newDisk().Process()), withBase(7)
 	path := save(t, store, snap).Path
 	load := func() (*checkpoint.Snapshot, map[string]checkpoint.Tensor) {
 		got, err := store.Load(path)
@@ -185,7 +185,7 @@ func isShared(d *memfs.Disk, s *checkpoint.Snapshot) bool {
 }
 
 func TestACheckpointThatSharesTensorsReadsAsAWholeOne(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	store, start, snap := open(t, d.Process()), partlyFrozen(0), partlyFrozen(7)
 	save(t, store, start)
 	before := d.Used()
@@ -208,7 +208,7 @@ func TestACheckpointThatSharesTensorsReadsAsAWholeOne(t *testing.T) {
 		t.Error("the same state, saved whole, replaces the checkpoint")
 	}
 
-	copied := memfs.NewDisk()
+	copied := newDisk()
 	save(t, open(t, copied.Process()), got)
 	want, err := copied.ReadFile(filepath.Join(pathOf(snap), "model.safetensors"))
 	if err != nil {
@@ -230,7 +230,7 @@ func TestACheckpointIsWholeUnlessVersion0HasItsFrozenTensors(t *testing.T) {
 	frozen, _ := checkpoint.Find(other.Model, "e")
 	frozen.Data[2]++
 	for name, start := range map[string]*checkpoint.Snapshot{"none": nil, "other values": other, "other tensors": snapshot(0)} {
-		d := memfs.NewDisk()
+		d := newDisk()
 		store, snap := open(t, d.Process()), partlyFrozen(7)
 		if start != nil {
 			save(t, store, start)
@@ -253,7 +253,7 @@ func TestDamageToSharedTensorsIsFound(t *testing.T) {
 		{"use 'dlnode checkpoint tar'", func(d *memfs.Disk) error { return d.Process().RemoveAll(filepath.Dir(base)) }},
 		{"missing", func(d *memfs.Disk) error { return d.Process().RemoveAll(trained) }},
 	} {
-		d := memfs.NewDisk()
+		d := newDisk()
 		p := d.Process()
 		store := open(t, p)
 		save(t, store, partlyFrozen(0))
@@ -275,7 +275,7 @@ func TestASharedCheckpointIsAtomic(t *testing.T) {
 
 func checkAtomic(t *testing.T, snap *checkpoint.Snapshot) {
 	for ops, done := 0, false; !done; ops++ {
-		d := memfs.NewDisk()
+		d := newDisk()
 		save(t, open(t, d.Process()), partlyFrozen(0))
 		p, left := d.Process(), ops
 		store := open(t, p)

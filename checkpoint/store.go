@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 const (
@@ -202,7 +203,11 @@ func (s *Store) write(parent, label string, fill func(dir string) (string, error
 		return false, err
 	}
 	for range attempts {
-		if err = s.fs.Rename(temp, target); !errors.Is(err, fs.ErrExist) {
+		err = s.fs.Rename(temp, target)
+		if errors.Is(err, files.ErrBusy) { // a virus scanner takes its time over large files
+			continue
+		}
+		if !errors.Is(err, fs.ErrExist) {
 			return false, err
 		}
 		if kept, err := keep(target); kept || err != nil {
@@ -247,7 +252,8 @@ func (s *Store) KeepStart(start *Snapshot) error {
 }
 
 // Prune removes the checkpoints of a run that Policy.Victims selects: all but the keep newest up to saved, the version just written.
-// Checkpoints that this process is reading remain until the next call. It returns the removed paths, oldest first, even with an error.
+// Checkpoints that this process is reading remain until the next call, and on Windows also those that other processes have open. It
+// returns the removed paths, oldest first, even with an error.
 func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, error) {
 	dir := s.runDir(fingerprint)
 	versions, err := s.versions(dir)
@@ -299,7 +305,7 @@ func (s *Store) sweepDir(dir string) error {
 		case strings.HasPrefix(name, tempPrefix):
 			err = s.sweepTemp(path)
 		}
-		if err != nil {
+		if files.IgnoreBusy(err) != nil {
 			return err
 		}
 	}
@@ -352,7 +358,11 @@ func (s *Store) setAsideUnread(path string) (aside string, err error) {
 	if s.readers[path] > 0 {
 		return "", nil
 	}
-	return s.setAside(path)
+	aside, err = s.setAside(path)
+	if errors.Is(err, files.ErrBusy) {
+		return "", nil
+	}
+	return aside, err
 }
 
 // removeAside removes directories that were set aside in dir. It makes their new names durable first: otherwise a power failure could

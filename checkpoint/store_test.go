@@ -17,7 +17,7 @@ import (
 var files = []string{"job.json", "data.json", "meta.json", "model.safetensors", "state.safetensors", "manifest.json"}
 
 func TestTheLayoutOfACheckpoint(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	want := snapshot(12)
 	saved := save(t, open(t, d.Process()), want)
 	if saved.Path != pathOf(want) || saved.Kept || saved.Bytes != d.Used() {
@@ -49,7 +49,7 @@ func TestTheLayoutOfACheckpoint(t *testing.T) {
 
 // Checkpoints without data.json are those of older releases, and of data sets without preprocessing or classes.
 func TestAStateWithoutDataHasNoDataFile(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	want := snapshot(7)
 	want.Data = nil
 	saved := save(t, open(t, d.Process()), want)
@@ -71,7 +71,7 @@ func TestLatestIsTheGreatestVersion(t *testing.T) {
 }
 
 func TestAnEmptyStoreHasNoLatest(t *testing.T) {
-	_, skipped, err := open(t, memfs.NewDisk().Process()).Latest(fingerprint('T'))
+	_, skipped, err := open(t, newDisk().Process()).Latest(fingerprint('T'))
 	if !errors.Is(err, checkpoint.ErrNone) || len(skipped) > 0 {
 		t.Errorf("skipped %v, error %v", skipped, err)
 	}
@@ -257,7 +257,7 @@ func TestAnotherStateOfTheSameVersionIsAConflict(t *testing.T) {
 
 // Another process writes the other state while this one is being written.
 func TestAConflictIsSeenAtTheRename(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	p, other := d.Process(), snapshot(1)
 	other.Step++
 	p.Before = func(op memfs.Op) error {
@@ -453,7 +453,7 @@ func TestOtherNamesInAStoreAreIgnored(t *testing.T) {
 }
 
 func TestAFileInPlaceOfTheStoreIsAnError(t *testing.T) {
-	p := memfs.NewDisk().Process()
+	p := newDisk().Process()
 	f, err := p.Create("/runs")
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
@@ -464,7 +464,7 @@ func TestAFileInPlaceOfTheStoreIsAnError(t *testing.T) {
 }
 
 func TestVersionsMayHaveMoreThanTwelveDigits(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	s := open(t, d.Process())
 	big := snapshot(1)
 	big.Transition = 1<<64 - 1

@@ -47,7 +47,7 @@ func slowDisk(p *memfs.Process) (goOn chan struct{}) {
 
 func TestTrainingNeverWaitsAndTheNewestWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := memfs.NewDisk()
+		d := newDisk()
 		p := d.Process()
 		goOn := slowDisk(p)
 		var results resultList
@@ -84,7 +84,7 @@ func TestTrainingNeverWaitsAndTheNewestWins(t *testing.T) {
 }
 
 func TestTheWriterPrunes(t *testing.T) {
-	d := memfs.NewDisk()
+	d := newDisk()
 	var results resultList
 	s := open(t, d.Process())
 	for version := range uint64(4) {
@@ -142,7 +142,7 @@ func TestAFailedSaveIsReportedAndTheNextOneTried(t *testing.T) {
 
 func TestACloseThatTimesOutGivesUpThePendingSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := memfs.NewDisk()
+		d := newDisk()
 		p := d.Process()
 		goOn := slowDisk(p)
 		var results resultList

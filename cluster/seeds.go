@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/sys/errno"
 )
 
 // seed is a parsed entry of Config.Join, or a parsed bind address.
@@ -168,7 +170,7 @@ func explain(err error) error {
 	if errors.Is(err, ErrLoopback) {
 		return ErrLoopback
 	}
-	text := strings.TrimSpace(err.Error())
+	text := strings.TrimSpace(errno.Reword(err.Error()))
 	if _, after, ok := strings.Cut(text, "failed to join "); ok { // Memberlist.Join: "failed to join ADDR: CAUSE"
 		_, text, _ = strings.Cut(after, ": ")
 	}

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"syscall"
+
+	"github.com/dlnode/dlnode/internal/sys/errno"
 )
 
 // sockets are a TCP listener and a UDP socket on one port.
@@ -20,7 +21,7 @@ const udpBuffer = 2 << 20
 
 // openSockets opens both sockets. If the port is 0, the system chooses one for TCP; if that is taken for UDP, another one is tried.
 func openSockets(at netip.AddrPort) (s sockets, err error) {
-	for range 10 {
+	for range 1000 { // Windows chooses consecutive ports, and reserves ranges of hundreds for one protocol
 		if s.tcp, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at)); err != nil {
 			break
 		}
@@ -29,14 +30,15 @@ func openSockets(at netip.AddrPort) (s sockets, err error) {
 			_ = s.udp.SetReadBuffer(udpBuffer) // some systems allow less, and keep their default
 			return s, nil
 		}
-		if err = errors.Join(err, s.tcp.Close()); at.Port() != 0 || !errors.Is(err, syscall.EADDRINUSE) {
+		taken := errors.Is(err, errno.AddrInUse) || errors.Is(err, errno.AddrReserved)
+		if err = errors.Join(err, s.tcp.Close()); at.Port() != 0 || !taken {
 			break
 		}
 	}
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errors.Is(err, errno.AddrInUse):
 		return s, fmt.Errorf("cluster: gossip port %s is in use by another process: %w", at, err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errors.Is(err, errno.AddrNotAvailable):
 		return s, fmt.Errorf("cluster: gossip can't listen on %s, this machine has no such address: %w", at, err)
 	}
 	return s, fmt.Errorf("cluster: gossip can't listen on %s: %w", at, err)

@@ -60,7 +60,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	}
 	if _, there := os.Lstat(dir); there == nil && !errors.Is(err, files.ErrLocked) {
 		env.log().Warn("a cached dataset is corrupt; decoding it again", "error", err)
-		if err := os.RemoveAll(dir); err != nil {
+		if err := files.RemoveAll(dir); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -156,7 +156,7 @@ func keepOnly(dir string, names []string) error {
 		if !strings.HasPrefix(e.Name(), "pack-") || len(e.Name()) != len(names[0]) || slices.Contains(names, e.Name()) {
 			continue
 		}
-		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+		if err := files.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
 			return fmt.Errorf("freeing cache space: %w", err)
 		}
 	}

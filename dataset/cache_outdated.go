@@ -49,7 +49,7 @@ func removeUnused(dir string) error {
 	}
 	lock, unproven := files.LockTemp(filepath.Join(dir, versionsName))
 	if unproven == nil {
-		err = files.IgnoreMissing(os.Rename(dir, trash))
+		err = files.IgnoreMissing(files.RenameLocked(lock, dir, trash))
 	}
 	return errors.Join(err, lock.Close(), remove())
 }

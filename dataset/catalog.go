@@ -170,7 +170,7 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 		if dir, err = e.download(ctx, env, from, e.Files...); dir == "" {
 			return "", err
 		}
-		return dir, errors.Join(err, files.IgnoreMissing(os.Remove(filepath.Join(dir, ownName))))
+		return dir, errors.Join(err, files.IgnoreMissing(files.Remove(filepath.Join(dir, ownName))))
 	}
 	if dir, err = e.download(ctx, env, from, own); err != nil {
 		return "", err

@@ -123,7 +123,7 @@ func (w *setWriter) shuffled(ctx context.Context, meta packMeta, key uint64, fil
 			break
 		}
 	}
-	return errors.Join(err, r.Close(), os.RemoveAll(dir))
+	return errors.Join(err, r.Close(), files.RemoveAll(dir))
 }
 
 // writeSet writes a packed dataset to dir atomically. If dir exists, it is kept, and the error is fs.ErrExist.
@@ -160,7 +160,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err = errors.Join(err, os.Chmod(tmp, 0o755)); err != nil {
 		return err
 	}
-	if err := os.Rename(tmp, dir); err != nil {
+	if err := files.Rename(tmp, dir); err != nil {
 		return err
 	}
 	return files.SyncDir(above)

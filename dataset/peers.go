@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Source serves the data of another node: a [Share], or a client of one.
@@ -161,4 +162,4 @@ func describes(text []byte, spec Spec) error {
 }
 
 // ForgetPeers deletes the manifest that [Open] cached in dir when it read from Env.Peers.
-func ForgetPeers(dir string) error { return os.Remove(filepath.Join(dir, manifestName)) }
+func ForgetPeers(dir string) error { return files.Remove(filepath.Join(dir, manifestName)) }

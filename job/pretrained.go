@@ -37,7 +37,8 @@ func (m *Maths) NeedsExpansion() bool { return m.Pretrained != nil && m.Pretrain
 // Name returns the name under which a run records the model: From, the name in an address on the Hub, or the last element of an absolute
 // or a longer path.
 func (p *Pretrained) Name() string {
-	if name := filepath.ToSlash(filepath.Clean(hubname.Of(p.From))); strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' {
+	name := filepath.ToSlash(filepath.Clean(hubname.Of(p.From)))
+	if strings.Count(strings.Split(name, "@")[0], "/") == 1 && name[0] != '.' && name[0] != '/' && !filepath.IsAbs(name) {
 		return name
 	}
 	return filepath.Base(p.From)

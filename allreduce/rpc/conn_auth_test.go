@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )

@@ -13,7 +13,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // connInfo gives a stream access to its connection.

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/experimental"
 
 	"github.com/dlnode/dlnode/internal/net/gate"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // Sizes for links and bulk connections. Windows are static: gRPC's estimate starts at 64 KiB and grows by pings, which would

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/samehost"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // While an op waits for peers that share memory with this member, the group polls their mailboxes briefly before it sleeps:

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 

@@ -19,8 +19,9 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/errno"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // ringStream is the stream of a link at the end that opened it.
@@ -352,9 +353,8 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 	dialErr := conn.dialErr()
 	e := classify("ring", l.g.cfg.Addrs[l.rank], err, dialErr, trailer)
 	reason := fmt.Sprintf("%v: %s", e.Kind, e.Message)
-	var errno syscall.Errno
-	if errors.As(dialErr, &errno) {
-		reason = errno.Error() // "connection refused" is clear enough
+	if cause, ok := errors.AsType[syscall.Errno](dialErr); ok {
+		reason = errno.Reword(cause.Error()) // "connection refused" is clear enough
 	}
 	switch {
 	case errors.Is(err, io.EOF):
@@ -363,7 +363,7 @@ func (l *link) failed(err error, conn *clientConn, trailer metadata.MD) (again b
 		l.update(func(m *allreduce.Group) {
 			m.Refused(l.rank, fmt.Sprintf("%s, at generation %d", e.Message, e.Generation))
 		})
-	case errno == syscall.ECONNREFUSED:
+	case errors.Is(dialErr, errno.ConnRefused):
 		l.lost(reason)
 	default:
 		l.update(func(m *allreduce.Group) { again = m.Unreached(l.rank, reason) })

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/packing"
-	"github.com/dlnode/dlnode/internal/net/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/sockopt"
 )
 
 // Packing selects when large frames are compressed losslessly; see package packing.

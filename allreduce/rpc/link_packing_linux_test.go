@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/net/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/sockopt"
 )
 
 // A link may be slower under load than when it was measured idle.

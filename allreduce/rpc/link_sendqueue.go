@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/internal/net/samehost"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 const (
@@ -286,7 +286,7 @@ func (c *outgoing) toSharedMemory(l *link) {
 	if l.memory == nil || f.Encoding == allreduce.Packed || !samehost.Fits(len(f.Payload)) {
 		return
 	}
-	encoding, place, ok, err := l.memory.PutFrame(f)
+	encoding, place, ok, err := putFrame(l.memory, f)
 	l.g.shared.Swap(true)
 	if err != nil {
 		l.update(func(m *allreduce.Group) { m.Protocol(l.rank, err) })
@@ -299,4 +299,17 @@ func (c *outgoing) toSharedMemory(l *link) {
 	f.Encoding, f.Payload = encoding, place[:]
 	c.small = newSmallMessage(samehost.RefBytes)
 	*c.small = f.Append(*c.small)
+}
+
+// putFrame stores the payload of a frame in shared memory, as float32 if that is lossless.
+func putFrame(m *samehost.Memory, f allreduce.Frame) (e allreduce.Encoding, place [samehost.RefBytes]byte, ok bool, err error) {
+	if f.Encoding == allreduce.Short {
+		place, ok, err = m.Put(f.Payload)
+		return allreduce.Short, place, ok, err
+	}
+	short, place, ok, err := m.PutShort(f.Payload, f.Shorten)
+	if short {
+		return allreduce.Short, place, ok, err
+	}
+	return allreduce.Shared, place, ok, err
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 func TestACorruptMailboxEndsTheGroup(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/net/gate"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // Handlers serve calls, each on its own goroutine. ctx is canceled when the caller gives up. A returned error reaches the

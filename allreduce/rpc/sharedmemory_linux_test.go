@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 

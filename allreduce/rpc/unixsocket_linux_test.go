@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/samehost"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // across runs an op among nodes that may use unix sockets, and returns the networks of the links.

@@ -25,6 +25,7 @@ import (
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // ErrKilled is returned by every operation of a killed process. If Before returns it, the process is killed.
@@ -37,7 +38,8 @@ type Disk struct {
 	processes []*Process
 	capacity  int64
 	loseSyncs bool
-	serial    int // makes temporary names unique
+	protect   bool // see ProtectOpenFiles
+	serial    int  // makes temporary names unique
 }
 
 // NewDisk returns an empty disk without a size limit.
@@ -56,6 +58,29 @@ func (d *Disk) LoseSyncs(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.loseSyncs = on
+}
+
+// ProtectOpenFiles applies the rules of Windows: an open file can't be removed, and a directory that contains one can't be renamed. The
+// hold on a temporary directory counts as an open file.
+func (d *Disk) ProtectOpenFiles(on bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.protect = on
+}
+
+// busy reports whether a path is protected because a live process has a handle at or below it.
+func (d *Disk) busy(path string) bool {
+	if !d.protect {
+		return false
+	}
+	for _, p := range d.processes {
+		for held := range p.held {
+			if rest, err := filepath.Rel(path, held); err == nil && filepath.IsLocal(rest) && !p.dead {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // node is a file or a directory.
@@ -564,6 +589,8 @@ func (p *Process) Rename(from, to string) error {
 			return fs.ErrNotExist
 		case parent.live[name] != nil:
 			return fs.ErrExist
+		case d.busy(from):
+			return files.ErrBusy
 		}
 		parent.change(change{old: nil, name: parent.live[old]})
 		return nil
@@ -620,6 +647,8 @@ func (d *Disk) unlink(path string) error {
 		return nil
 	case len(parent.live[name].live) > 0:
 		return syscall.ENOTEMPTY
+	case d.busy(path):
+		return files.ErrBusy
 	}
 	parent.change(change{name: nil})
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -65,7 +66,7 @@ func (cmd *demoCommand) run(ctx context.Context, _ []string) error {
 		err = errInterrupted
 	}
 	if temporary && !cmd.keep && (err == nil || errors.Is(err, errInterrupted)) {
-		return errors.Join(err, os.RemoveAll(dir))
+		return errors.Join(err, files.RemoveAll(dir))
 	}
 	if err == nil {
 		cmd.drawOwnCurves(filepath.Join(dir, "several"))

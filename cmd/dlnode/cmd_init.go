@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -123,7 +125,7 @@ func (cmd *initCommand) flags() (args []string) {
 			args = append(args, "--"+name, value)
 		}
 	}
-	add("from", cmd.from, "")
+	add("from", filepath.ToSlash(cmd.from), "")
 	add("task", cmd.task, "")
 	add("target", strings.Join(cmd.target, ","), "")
 	add("encoding", cmd.encoding, "")
@@ -225,7 +227,7 @@ type jobSource func(context.Context) (string, error)
 // findSource finds files, an example or a published dataset, and doesn't read them yet.
 func (cmd *initCommand) findSource(data string) (jobSource, error) {
 	_, err := os.Stat(data)
-	if errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(data, "*?[") { // a pattern
+	if files.IsPattern(data) {
 		err = nil
 	} else if errors.Is(err, fs.ErrNotExist) && cmd.from == "" {
 		return cmd.sourceNamed(data)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // dataFlags say where a node reads its data. They don't change the result.
@@ -149,19 +149,8 @@ func givenFlags(c *cobra.Command, but ...string) (args []string) {
 	return args
 }
 
-// shellText joins words into a shell command, quoting them where necessary.
-func shellText(words []string) string {
-	quoted := slices.Clone(words)
-	for i, w := range words {
-		if !plainWord.MatchString(w) {
-			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
-}
-
-// plainWord matches words that need no quoting.
-var plainWord = regexp.MustCompile(`^[\w./:,@%+=-]+$`)
+// shellText joins words into a command for the user's shell, quoting them where necessary.
+func shellText(words []string) string { return shell.Local().Join(words) }
 
 // flagText returns the value of a flag as it can be given again.
 func flagText(f *pflag.Flag) string {

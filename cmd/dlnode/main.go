@@ -22,8 +22,8 @@
 //	5  the run failed on all nodes: a result is not finite, or replicas differ without a majority
 //	6  the other nodes found that this machine computes incorrect results
 //
-// A crash or a failed allocation ends the process by SIGABRT, which shells and container runtimes report as 134. A supervisor may
-// restart such a node.
+// A crash or a failed allocation ends the process by SIGABRT, which shells and container runtimes report as 134. On Windows, the exit
+// code is 134. A supervisor may restart such a node.
 package main
 
 import (
@@ -31,6 +31,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -41,18 +42,11 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 )
 
 func main() { NewMain(os.Stdin, os.Stdout, os.Stderr, os.Environ()).runProcess() }
-
-// runProcess runs the command line of this process and exits. A crash ends the process by a signal: by default the Go runtime
-// exits with 2, which here means that a restart is pointless.
-func (m *Main) runProcess() {
-	debug.SetTraceback("crash")
-	prepareAbort(m.getenv("GOTRACEBACK") == "crash")
-	os.Exit(m.Run(context.Background(), os.Args[1:]))
-}
 
 // Main is the process: its standard streams and its environment.
 type Main struct {
@@ -74,6 +68,9 @@ func NewMain(stdin io.Reader, stdout, stderr io.Writer, env []string) *Main {
 	return m
 }
 
+// takesPaths matches the usage line of a command that takes any number of paths.
+var takesPaths = regexp.MustCompile(` (FILE|PATH|RUN)\.\.\.$`)
+
 // Run executes a command line (without the program's name), prints its error, and
 // returns the exit code.
 func (m *Main) Run(ctx context.Context, args []string) int {
@@ -86,6 +83,9 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 			started = true
 			if err := m.prepare(); err != nil {
 				return err
+			}
+			if takesPaths.MatchString(c.Use) {
+				args = shell.Local().Expand(args)
 			}
 			return run(c, args)
 		}

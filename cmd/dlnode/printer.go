@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // A printer is standard output or standard error. It records the first error of writing, which fails the command when it has ended,
@@ -33,7 +34,7 @@ type printer struct {
 // newPrinter returns a printer for w. See https://no-color.org for NO_COLOR.
 func (m *Main) newPrinter(w io.Writer) *printer {
 	p := &printer{w: w, meter: m.meter}
-	if f := asTerminal(w); f != nil && m.getenv("TERM") != "dumb" {
+	if f := asTerminal(w); f != nil && m.getenv("TERM") != "dumb" && shell.EnableEscapeCodes(f) {
 		locale := strings.ToLower(cmp.Or(m.getenv("LC_ALL"), m.getenv("LC_CTYPE"), m.getenv("LANG")))
 		utf8 := strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8")
 		p.terminal, p.look = f, ui.Config{Live: true, ASCII: !utf8, Color: m.getenv("NO_COLOR") == ""}

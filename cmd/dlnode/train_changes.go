@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -91,14 +92,14 @@ func (cmd *trainCommand) nodeFlags() []string {
 // again returns the command that trains the same job with more flags.
 func (cmd *trainCommand) again(n *node, flags ...string) string {
 	if cmd.jobBefore != nil { // the file is restored, so the command has to change it again
-		return cmd.author() + " " + shellText(slices.Concat(settingArgs(cmd.init.settings), []string{"--output", n.jobFile}, cmd.nodeFlags(), flags))
+		return shellText(slices.Concat(shell.Split(cmd.author()), settingArgs(cmd.init.settings), []string{"--output", n.jobFile}, cmd.nodeFlags(), flags))
 	}
 	return shellText(slices.Concat([]string{"dlnode", "train"}, cmd.nodeFlags(), flags, []string{n.jobFile}))
 }
 
 // newJobCommand returns the command that writes and trains a successor to a job file. by is the command for its data.
 func (cmd *trainCommand) newJobCommand(by, file string) string {
-	return by + " " + shellText(slices.Concat(cmd.init.fieldFlags(), cmd.nodeFlags(), []string{"--output", unusedJobFile(runName(file))}))
+	return shellText(slices.Concat(shell.Split(by), cmd.init.fieldFlags(), cmd.nodeFlags(), []string{"--output", unusedJobFile(runName(file))}))
 }
 
 // outgrown returns a remark and a command if train wrote the job for far fewer samples, and otherwise "".

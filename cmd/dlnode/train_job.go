@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -40,9 +41,9 @@ func comment(text, prefix string) string {
 	return strings.TrimSuffix(rest, "\r")
 }
 
-// author returns the command that the job for cmd.data is written by.
+// author returns the command that the job for cmd.data is written by. It is the same on every system.
 func (cmd *trainCommand) author() string {
-	return shellText(slices.Concat([]string{"dlnode", "train", filepath.Clean(cmd.data)}, cmd.init.flags()))
+	return shell.POSIX.Join(slices.Concat([]string{"dlnode", "train", filepath.ToSlash(filepath.Clean(cmd.data))}, cmd.init.flags()))
 }
 
 // writeJob writes the job for cmd.data, unless an earlier command with the same data and flags has written it.
@@ -86,7 +87,7 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 	return nil
 }
 
-// fromFlag matches --from in a command that shellText has written.
+// fromFlag matches --from in a command that author has written.
 var fromFlag = regexp.MustCompile(` --from ('[^']*'|\\'|[^ '])+`)
 
 // reuseJob checks that an existing job is the one for this command, and writes the settings into it that the command changes.

@@ -99,7 +99,7 @@ type Files struct {
 	skipSystem bool                 // system files are excluded
 	data       io.ReaderAt          // of a tar
 	zips       map[string]*zip.File // by name
-	temp       *os.File             // the decompressed .gz, already unlinked
+	temp       *os.File             // the decompressed .gz; closing removes it
 }
 
 // Member is one file.

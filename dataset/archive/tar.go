@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 func (s *Source) listGzip(ctx context.Context, tmp string) (*Files, error) {
@@ -40,7 +42,7 @@ func Plain(ctx context.Context, path, tmp string) (*os.File, error) {
 	return temp, nil
 }
 
-// unpack decompresses a .gz into an unlinked temporary file.
+// unpack decompresses a .gz into a temporary file, which disappears when it is closed.
 func unpack(ctx context.Context, f *os.File, tmp string) (*os.File, error) {
 	z, err := gzip.NewReader(Interruptible(ctx, io.NewSectionReader(f, 0, 1<<62)))
 	if err != nil {
@@ -49,12 +51,9 @@ func unpack(ctx context.Context, f *os.File, tmp string) (*os.File, error) {
 	if err := os.MkdirAll(tmp, 0o755); err != nil {
 		return nil, err
 	}
-	temp, err := os.CreateTemp(tmp, ".unpacked.*.part")
+	temp, err := files.Scratch(tmp)
 	if err != nil {
 		return nil, err
-	}
-	if err := os.Remove(temp.Name()); err != nil {
-		return nil, errors.Join(err, temp.Close())
 	}
 	n, err := io.Copy(temp, io.LimitReader(z, maxSpool+1))
 	if err == nil && n > maxSpool {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // blockCache stores a bounded number of blocks in one file of fixed-size entries. An entry is the block number plus one (8
@@ -53,7 +55,7 @@ func openBlockCache(path string, x *Index, limit int64) (*blockCache, error) {
 		return nil, err
 	}
 	s.file = f
-	adviseRandom(f)
+	paging.ReadsAtRandom(f)
 	if err = f.Truncate(int64(n) * s.size); err == nil {
 		err = s.restore()
 	}
@@ -101,7 +103,7 @@ func (s *blockCache) offset(entry uint64, i int) int64 {
 
 func (s *blockCache) prefetch(i int) {
 	if at := s.where[i/s.index.PerBlock].Load(); at&verified != 0 {
-		willNeed(s.file, s.offset(at, i), s.index.span(i, 1))
+		paging.WillNeed(s.file, s.offset(at, i), s.index.span(i, 1))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // shards stores all blocks in the shard files of a pack. Blocks that have not been downloaded yet are holes in the files.
@@ -29,7 +31,7 @@ func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) er
 			return err
 		}
 		s.files = append(s.files, f)
-		adviseRandom(f)
+		paging.ReadsAtRandom(f)
 		if err := prepare(s.index, n, f); err != nil {
 			return err
 		}
@@ -126,7 +128,7 @@ func (s *shards) prefetch(i int) {
 		first, length = b*s.index.PerBlock, int64(s.index.blockBytes(b))
 	}
 	n, off := s.index.place(first)
-	willNeed(s.files[n], off, length)
+	paging.WillNeed(s.files[n], off, length)
 }
 
 func (s *shards) close() error {

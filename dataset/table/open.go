@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/archive"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 // mapBytes is the size from which a file is memory-mapped, so that a large table needs no heap memory. A smaller file is read
@@ -81,7 +82,7 @@ func content(f *os.File) (b []byte, unmap func() error, err error) {
 		return nil, nil, fmt.Errorf("%s: %d bytes exceed the address space", f.Name(), size)
 	}
 	if size >= mapBytes {
-		return mapFile(f, int(size))
+		return paging.Map(f, int(size))
 	}
 	b, err = readFile(f, int(size))
 	return b, nil, err

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/paging"
 )
 
 func TestAMappedFileThatIsChangedIsAnError(t *testing.T) {
@@ -23,7 +25,7 @@ func TestAMappedFileThatIsChangedIsAnError(t *testing.T) {
 	if err != nil || unchanged() != nil {
 		t.Fatalf("before the change: %v, %v", err, unchanged())
 	}
-	b, unmap, err := mapFile(f, size)
+	b, unmap, err := paging.Map(f, size)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // streamBytes is the size of the blocks of a Stream.
@@ -30,7 +31,7 @@ type Stream struct {
 	first   *Table // nil until the first block has been read
 	lines   int    // number of lines in the previous blocks
 	parquet *parquetFile
-	spool   *os.File // a copy of the Parquet file, which needs random access; already unlinked
+	spool   *os.File // a copy of the Parquet file, which needs random access; closing removes it
 }
 
 // NewStream returns a stream that reads from r until ctx is done. Temporary files are created in the directory tmp.
@@ -170,14 +171,11 @@ func (f format) completeRows(b []byte) (end int) {
 func (s *Stream) openParquet(ctx context.Context) (t *Table, err error) {
 	in, size := io.ReaderAt(bytes.NewReader(s.rest)), int64(len(s.rest))
 	if !s.eof {
-		if s.spool, err = os.CreateTemp(s.tmp, ".table.*.part"); err != nil {
+		if s.spool, err = files.Scratch(s.tmp); err != nil {
 			return nil, err
 		}
-		in, err = s.spool, os.Remove(s.spool.Name())
-		if err == nil {
-			size, err = io.Copy(s.spool, io.MultiReader(bytes.NewReader(s.rest), s.in))
-		}
-		if err != nil {
+		in = s.spool
+		if size, err = io.Copy(s.spool, io.MultiReader(bytes.NewReader(s.rest), s.in)); err != nil {
 			return nil, err
 		}
 	}

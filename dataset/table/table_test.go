@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/sys/paging"
 	"github.com/dlnode/dlnode/internal/testutil/transcript"
 )
 
@@ -118,7 +119,7 @@ func TestALargeFileIsReadInPlace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, release, err := mapFile(f, 12)
+	b, release, err := paging.Map(f, 12)
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -28,11 +29,11 @@ func (b *writer) data(d subject) {
 	b.line("  %s:", d.Spec.Kind())
 	switch s := d.Spec.(type) {
 	case *dataset.ImageFolder:
-		b.line("    path: %s", quote(s.Path))
+		b.line("    path: %s", quotePath(s.Path))
 		b.resize(s.Size, s.Color)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.TextFolder:
-		b.line("    path: %s", quote(s.Path))
+		b.line("    path: %s", quotePath(s.Path))
 		b.encoding(s.Encoding)
 		b.words("    ", &s.Options)
 		b.parts(s.TestSplit, s.OnBroken)
@@ -42,7 +43,7 @@ func (b *writer) data(d subject) {
 		b.roles(s.RowRoles)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.NPZ:
-		b.line("    path: %s", quote(s.Path))
+		b.line("    path: %s", quotePath(s.Path))
 		b.line("    x: %s # the input array", quote(s.X))
 		b.line("    y: %s # the target array", quote(s.Y))
 		if s.XTest != "" {
@@ -56,7 +57,7 @@ func (b *writer) data(d subject) {
 			b.line("    scale: %v # inputs are divided by this value", s.Scale)
 		}
 	case *dataset.Chats:
-		b.line("    path: %s", quote(s.Path))
+		b.line("    path: %s", quotePath(s.Path))
 		b.encoding(s.Encoding)
 		b.key("messages", s.Messages, "the list of messages")
 		if s.Prompt != nil {
@@ -70,7 +71,7 @@ func (b *writer) data(d subject) {
 		b.line("    sequence_length: %d # longer chats are truncated", s.SequenceLength)
 		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.Corpus:
-		b.line("    path: %s", quote(s.Path))
+		b.line("    path: %s", quotePath(s.Path))
 		b.encoding(s.Encoding)
 		b.key("text", s.Text, "the document")
 		b.line("    sequence_length: %d # context length in tokens", s.SequenceLength)
@@ -145,7 +146,7 @@ func (b *writer) resize(size []int, color string) {
 }
 
 func (b *writer) rows(t *dataset.Table) {
-	b.line("    path: %s", quote(t.Path))
+	b.line("    path: %s", quotePath(t.Path))
 	if !t.Header {
 		b.line("    header: false # there is no header row; columns are named 1, 2, 3, …")
 	}
@@ -211,3 +212,6 @@ func quote(text string) string {
 	}
 	return string(quoted)
 }
+
+// quotePath is quote for a path. It writes slashes, which every system reads.
+func quotePath(path string) string { return quote(filepath.ToSlash(path)) }

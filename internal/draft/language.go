@@ -17,7 +17,7 @@ func (b *writer) languageJob(d subject, c *dataset.Corpus) {
 	if c.Encoding != "" {
 		encoding = ", encoding: " + quote(c.Encoding)
 	}
-	b.line("  corpus: {path: %s%s, sequence_length: %d} # context length in characters", quote(c.Path), encoding, c.SequenceLength)
+	b.line("  corpus: {path: %s%s, sequence_length: %d} # context length in characters", quotePath(c.Path), encoding, c.SequenceLength)
 	b.line("\nmodel: # for better results: embedding_dim 128, intermediate_dim 512, and four transformer_decoder layers")
 	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, c.SequenceLength, width)
 	for range 2 {

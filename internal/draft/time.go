@@ -94,6 +94,9 @@ func (m Timer) stepTime(ctx context.Context, r *step.Solo) (time.Duration, error
 			fastest = min(fastest, time.Since(began))
 		}
 	}
+	if fastest == 0 { // the clock may be coarser than a step, as on Windows
+		fastest = time.Since(start) / time.Duration(steps)
+	}
 	if used = cputime.Used() - used; fastest > undisturbed && used > 0 {
 		fastest = min(fastest, used/time.Duration(steps*m.Threads))
 	}

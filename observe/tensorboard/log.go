@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // log is the event files of a directory, which TensorBoard shows as one run. An event has one value.
@@ -44,29 +46,29 @@ const (
 // them.
 func openLog(dir string, newChecker func() checker) (*log, error) {
 	l := &log{dir: dir}
-	files, err := l.current()
+	paths, err := l.current()
 	if err != nil {
 		return nil, err
 	}
 	rejected := false
-	err = l.filter(files, newChecker(), func(_ event, _ []byte, keep bool) error {
+	err = l.filter(paths, newChecker(), func(_ event, _ []byte, keep bool) error {
 		rejected = rejected || !keep
 		return nil
 	})
 	if err == nil && rejected {
-		err = l.rewrite(files, newChecker())
+		err = l.rewrite(paths, newChecker())
 	}
 	return l, err
 }
 
 // current returns the event files by age. It deletes those that a later file has replaced, which a killed process can leave behind.
 func (l *log) current() ([]string, error) {
-	files, err := filepath.Glob(filepath.Join(l.dir, filePrefix+"*"))
+	paths, err := filepath.Glob(filepath.Join(l.dir, filePrefix+"*"))
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(files)
-	for i, f := range slices.Backward(files) {
+	slices.Sort(paths)
+	for i, f := range slices.Backward(paths) {
 		text, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(f), filePrefix), ".")
 		if at, err := strconv.ParseInt(text, 10, 64); err == nil {
 			l.newest = max(l.newest, at)
@@ -79,16 +81,16 @@ func (l *log) current() ([]string, error) {
 			return nil, err
 		}
 		if starts {
-			return files[i:], removeAll(files[:i])
+			return paths[i:], removeAll(paths[:i])
 		}
 	}
-	return files, nil
+	return paths, nil
 }
 
 // filter reads all events from the start, and passes each to f with the result of keep.
-func (l *log) filter(files []string, check checker, f func(e event, message []byte, keep bool) error) error {
+func (l *log) filter(paths []string, check checker, f func(e event, message []byte, keep bool) error) error {
 	l.last, l.losses = map[string]int64{}, map[int64]float32{}
-	for _, file := range files {
+	for _, file := range paths {
 		if err := readEvents(file, func(e event, message []byte) error { return f(e, message, l.keep(e, check)) }); err != nil {
 			return err
 		}
@@ -122,13 +124,13 @@ func (l *log) has(tag string, step int64) bool {
 }
 
 // rewrite replaces the files by one file with the events to keep.
-func (l *log) rewrite(files []string, check checker) error {
+func (l *log) rewrite(paths []string, check checker) error {
 	draft := filepath.Join(l.dir, draftName)
 	if err := l.create(draft); err != nil {
 		return err
 	}
 	l.write(appendBytes(appendVarint(nil, 2, 0), 7, appendVarint(nil, 1, sessionStart)))
-	err := l.filter(files, check, func(e event, message []byte, keep bool) error {
+	err := l.filter(paths, check, func(e event, message []byte, keep bool) error {
 		if keep && !e.starts {
 			l.write(message)
 		}
@@ -140,10 +142,10 @@ func (l *log) rewrite(files []string, check checker) error {
 	if err = errors.Join(err, l.close()); err != nil {
 		return err
 	}
-	if err := os.Rename(draft, l.nextPath()); err != nil {
+	if err := files.Rename(draft, l.nextPath()); err != nil {
 		return err
 	}
-	return removeAll(files)
+	return removeAll(paths)
 }
 
 // add adds a value, unless the log has it.
@@ -234,9 +236,9 @@ func readEvents(path string, f func(e event, message []byte) error) error {
 	}
 }
 
-func removeAll(files []string) (err error) {
-	for _, f := range files {
-		err = errors.Join(err, os.Remove(f))
+func removeAll(paths []string) (err error) {
+	for _, f := range paths {
+		err = errors.Join(err, files.Remove(f))
 	}
 	return err
 }

@@ -4,13 +4,26 @@
 // On a system without huge pages, only the speed differs.
 package pages
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"github.com/dlnode/dlnode/internal/sys/paging"
+)
 
 // Make returns n zeros.
 func Make[T byte | uint16 | uint32 | float32 | float64](n int) []T {
 	x := make([]T, n)
-	advise(unsafe.Pointer(unsafe.SliceData(x)), uintptr(n)*unsafe.Sizeof(x[0]))
+	if b := whole(unsafe.Pointer(unsafe.SliceData(x)), uintptr(n)*unsafe.Sizeof(x[0])); b != nil {
+		paging.UseHugePages(b)
+		paging.Discard(b) // until they are written: the runtime has touched all pages if any had been in use before
+	}
 	return x
+}
+
+// Release returns the memory of x to the operating system, as far as it consists of whole pages. The values of x are undefined afterwards,
+// but x remains usable.
+func Release[T float32 | float64](x []T) {
+	paging.Discard(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0]))))
 }
 
 // Float32s is Make for the most common type.

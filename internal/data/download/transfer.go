@@ -84,9 +84,9 @@ func (t *Transfer) Run(ctx context.Context) error {
 	size, _ := part.Seek(0, io.SeekEnd) // 0 after an error
 	switch err = errors.Join(err, part.Close()); {
 	case err == nil:
-		return os.Rename(t.Part, t.Path)
+		return files.Rename(t.Part, t.Path)
 	case size == 0 || errors.As(err, new(corruptError)):
-		return errors.Join(err, os.Remove(t.Part))
+		return errors.Join(err, files.Remove(t.Part))
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Texts are the files of a corpus: a list of files, a directory or an archive. They are read in chunks, so they may be larger than
@@ -42,7 +42,7 @@ func OpenTexts(path, tmp string, version int) (*Texts, error) {
 		src.Tidy = true // in every version
 		return &Texts{path: path, src: src}, nil
 	}
-	if !errors.Is(err, fs.ErrNotExist) || !strings.ContainsAny(path, "*?[") {
+	if !files.IsPattern(path) {
 		return &Texts{path: path, files: []string{path}}, err
 	}
 	matches, err := filepath.Glob(path)

@@ -31,8 +31,9 @@ type Checkpoints struct {
 // Within returns those entries of a store that are at path or below it. From then on, the store reads tensors in 16 bits where it can.
 func Within(store *checkpoint.Store, entries []checkpoint.Entry, path string) *Checkpoints {
 	store.Decoder.Narrow = true
+	below := strings.TrimSuffix(filepath.ToSlash(path), "/") + "/" // the address of a bucket has slashes on every system
 	entries = slices.DeleteFunc(entries, func(e checkpoint.Entry) bool {
-		return e.Path != path && !strings.HasPrefix(e.Path, strings.TrimSuffix(path, "/")+"/")
+		return e.Path != path && !strings.HasPrefix(filepath.ToSlash(e.Path), below)
 	})
 	return &Checkpoints{path, store, entries, len(entries) == 1 && entries[0].Path == path, func() error { return nil }}
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -111,7 +112,7 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	}
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	f.loop()
-	if err := os.Remove(cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := files.Remove(cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Display.Event(err.Error())
 	}
 	o, err := f.outcome(f.sup.Wait())

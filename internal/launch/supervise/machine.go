@@ -45,7 +45,7 @@ type Exit struct {
 func (e Exit) Killed() bool { return e.Signal == "killed" }
 
 // Crashed reports whether the process ended as the Go runtime does after a panic or a failed allocation. Its log has the cause.
-func (e Exit) Crashed() bool { return e.Signal == "aborted" || e.Signal == "abort trap" } // Linux; macOS and the BSDs
+func (e Exit) Crashed() bool { return e.Signal == "aborted" }
 
 // OK reports whether the process ended with status 0.
 func (e Exit) OK() bool { return e == Exit{} }

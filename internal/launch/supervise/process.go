@@ -7,8 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // process is a running node.
@@ -35,7 +36,7 @@ func launch(id string, c Command, logDir string, line func(id string, line []byt
 	p := &process{cmd: exec.Command(c.Argv[0], c.Argv[1:]...), log: log}
 	p.cmd.Dir = c.Dir
 	p.cmd.Env = append(p.cmd.Environ(), c.Env...)
-	p.cmd.SysProcAttr = ownGroup()
+	proc.Supervise(p.cmd)
 	p.cmd.WaitDelay = pipeDelay
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if line != nil {
@@ -43,12 +44,24 @@ func launch(id string, c Command, logDir string, line func(id string, line []byt
 		p.cmd.Stdout = p.lines
 	}
 	if p.stdin, err = p.cmd.StdinPipe(); err == nil {
-		err = startOn(c.CPUs, p.cmd.Start)
+		err = proc.StartOn(c.CPUs, p.cmd.Start)
 	}
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	return p, nil
+}
+
+// signal sends a signal. Where the system can't ask a process to end, the end of its standard input does.
+func (p *process) signal(sig os.Signal) error {
+	err := p.cmd.Process.Signal(sig)
+	if sig != proc.Terminate || !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	if err := p.stdin.Close(); !errors.Is(err, os.ErrClosed) {
+		return err
+	}
+	return nil
 }
 
 // wait returns how the process ended, when all its output was read. The error is one of reading it.
@@ -64,10 +77,11 @@ func (p *process) wait() (Exit, error) {
 }
 
 func exitOf(state *os.ProcessState) Exit {
-	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return Exit{Signal: status.Signal().String()}
+	status, signal := proc.Ended(state)
+	if signal != "" {
+		return Exit{Signal: signal}
 	}
-	return Exit{Status: state.ExitCode()}
+	return Exit{Status: status}
 }
 
 // lineWriter splits its input into lines, and lines longer than maxLine into pieces.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // Processors returns how many CPUs this process may use: those of the machine, fewer if it is restricted
@@ -54,10 +55,10 @@ func Share(processes, threads int) []string {
 // than threads, the system chooses well.
 func CPUs(i, processes, threads int) []int {
 	threads = max(1, threads)
-	all := allowedCPUs()
+	all := proc.AllowedCPUs()
 	if i < 0 || i >= processes || processes == 1 || processes*threads != len(all) {
 		return nil
 	}
-	byCore(all)
+	proc.SortByCore(all)
 	return slices.Sorted(slices.Values(all[i*threads : (i+1)*threads]))
 }

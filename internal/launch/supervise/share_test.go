@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 func TestProcessesShareTheCPUsAndTheMemory(t *testing.T) {
@@ -37,7 +38,7 @@ func TestTheUsersGOMAXPROCSIsKeptAndDoesNotCount(t *testing.T) {
 
 func TestEachProcessGetsItsCPUs(t *testing.T) {
 	t.Parallel()
-	all := allowedCPUs()
+	all := proc.AllowedCPUs()
 	n := len(all)
 	if n < 2 {
 		t.Skip("needs two CPUs")

@@ -33,6 +33,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // Config says how a Supervisor starts its nodes. Command and LogDir are required.
@@ -241,7 +242,7 @@ func (s *Supervisor) perform() {
 			case start:
 				s.start(e.id, e.attempt)
 			case terminate:
-				s.signal(e.id, terminateSignal)
+				s.signal(e.id, proc.Terminate)
 			case kill:
 				s.signal(e.id, os.Kill)
 			case report:
@@ -280,13 +281,13 @@ func (s *Supervisor) signal(id string, sig os.Signal) {
 	if p == nil {
 		return
 	}
-	if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		s.machine.failed(id, fmt.Errorf("signal %v: %w", sig, err))
 	}
 }
 
-// AwaitParent returns when the Supervisor that has started this process has ended. stdin is os.Stdin,
-// from which nothing else may read.
+// AwaitParent returns when the Supervisor that has started this process has ended or, on Windows, asks it
+// to leave. stdin is os.Stdin, from which nothing else may read.
 func AwaitParent(stdin io.Reader) {
 	_, _ = io.Copy(io.Discard, stdin) // an error also means that the pipe has ended
 }

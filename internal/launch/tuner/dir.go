@@ -63,7 +63,7 @@ func (d Dir) saveJob(trial int, text []byte) error {
 		return nil
 	}
 	if err == nil { // without a job there can be the result of another machine
-		err = os.RemoveAll(string(d.Trial(trial)))
+		err = files.RemoveAll(string(d.Trial(trial)))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -78,7 +78,7 @@ func (d Dir) prune(trial int) error {
 	for _, node := range nodes {
 		err = errors.Join(err, pruneNode(node))
 	}
-	return errors.Join(err, os.RemoveAll(l.Checkpoints()))
+	return errors.Join(err, files.RemoveAll(l.Checkpoints()))
 }
 
 func pruneNode(dir string) error {
@@ -88,11 +88,11 @@ func pruneNode(dir string) error {
 	}
 	events := func(e fs.DirEntry) bool { return tensorboard.Wrote(e.Name()) }
 	if !slices.ContainsFunc(entries, events) {
-		return os.RemoveAll(dir)
+		return files.RemoveAll(dir)
 	}
 	for _, e := range entries {
 		if !events(e) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+			err = errors.Join(err, files.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err

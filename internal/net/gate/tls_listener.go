@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/net/sockopt"
+	"github.com/dlnode/dlnode/internal/sys/sockopt"
 )
 
 // TLSListener is the listener of a TLS server. It withholds each connection until the client has started a TLS handshake, so a

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -16,10 +14,11 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
-	"github.com/dlnode/dlnode/internal/net/samehost"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/firewall"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -140,13 +139,13 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 	case err != nil: // it is starting or exiting, so the network is not the cause
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":
-		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, runtime.GOOS))
+		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, firewall.Local))
 	}
 	return c.Members, ""
 }
 
 // likelyCause returns the likely cause of a failed callback, and its remedy on an operating system.
-func likelyCause(c callback, grpc, gossip, system string) string {
+func likelyCause(c callback, grpc, gossip string, system firewall.System) string {
 	if at, err := netip.ParseAddrPort(c.Failed); err == nil && c.Seen.IsValid() && c.Seen != at.Addr() {
 		if samehost.IsLocal(c.Seen) {
 			return fmt.Sprintf("That address is probably on another network: add --advertise %s", c.Seen)
@@ -155,15 +154,5 @@ func likelyCause(c callback, grpc, gossip, system string) string {
 			"in a container or virtual machine, use the network of the host", c.Seen)
 	}
 	port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
-	text := fmt.Sprintf("A firewall probably blocks incoming connections. Allow the ports %s (TCP and UDP) and %s (TCP)", port(gossip), port(grpc))
-	program, err := os.Executable()
-	switch {
-	case system == "linux":
-		text += fmt.Sprintf(", with 'sudo ufw allow %s && sudo ufw allow %s/tcp' or 'sudo firewall-cmd --add-port={%[1]s/tcp,%[1]s/udp,%[2]s/tcp}'", port(gossip), port(grpc))
-	case system == "darwin":
-		text += ", or allow dlnode in System Settings > Network > Firewall > Options"
-	case system == "windows" && err == nil:
-		text += `, or run as administrator: netsh advfirewall firewall add rule name=dlnode dir=in action=allow program="` + program + `"`
-	}
-	return text
+	return "A firewall probably blocks incoming connections. " + system.Advice(port(gossip), port(grpc))
 }

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/firewall"
 )
 
 func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
@@ -16,7 +18,7 @@ func TestAFailedCallbackNamesTheCauseAndTheRemedy(t *testing.T) {
 		{"127.0.0.1", "linux", "another network: add --advertise 127.0.0.1"},
 	} {
 		failed := callback{Seen: netip.MustParseAddr(c.seen), Failed: "192.0.2.3:7001"}
-		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", c.system); !strings.Contains(got, c.want) {
+		if got := likelyCause(failed, "192.0.2.3:7001", "192.0.2.3:7000", firewall.System(c.system)); !strings.Contains(got, c.want) {
 			t.Errorf("seen at %s on %s: %q, want %q", c.seen, c.system, got, c.want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 const (
@@ -41,7 +42,7 @@ func adoptOldCopy(run, keep string) error {
 	if keep != filepath.Join(run, copyDir) || !slices.ContainsFunc(entries, fs.DirEntry.IsDir) || slices.ContainsFunc(entries, foreign) {
 		return nil
 	}
-	return errors.Join(os.Chmod(old, 0o700), os.Rename(old, keep))
+	return errors.Join(os.Chmod(old, 0o700), files.Rename(old, keep))
 }
 
 // RemoveCopiedData deletes the copy of the data in a run directory, unless a node runs there.

@@ -1,4 +1,4 @@
-//go:build !unix
+//go:build !unix && !windows
 
 // Package cputime measures the CPU time of this process.
 package cputime

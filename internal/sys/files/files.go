@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+	"strings"
 )
 
 // Replace writes a file atomically: it appears complete or not at all, even if the machine crashes.
@@ -45,13 +45,19 @@ func replace(path string, content io.WriterTo, mode fs.FileMode, gid int) (err e
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(temp, path)
+	return Rename(temp, path)
 }
 
 // Exists reports whether a file or directory can be found at a path.
 func Exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
+}
+
+// IsPattern reports whether a path has wildcards, and is not the name of an existing file.
+func IsPattern(path string) bool {
+	_, err := os.Stat(path)
+	return strings.ContainsAny(path, "*?[") && (errors.Is(err, fs.ErrNotExist) || isInvalidName(err))
 }
 
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
@@ -72,7 +78,7 @@ func WithoutPath(err error) error {
 
 // ReadFile reads a file of at most limit bytes. Every error is an [*fs.PathError], except for a file that is too large.
 func ReadFile(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -84,16 +90,6 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-// SyncDir makes a rename in dir durable, where possible. Windows and some network file systems cannot sync directories, so a
-// renamed entry may be lost there after a power failure.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
-}
+// SyncDir makes a rename in dir durable, where possible. Some file systems cannot sync directories, so a renamed entry may be lost
+// there after a power failure.
+func SyncDir(dir string) error { return syncDir(dir) }

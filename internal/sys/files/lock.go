@@ -13,9 +13,9 @@ import (
 // ErrLocked means that another process, or another Lock call in this one, holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// advisoryLocks is true on systems with flock(2). Other locks would block writing and renaming the file, or would be released
+// advisoryLocks is true on systems with flock(2) or LockFileEx. Other locks would be released
 // when any descriptor of the file is closed.
-const advisoryLocks = runtime.GOOS != "windows" && runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && runtime.GOOS != "aix"
+const advisoryLocks = runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && runtime.GOOS != "aix"
 
 // Lock takes an exclusive lock on the file at path without waiting. flag is 0 or os.O_CREATE. Closing the result releases the
 // lock, as does the end of the process; closing it again, or after an error, does nothing.

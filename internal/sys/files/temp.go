@@ -1,6 +1,8 @@
 package files
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"io"
 	"io/fs"
@@ -41,18 +43,23 @@ func Temp(path string) (name string, release func() error, err error) {
 		}
 		if !errors.Is(err, ErrLocked) && !errors.Is(err, fs.ErrNotExist) { // if the file can't be locked, Sweep can't lock it either
 			name := strings.TrimSuffix(f.Name(), lockSuffix)
-			return name, func() error { return errors.Join(lock.Close(), remove(name)) }, nil
+			return name, func() error { return remove(name, lock) }, nil
 		}
 		_ = lock.Close() // a Sweep got to the file before it was locked
 	}
 }
 
-// remove removes a temporary name. The lock file goes last, so that a later Sweep can complete the removal.
-func remove(name string) error {
-	if err := os.RemoveAll(name); err != nil {
+// Scratch creates a private file in dir that disappears when it is closed or the process ends. An empty dir stands for os.TempDir.
+func Scratch(dir string) (*os.File, error) {
+	return createScratch(filepath.Join(cmp.Or(dir, os.TempDir()), ".scratch-"+rand.Text()))
+}
+
+// remove removes a temporary name and closes its lock. The lock file goes last, so that a later Sweep can complete the removal.
+func remove(name string, lock io.Closer) error {
+	if err := errors.Join(RemoveAll(name), lock.Close()); err != nil {
 		return err
 	}
-	return IgnoreMissing(os.Remove(name + lockSuffix))
+	return IgnoreBusy(IgnoreMissing(Remove(name + lockSuffix)))
 }
 
 // Sweep removes the abandoned temporary files and directories of a path.
@@ -71,7 +78,7 @@ func sweep(dir string, match func(of string) bool) error {
 			name := filepath.Join(dir, part[1])
 			lock, abandoned := claim(name)
 			if abandoned {
-				err = errors.Join(err, remove(name))
+				err = errors.Join(err, remove(name, lock))
 			}
 			err = errors.Join(err, lock.Close())
 		}

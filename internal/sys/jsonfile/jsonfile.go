@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
+
+// maxBytes is the size of the largest file that is read.
+const maxBytes = 1 << 30
 
 // Write replaces a file atomically by one line of JSON.
 func Write(path string, v any) error { return WriteIndented(path, v, "") }
@@ -28,7 +30,7 @@ func WriteIndented(path string, v any, indent string) error {
 
 // Read returns the value in a file, or the zero value and an error that names the file.
 func Read[T any](path string) (v T, err error) {
-	text, err := os.ReadFile(path)
+	text, err := files.ReadFile(path, maxBytes)
 	if err != nil {
 		return v, err
 	}

@@ -17,4 +17,3 @@ func residentLimit() limit {
 
 func addressLimit() limit { return limit{bytes: math.MaxInt64} }
 func addressSpace() int64 { return 0 }
-func available() int64    { return math.MaxInt64 }

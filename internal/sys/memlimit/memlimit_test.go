@@ -33,3 +33,9 @@ func TestThePhysicalMemoryIsKnown(t *testing.T) {
 		t.Errorf("the limit is %d bytes", n)
 	}
 }
+
+func TestTheFreeMemoryIsKnown(t *testing.T) {
+	if n := available(); n <= 0 || n > 1<<50 {
+		t.Errorf("%d bytes are free", n)
+	}
+}

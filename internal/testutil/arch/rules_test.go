@@ -78,7 +78,7 @@ var libraries = map[string][]string{
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/", "internal/draft/settings.go"},
-	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "dataset/pack/", "dataset/picture/pixel/", "cmd/dlnode/", "internal/net/", "internal/sys/", "internal/launch/"},
+	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "dataset/picture/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
 	"gonum.org/v1/gonum":               {"gonumblas/"},
 	"gonum.org/v1/plot":                {"cmd/dlnode/internal/chart/"},
 	"codeberg.org/go-fonts/liberation": {"cmd/dlnode/internal/chart/"},

@@ -1,4 +1,4 @@
-package supervise
+package proc
 
 import (
 	"os/exec"
@@ -15,7 +15,7 @@ func TestAProcessStaysOnItsCPUs(t *testing.T) {
 	t.Parallel()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	before := allowedCPUs()
+	before := AllowedCPUs()
 	if len(before) < 2 {
 		t.Skip("needs two CPUs")
 	}
@@ -23,10 +23,10 @@ func TestAProcessStaysOnItsCPUs(t *testing.T) {
 	cmd := exec.Command("sed", "-n", "s/^Cpus_allowed_list:[[:space:]]*//p", "/proc/self/status")
 	var out strings.Builder
 	cmd.Stdout = &out
-	if err := startOn([]int{mine}, cmd.Start); err != nil {
+	if err := StartOn([]int{mine}, cmd.Start); err != nil {
 		t.Fatal(err)
 	}
-	if after := allowedCPUs(); !slices.Equal(after, before) {
+	if after := AllowedCPUs(); !slices.Equal(after, before) {
 		t.Errorf("the parent may run on %v, on %v before", after, before)
 	}
 	if err := cmd.Wait(); err != nil {
@@ -39,9 +39,9 @@ func TestAProcessStaysOnItsCPUs(t *testing.T) {
 
 func TestCPUsOfACoreAreNeighbours(t *testing.T) {
 	t.Parallel()
-	all := allowedCPUs()
+	all := AllowedCPUs()
 	sorted := slices.Clone(all)
-	byCore(sorted)
+	SortByCore(sorted)
 	seen := map[[2]int]int{} // index of the last CPU of a core
 	for i, cpu := range sorted {
 		core := [2]int{topology(cpu, "physical_package_id"), topology(cpu, "core_id")}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"unsafe"
-
-	"github.com/dlnode/dlnode/allreduce"
 )
 
 // Processes on the same host exchange large payloads through memory that both have mapped. The frame headers are small
@@ -112,22 +110,16 @@ func (m *Memory) room(end uint64) (bool, error) {
 	return end-read <= ringBytes, nil
 }
 
-// PutFrame is Put for the payload of a frame, which it stores as float32 if that is lossless.
-func (m *Memory) PutFrame(f allreduce.Frame) (e allreduce.Encoding, place [RefBytes]byte, ok bool, err error) {
-	if f.Encoding == allreduce.Short {
-		place, ok, err = m.Put(f.Payload)
-		return allreduce.Short, place, ok, err
-	}
-	short := false
-	place, ok, err = m.fill(len(f.Payload)/2, func(dst []byte) bool {
-		short = f.Shorten(dst)
+// PutShort is like Put, but stores half as many bytes if shorten, which writes them, reports that nothing is lost.
+func (m *Memory) PutShort(payload []byte, shorten func(dst []byte) bool) (short bool, place [RefBytes]byte, ok bool, err error) {
+	place, ok, err = m.fill(len(payload)/2, func(dst []byte) bool {
+		short = shorten(dst)
 		return short
 	})
-	if short || !ok {
-		return allreduce.Short, place, ok, err
+	if ok && !short {
+		place, ok, err = m.Put(payload)
 	}
-	place, ok, err = m.Put(f.Payload)
-	return allreduce.Shared, place, ok, err
+	return short, place, ok, err
 }
 
 // Put copies a payload into the ring and returns a reference to it. It waits for free space; ok is false if the wait was

@@ -1,4 +1,4 @@
-package supervise
+package proc
 
 import (
 	"cmp"
@@ -15,8 +15,8 @@ import (
 // maxCPUs is the size of a unix.CPUSet.
 const maxCPUs = 1024
 
-// allowedCPUs returns the CPUs that this process may use, in ascending order.
-func allowedCPUs() (all []int) {
+// AllowedCPUs returns the CPUs that this process may use, in ascending order.
+func AllowedCPUs() (all []int) {
 	var set unix.CPUSet
 	if unix.SchedGetaffinity(0, &set) != nil {
 		return nil // more CPUs than a set has, or not permitted
@@ -29,8 +29,8 @@ func allowedCPUs() (all []int) {
 	return all
 }
 
-// byCore sorts CPUs so that those of one core are neighbors, and the cores of one package.
-func byCore(all []int) {
+// SortByCore sorts CPUs so that those of one core are neighbors, and the cores of one package.
+func SortByCore(all []int) {
 	type place struct{ chip, core int }
 	at := make(map[int]place, len(all))
 	for _, cpu := range all {
@@ -48,9 +48,9 @@ func topology(cpu int, what string) int {
 	return n
 }
 
-// startOn calls start, which starts a process, and restricts that process to cpus if there are any. The
-// process inherits the restriction from the calling thread, which startOn lifts again.
-func startOn(cpus []int, start func() error) error {
+// StartOn calls start, which starts a process, and restricts that process to cpus if there are any. The
+// process inherits the restriction from the calling thread, which StartOn lifts again.
+func StartOn(cpus []int, start func() error) error {
 	if len(cpus) == 0 {
 		return start()
 	}

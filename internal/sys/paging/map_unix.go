@@ -1,6 +1,6 @@
 //go:build unix
 
-package table
+package paging
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// mapFile memory-maps a file of size bytes. The kernel loads pages on demand and may evict them under memory pressure.
-func mapFile(f *os.File, size int) (b []byte, unmap func() error, err error) {
+// Map memory-maps a file of size bytes. The kernel loads pages on demand and may evict them under memory pressure.
+func Map(f *os.File, size int) (b []byte, unmap func() error, err error) {
 	if b, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ, syscall.MAP_PRIVATE); err != nil {
 		return nil, nil, fmt.Errorf("map %s: %w", f.Name(), err)
 	}

@@ -174,7 +174,7 @@ func TestSumsTakeHalfOfTheBytesIfThatLosesNothing(t *testing.T) {
 	} {
 		payload := slices.Clone(make([]byte, 8<<10)) // in the heap, where float64 may lie
 		binary.LittleEndian.PutUint64(payload[len(payload)-8:], math.Float64bits(c.value))
-		encoding, place, ok, err := a.PutFrame(allreduce.Frame{Kind: c.kind, Payload: payload})
+		short, place, ok, err := a.PutShort(payload, allreduce.Frame{Kind: c.kind, Payload: payload}.Shorten)
 		if !ok {
 			t.Fatal(err)
 		}
@@ -187,8 +187,8 @@ func TestSumsTakeHalfOfTheBytesIfThatLosesNothing(t *testing.T) {
 			want = make([]byte, len(payload)/2)
 			binary.LittleEndian.PutUint32(want[len(want)-4:], math.Float32bits(float32(c.value)))
 		}
-		if encoding != c.want || !bytes.Equal(got, want) {
-			t.Errorf("%v with %v: encoding %d and %d bytes, want %d and %d", c.kind, c.value, encoding, len(got), c.want, len(want))
+		if short != (c.want == allreduce.Short) || !bytes.Equal(got, want) {
+			t.Errorf("%v with %v: %d bytes (short: %t), want %d", c.kind, c.value, len(got), short, len(want))
 		}
 		b.Release()
 	}

@@ -1,0 +1,15 @@
+// Package errno names the errors of sockets. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns
+// them: Winsock has its own numbers and messages.
+package errno
+
+import "strings"
+
+// Reword gives the socket errors in a message the wording that they have on Unix. It is for libraries that pass on only an error's text.
+func Reword(message string) string {
+	return strings.NewReplacer(
+		"connectex: ", "connect: ",
+		ConnRefused.Error(), "connection refused",
+		connReset.Error(), "connection reset by peer",
+		brokenPipe.Error(), "broken pipe",
+	).Replace(message)
+}
