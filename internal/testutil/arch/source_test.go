@@ -21,6 +21,7 @@ const module = "github.com/dlnode/dlnode"
 type source struct {
 	path string // from the root of the module, with slashes
 	test bool
+	text []byte
 	fset *token.FileSet
 	file *ast.File
 }
@@ -80,7 +81,7 @@ func (s source) uses(importPath string, visit func(pos token.Pos, name string)) 
 func parse(name string, src []byte) (source, error) {
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, src, 0)
-	return source{path: name, test: strings.HasSuffix(name, "_test.go"), fset: fset, file: file}, err
+	return source{path: name, test: strings.HasSuffix(name, "_test.go"), text: src, fset: fset, file: file}, err
 }
 
 // root is the directory of go.mod, relative to this package.
