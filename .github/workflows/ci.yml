@@ -24,9 +24,27 @@ jobs:
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: bash .ci/run
 
+  systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: scripts/system-tests.sh
+      - run: go run ./cmd/dlnode demo
+
   dist:
     if: github.ref_type == 'tag'
-    needs: check
+    needs: [check, systems]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
