@@ -26,6 +26,7 @@ type chatWriter struct {
 	read    func(fields [][]byte) (*chat.Chat, error)
 	parse   func(fields [][]byte) (*chat.Chat, error) // like read, without the checks of the template
 	facts   []chatFacts                               // by row
+	shared  chatPrefixes
 }
 
 // chatFacts describes a valid chat.
@@ -117,6 +118,7 @@ func (c *chatWriter) encode(row int, fields [][]byte) (x, y []float32, err error
 	case !slices.Contains(c.text.Ends(), ids[f.end-1]):
 		warn("whose answers lack an end token, so that generation will not stop (set eos_token_id in generation_config.json)")
 	}
+	c.shared.add(f.system, x, y)
 	return x, y, nil
 }
 
@@ -142,6 +144,7 @@ func (c *chatWriter) summarize() error {
 	}
 	for _, p := range c.w.parts {
 		p.Info.Longest = min(longest, c.text.Length)
+		c.shared.describe(&p.Info)
 	}
 	c.w.Note("chats: %d, with %d tokens, of which %d are in answers; the longest has %d tokens", chats, tokens, labels, longest)
 	*c.w.Log = append(*c.w.Log, c.remarks(slices.Sorted(slices.Values(slices.Concat(c.rows.Train, c.rows.Test))))...)

@@ -26,6 +26,10 @@ type Info struct {
 	Padded bool `json:"padded,omitempty"`
 	// Longest, if not 0, is an index from which on every x has only [Padding]. Memory is planned for it; it is not part of the fingerprint.
 	Longest int `json:"longest,omitempty"`
+	// Prefixes, if not 0, says that every x begins with one of so many sequences of tokens without labels, such as system prompts, and has
+	// at most LongestSuffix tokens after it. Like Longest, they serve only to plan memory.
+	Prefixes      int `json:"prefixes,omitempty"`
+	LongestSuffix int `json:"longest_suffix,omitempty"`
 
 	Inputs []Part  `json:"inputs,omitempty"` // consecutive parts of x, which layers select by name; nil if x is a single input
 	Labels []Label `json:"labels,omitempty"` // consecutive parts of y, if it mixes class and regression targets; Classes is then 0

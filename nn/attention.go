@@ -105,8 +105,9 @@ type attention struct {
 	rotary                // applied to the queries and keys, if attention is fused: see attention_fused.go
 	positions     int     // the maximum length of a Decoder's sequences; 0 outside a Decoder
 
-	stats []float32
-	turns []float32 // [steps, dim]: cosines and sines of rotary embeddings
+	maxKeys int // of a sample, within the capacity of the workspace
+	stats   []float32
+	turns   []float32 // [steps, dim]: cosines and sines of rotary embeddings
 }
 
 // shape is that of a sample of y.
@@ -148,10 +149,13 @@ func (a attention) bound(mem *arena, maxBatch int) attentionOp {
 func (a *attention) bindTo(mem *arena, maxBatch int) {
 	mem.output(maxBatch * a.queries.steps * a.width())
 	a.stats = mem.take(mem.fill.of(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats))
-	if keys := a.keys.steps; a.keys.slot >= 0 && mem.tokens > 0 {
-		mem.share(a.Room(min(keys, mem.tokens)))
-	} else {
-		mem.share(a.Room(keys))
+	a.maxKeys = a.keys.steps
+	if a.keys.slot >= 0 && mem.tokens > 0 {
+		a.maxKeys = min(a.maxKeys, mem.tokens)
+	}
+	mem.share(a.Room(a.maxKeys))
+	if mem.sharing {
+		a.reserveShared(mem, maxBatch)
 	}
 	if a.drop.width > 0 {
 		a.drop.streams = mem.streams(maxBatch)
@@ -231,8 +235,11 @@ type attentionArgs struct {
 
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
-	cost := kernel.ProductCost(a.queries.rows(w), a.within(a.keys.rows(w)/w.n), a.Heads*(a.Dim+a.ValueDim))
-	divide(w, w.scratch.Dynamic(cost), w.n*a.Groups, a, y, nil, do)
+	divide(w, a.division(w), w.n*a.Groups, a, y, nil, do)
+}
+
+func (a *attention) division(w *Workspace) kernel.Division {
+	return w.scratch.Dynamic(kernel.ProductCost(a.queries.rows(w), a.within(a.keys.rows(w)/w.n), a.Heads*(a.Dim+a.ValueDim)))
 }
 
 func (a *attention) forward(w *Workspace, x qkv) []float32 {
@@ -241,6 +248,10 @@ func (a *attention) forward(w *Workspace, x qkv) []float32 {
 		a.drop.streams[i] = a.drop.stream(w, i)
 	}
 	y := w.output(a.queries.rows(w) * a.width())
+	if w.sharing {
+		attentionArgs{attention: a, x: x}.forwardShared(w, y)
+		return y
+	}
 	attentionArgs{attention: a, x: x}.divide(w, y, func(a attentionArgs, p part) {
 		x, y := a.x, vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
@@ -254,6 +265,10 @@ func (a *attention) forward(w *Workspace, x qkv) []float32 {
 }
 
 func (a *attention) backward(w *Workspace, dy []float32, x, dx qkv) {
+	if w.sharing {
+		attentionArgs{a, x, dx}.backwardShared(w, dy)
+		return
+	}
 	attentionArgs{a, x, dx}.divide(w, dy, func(a attentionArgs, p part) {
 		x, dx, dy := a.x, a.dx, vectors{x: p.dst, time: a.queries, stride: a.width()}
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {

@@ -17,7 +17,7 @@ import (
 // rowUnit divides every capacity below that of a full batch, and the rows of every loss block but the last.
 const rowUnit = 64
 
-// NewLimitedWorkspace is like [Model.NewLossWorkspace], for samples that have only padding after their first length timesteps. It uses
+// NewLimitedWorkspace is like [Model.NewLossWorkspace], for batches that compute at most length timesteps per sample on average. It uses
 // at most maxBytes, unless [Model.WorkspaceBytes] says that it needs more, and recomputes activations if those of a batch don't fit.
 func (m *Model) NewLimitedWorkspace(maxBatch, length, maxBytes int) *Workspace {
 	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
@@ -45,7 +45,7 @@ func (w *Workspace) Bytes() int {
 	return min(most, max(least, w.maxBytes))
 }
 
-// tokensOf returns the capacity for batches of samples whose tokens are among their first length timesteps.
+// tokensOf returns the capacity for batches that store length timesteps per sample.
 func (w *Workspace) tokensOf(length int) (tokens int) {
 	for _, m := range w.m.masks {
 		tokens = max(tokens, w.maxBatch*min(m.steps, max(length, m.in(w).read.hi)))
@@ -62,7 +62,7 @@ func (w *Workspace) tokensIn(b *Batch) (tokens int) {
 		}
 		rows := 0
 		for i := range b.N {
-			rows += w.masks[slot].storedOf(row(b.X, i, w.m.input)[v.lo:v.hi], float32(v.padding)).len()
+			rows += w.masks[slot].storedOf(row(b.X, i, w.m.input)[v.lo:v.hi], float32(v.padding), w.prefixes[i]).len()
 		}
 		slot, tokens = slot+1, max(tokens, rows)
 	}

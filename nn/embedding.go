@@ -105,7 +105,7 @@ func (e embedding) bind(mem *arena, maxBatch int) op {
 
 // pack computes the mask and returns the ids of the stored timesteps.
 func (e *embedding) pack(w *Workspace, x []float32) []float32 {
-	w.masks[e.slot].set(x, e.padding)
+	w.masks[e.slot].set(x, e.padding, w.prefixes)
 	for i := range w.n {
 		steps, at := e.stored(w, i)
 		copy(e.ids[at:], row(x, i, e.steps)[steps.lo:steps.hi])

@@ -18,7 +18,8 @@ type Model struct {
 	widest int // values per sample that the gradients of the losses need in Workspace.grad
 	masks  []maskPlan
 
-	recompute bool // as in Spec
+	recompute      bool // as in Spec
+	sharesPrefixes bool // see prefix.go
 
 	vocabularies []vocabulary   // of the embeddings that the model begins with
 	tables       []string       // the names of the tensors of embeddings
@@ -109,6 +110,7 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	}
 	b.measure()
 	b.account()
+	b.m.sharesPrefixes = b.canSharePrefixes()
 	if err := b.addMetrics(spec); err != nil {
 		return nil, err
 	}

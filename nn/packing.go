@@ -12,7 +12,7 @@ import "github.com/dlnode/dlnode/internal/compute/numerics"
 // that does not declare operation.packed reads every timestep. All rows are then stored, which is the ordinary layout.
 //
 // Packing changes no result. A row that is left out has a zero gradient, so it adds nothing to any sum, and random numbers and positions
-// are those of the padded sequence.
+// are those of the padded sequence. A sample may also leave out the rows that it shares with another: see prefix.go.
 
 // interval is the timesteps from lo to hi.
 type interval struct{ lo, hi int }
@@ -66,7 +66,8 @@ type packing struct {
 	start  []int     // [n+1]: its row
 }
 
-// firstUnit divides the first stored timestep, so that dropout begins at a block of four random numbers.
+// firstUnit divides the first stored timestep, so that dropout begins at a block of four random numbers. That after a shared prefix
+// is exempt, since such a model has no dropout.
 const firstUnit = 4
 
 // in returns the plan for a workspace. One that returns outputs needs all their timesteps.
@@ -82,19 +83,19 @@ func (m maskPlan) bind(mem *arena, maxBatch int) packing {
 }
 
 // storedOf returns the timesteps that are stored of a sample with the given token ids.
-func (m maskPlan) storedOf(ids []float32, padding float32) interval {
+func (m maskPlan) storedOf(ids []float32, padding float32, shared prefix) interval {
 	stored := m.read
 	for t, id := range ids {
 		if id != padding {
 			stored = stored.cover(interval{t, t + 1})
 		}
 	}
-	stored.lo -= stored.lo % firstUnit
+	stored.lo = max(stored.lo-stored.lo%firstUnit, shared.steps)
 	return interval{stored.lo, max(stored.lo+1, stored.hi)}
 }
 
 // set computes the mask and the layout for token ids [n, steps].
-func (m *packing) set(ids []float32, padding float32) {
+func (m *packing) set(ids []float32, padding float32, shared []prefix) {
 	for i := range len(ids) / m.steps {
 		sample, mask := row(ids, i, m.steps), m.of(i)
 		for t, id := range sample {
@@ -103,7 +104,7 @@ func (m *packing) set(ids []float32, padding float32) {
 				mask[t] = 1
 			}
 		}
-		stored := m.storedOf(sample, padding)
+		stored := m.storedOf(sample, padding, shared[i])
 		m.first[i], m.start[i+1] = stored.lo, m.start[i]+stored.len()
 	}
 }

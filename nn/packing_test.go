@@ -75,7 +75,7 @@ func TestOnlyTheRowsFromTheFirstTokenToTheLastAreStored(t *testing.T) {
 		0, 0, 0, 0, 0, 0, 0, 0,
 		7, 7, 0, 7, 7, 0, 0, 0,
 		7, 7, 7, 7, 7, 7, 7, 7,
-	}, 0)
+	}, 0, w.prefixes)
 	if m := w.masks[0]; !slices.Equal(m.first, []int{4, 0, 0, 0}) || !slices.Equal(m.start, []int{0, 4, 5, 10, 18}) {
 		t.Errorf("first timesteps %v, rows %v", m.first, m.start)
 	}

@@ -58,6 +58,11 @@ type Workspace struct {
 	written  []bool    // which embedding tables already have a gradient: see tiedProjection
 	masks    []packing
 
+	// See prefix.go.
+	prefixes  []prefix  // [maxBatch], of the current batch
+	sharing   bool      // one of them is not empty
+	pairGrads []float32 // scratch memory of attention: see headGroup.pairGrads
+
 	// See capacity.go.
 	memory     []float32
 	capacity   int // tokens
@@ -97,6 +102,9 @@ type arena struct {
 	shared int // the largest scratch memory that an op needs during a call
 	read   int // the largest chunk that a convolution reads from a batch normalization
 	wide   int // float64s in allocations of their own
+
+	sharing   bool // samples may share prefixes
+	pairGrads int  // the floats that an attention layer needs for that
 
 	turns map[rotaryTable][]float32 // tables that attention layers share
 
@@ -152,7 +160,7 @@ func (m *Model) NewWorkspace(maxBatch int) *Workspace {
 
 // NewLossWorkspace returns a workspace for batches with labels whose outputs are not needed. The result of its Forward is undefined, and in
 // training its losses and metrics are valid only after Backward. For a model with a label for each timestep, it computes nothing for
-// padding, and holds the logits of only a few timesteps at a time.
+// padding, and holds the logits of only a few timesteps at a time. See also [Model.SharesPrefixes].
 func (m *Model) NewLossWorkspace(maxBatch int) *Workspace {
 	return m.newWorkspace(maxBatch, false, blockedLossOf(m)).reserve(1)
 }
@@ -169,6 +177,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 	}
 	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	w.maxBytes, w.segments = math.MaxInt, m.segments()
+	w.prefixes = make([]prefix, maxBatch)
 	if predicts {
 		w.pool.last = m.lastConsumers()
 	}
@@ -187,6 +196,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 // bind gives every op its buffers, and reserves space for two gradients at a time.
 func (w *Workspace) bind(mem *arena) {
 	w.masks = nil
+	mem.sharing = w.m.sharesPrefixes && w.blocked != nil && w.maxBatch > 1
 	widest := w.maxBatch * w.m.widest
 	for _, m := range w.m.masks {
 		w.masks = append(w.masks, m.in(w).bind(mem, w.maxBatch))
@@ -223,6 +233,7 @@ func (w *Workspace) bind(mem *arena) {
 		w.grad = mem.take(widest + 15)
 	}
 	w.work, w.read = mem.take(mem.shared), mem.take(mem.read)
+	w.pairGrads = mem.take(mem.pairGrads)
 }
 
 // Forward computes the model's output for a batch, [N, OutputLen]. As with Keras' predict, outputs of softmax and sigmoid are
@@ -264,6 +275,7 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: training requires sample IDs")
 	}
 	w.labels, w.x = w.m.TargetLen(), b.X
+	w.findPrefixes(b)
 	tokens := w.tokensIn(b)
 	if tokens > w.capacity {
 		w.reserve(tokens)

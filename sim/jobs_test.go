@@ -168,3 +168,48 @@ func TestUnevenTextsSurviveRandomFaults(t *testing.T) {
 		}
 	}
 }
+
+// promptedWorkloads returns workloads whose samples share prefixes, in exact steps and in rounds.
+func promptedWorkloads(t *testing.T) (all []*Workload) {
+	t.Helper()
+	for _, fields := range []string{"", "sync: {virtual_workers: 8, local_steps: 2}"} {
+		j, data, err := testjobs.Prompted(fields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w, err := workloadOn(j, data, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := w.trainAlone(); err != nil || !w.Task.Trained.SharesPrefixes() {
+			t.Fatalf("training failed (%v), or shares no prefixes", err)
+		}
+		all = append(all, w)
+	}
+	return all
+}
+
+func TestSharedPrefixesEndTheSameOnAnyNodesWithAKill(t *testing.T) {
+	t.Parallel()
+	for _, w := range promptedWorkloads(t) {
+		for _, nodes := range []int{1, 3, 8} {
+			mustRun(t, quietOptions(uint64(nodes), w, nodes), func(c *Cluster) {
+				c.begin(3)
+				c.killProcess(c.running()[0], killed)
+			})
+		}
+	}
+}
+
+// The flags -from and -seeds select the schedules, as for TestSeeds.
+func TestSharedPrefixesSurviveRandomFaults(t *testing.T) {
+	t.Parallel()
+	start := time.Now()
+	results := runAll(promptedWorkloads(t), *from, *seeds/4, false)
+	logSummary(t, results, time.Since(start))
+	for _, r := range results {
+		if r.Failure != nil {
+			t.Errorf("seed %d: %s", r.Seed, r.Failure)
+		}
+	}
+}

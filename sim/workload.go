@@ -87,6 +87,11 @@ func NewWorkload(j *job.Job) (*Workload, error) {
 	if err != nil {
 		return nil, err
 	}
+	return workloadOn(j, data, test)
+}
+
+// workloadOn is NewWorkload for data in memory.
+func workloadOn(j *job.Job, data, test dataset.Dataset) (*Workload, error) {
 	task, err := step.NewTask(j, data, test)
 	if err != nil {
 		return nil, fmt.Errorf("workload %s: %w", j.Name, err)

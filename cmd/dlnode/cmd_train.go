@@ -80,6 +80,9 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 	}
 	cmd.jobText = string(text)
 	cmd.init.prompt = promptOf(n.job) // a successor to the job may not be able to infer it
+	if by := comment(cmd.jobText, writtenBy); by != "" {
+		n.successor = cmd.newJobCommand(by, n.jobFile)
+	}
 
 	defer n.keepPage()()
 	ctx, stop := cmd.untilStopped(c.Context(), false)

@@ -31,7 +31,8 @@ import (
 // A node is one run of dlnode run or dlnode join. It has its own copy of the flags, in which it fills in the defaults.
 type node struct {
 	runCommand
-	job *job.Job
+	job       *job.Job
+	successor string // the command that writes and trains a new job for the same data; "" if unknown
 
 	probes   *train.Health   // set by dlnode join, which answers health checks between runs, too
 	takePage func(*livePage) // see keepPage
@@ -55,6 +56,7 @@ func (n *node) train(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	n.warnOfSingleNode()
 	release, err := n.claimName()
 	if err != nil {
 		return err

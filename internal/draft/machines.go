@@ -39,6 +39,7 @@ type Work struct {
 	Params  int     // that nodes exchange
 	FLOPs   float64 // to train on an average sample
 	Spread  float64 // the standard deviation of that among the samples, divided by it
+	Shared  bool    // the samples of a microbatch share much of their work
 }
 
 // exchange returns the time of an exchange, with the given seconds per parameter, in units of the time of a sample.
@@ -97,7 +98,7 @@ func plan(j *job.Job, w Work, machines int) (batch job.Batch, workers, local int
 	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds)
 	switch {
 	case small || w.exactIsCheap(workers, each*micro):
-		if w.waiting(workers) > waitingShare && micro%2 == 0 { // nodes balance their tokens by whole microbatches
+		if w.waiting(workers) > waitingShare && micro%2 == 0 && !w.Shared { // nodes balance their tokens by whole microbatches
 			batch.Microbatch /= 2
 		}
 		return batch, workers, 0

@@ -59,14 +59,15 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 		work                 Work
 		global, micro, local int
 	}{
-		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6}, 16, 2, 20},
-		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2}, 16, 2, localSteps},
-		"a short run balances single chats":       {lora, Work{1000, 2_400_000, 100e9, 0.6}, 16, 1, 0},
-		"even windows need only short rounds":     {lora, Work{16_000, 2_400_000, 140e9, 0}, 16, 2, fewestLocalSteps},
-		"much arithmetic for few bytes is exact":  {lora, Work{16_000, 2_400_000, 1000e9, 0}, 16, 2, 0},
-		"an encoder on long texts":                {whole, Work{60_000, 22_700_000, 16e9, 0.2}, 64, 8, 10},
-		"an encoder on short texts":               {whole, Work{60_000, 22_700_000, 1.5e9, 0.2}, 64, 8, localSteps},
-		"an encoder in a short run quantizes all": {whole, Work{2000, 22_700_000, 16e9, 0.2}, 64, 8, 1},
+		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6, false}, 16, 2, 20},
+		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2, false}, 16, 2, localSteps},
+		"a short run balances single chats":       {lora, Work{1000, 2_400_000, 100e9, 0.6, false}, 16, 1, 0},
+		"but not chats that share a prefix":       {lora, Work{1000, 2_400_000, 100e9, 0.6, true}, 16, 2, 0},
+		"even windows need only short rounds":     {lora, Work{16_000, 2_400_000, 140e9, 0, false}, 16, 2, fewestLocalSteps},
+		"much arithmetic for few bytes is exact":  {lora, Work{16_000, 2_400_000, 1000e9, 0, false}, 16, 2, 0},
+		"an encoder on long texts":                {whole, Work{60_000, 22_700_000, 16e9, 0.2, false}, 64, 8, 10},
+		"an encoder on short texts":               {whole, Work{60_000, 22_700_000, 1.5e9, 0.2, false}, 64, 8, localSteps},
+		"an encoder in a short run quantizes all": {whole, Work{2000, 22_700_000, 16e9, 0.2, false}, 64, 8, 1},
 	} {
 		j, local := forMachines(t, base+c.more, c.work, 8), 0
 		if j.Sync != nil {

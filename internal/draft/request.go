@@ -52,7 +52,7 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	}
 	r.addNotes(&d, splitNotes(d)...)
 	if r.Machines > 1 {
-		return r.measuredForMachines(ctx, fromScratch(d), d.Samples)
+		return r.measuredForMachines(ctx, fromScratch(d), d)
 	}
 	return r.Timer.timedJob(ctx, d)
 }
@@ -129,7 +129,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	if p.Method.Validation == 0 && base.input() != recipe.Language {
 		r.addNotes(&d, "There are so few samples per class that none are held out for validation; to measure the model, use dlnode eval --on with other data")
 	}
-	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d.Samples)
+	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d)
 }
 
 // read reads files and describes them.

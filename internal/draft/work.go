@@ -4,16 +4,29 @@ import (
 	"context"
 	"errors"
 	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 )
 
-// measuredForMachines returns the text of a job for files, with the batch and sync sections for the machines. It builds the model,
-// without weights.
-func (r Request) measuredForMachines(ctx context.Context, text string, samples int) (string, error) {
-	if r.Machines == 1 {
+const (
+	countedSamples = 512 // whose tokens are counted
+
+	// A larger microbatch shares a prefix among more samples, but needs more memory and leaves work for fewer threads and nodes.
+	maxSharingMicrobatch = 32
+	worthSharing         = 1.25 // the speedup for which it grows
+)
+
+// measuredForMachines returns the text of a job for files, with the batch and sync sections that suit its samples and the machines. It
+// builds the model, without weights.
+func (r Request) measuredForMachines(ctx context.Context, text string, d subject) (string, error) {
+	mayShare := d.Info.Padded && d.Info.Sequence
+	if r.Machines == 1 && !mayShare {
 		return text, nil
 	}
 	text, err := r.Settings.Apply(text)
@@ -28,20 +41,60 @@ func (r Request) measuredForMachines(ctx context.Context, text string, samples i
 	if err != nil {
 		return "", err
 	}
-	work := Work{Samples: samples}
 	t, err := task.New(j, train, test)
 	if err == nil {
-		err = measureWork(ctx, t, &work)
+		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples})
 	}
-	if err := errors.Join(err, dataset.Close(train, test)); err != nil {
-		return "", err
-	}
-	return ForMachines(text, work, r.Machines)
+	return text, errors.Join(err, dataset.Close(train, test))
 }
 
-// measureWork sets the costs of a task. If its model skips padding, it counts the tokens of some samples.
-func measureWork(ctx context.Context, t *task.Task, w *Work) error {
-	const counted = 512
+// fitBatch is measuredForMachines for the task of the job.
+func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work) (_ string, err error) {
+	j, together := *t.Job, 1
+	if t.Trained.SharesPrefixes() {
+		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t); err != nil {
+			return "", err
+		}
+		w.Shared = j.Batch.Microbatch > t.Job.Batch.Microbatch
+		batch, _, _ := plan(&j, w, r.Machines)
+		together = batch.Microbatch
+	}
+	if w.Shared {
+		text = set(text, microbatch, strconv.Itoa(j.Batch.Microbatch))
+		text = nodesComment.ReplaceAllString(text, "# a microbatch computes the shared prefix of its samples once; each node needs a microbatch")
+	}
+	if err := measureWork(ctx, t, &w, together); err != nil {
+		return "", err
+	}
+	return ForMachines(text, w, r.Machines)
+}
+
+// sharingMicrobatch returns the smallest microbatch, from that of the job on, that computes not many more tokens than the best one.
+func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task) (int, error) {
+	b, fewest := t.Job.Batch, 1
+	if r.Settings[BatchSize] != "" { // the batch can't grow with the machines
+		fewest = r.Machines
+	}
+	sizes := []int{b.Microbatch}
+	for parts := b.Microbatches() / 2; parts >= fewest; parts /= 2 {
+		if size := (b.Global + parts - 1) / parts; size <= maxSharingMicrobatch {
+			sizes = append(sizes, size)
+		}
+	}
+	var tokens []float64
+	for _, size := range sizes {
+		mean, _, err := countTokens(ctx, t, size)
+		if err != nil {
+			return 0, err
+		}
+		tokens = append(tokens, mean)
+	}
+	enough := worthSharing * slices.Min(tokens)
+	return sizes[slices.IndexFunc(tokens, func(n float64) bool { return n <= enough })], nil
+}
+
+// measureWork sets the costs of a task. If its model skips padding, it counts the tokens of some microbatches of a size.
+func measureWork(ctx context.Context, t *task.Task, w *Work, size int) error {
 	m := t.Trained
 	w.Params = m.NumParams()
 	for _, layer := range m.Summary() {
@@ -55,18 +108,34 @@ func measureWork(ctx context.Context, t *task.Task, w *Work) error {
 	if !m.SkipsPadding() {
 		return nil
 	}
-	x, y := make([]float32, m.InputLen()), make([]float32, m.TargetLen())
-	n, sum, squares := min(counted, t.Train.Len()), 0.0, 0.0
-	for i := range n {
-		if _, err := dataset.ReadContext(ctx, t.Train, i*t.Train.Len()/n, x, y); err != nil {
-			return err
+	mean, deviation, err := countTokens(ctx, t, size)
+	if err != nil {
+		return err
+	}
+	w.FLOPs *= mean / float64(m.InputLen())
+	w.Spread = deviation / mean
+	return nil
+}
+
+// countTokens returns the mean and the standard deviation of the tokens that are computed for a sample, in random microbatches of a size.
+func countTokens(ctx context.Context, t *task.Task, size int) (mean, deviation float64, err error) {
+	m, n := t.Trained, min(countedSamples, t.Train.Len())
+	size = min(size, n)
+	nx, ny := m.InputLen(), m.TargetLen()
+	b := &nn.Batch{N: size, X: make([]float32, size*nx), Y: make([]float32, size*ny)}
+	order := rand.New(rand.NewPCG(0, 0)).Perm(n)[:n-n%size] // the samples may be sorted by their prefix
+	var sum, squares float64
+	for samples := range slices.Chunk(order, size) {
+		for k, i := range samples {
+			if _, err := dataset.ReadContext(ctx, t.Train, i*t.Train.Len()/n, b.X[k*nx:][:nx], b.Y[k*ny:][:ny]); err != nil {
+				return 0, 0, err
+			}
 		}
-		tokens := float64(max(1, m.Tokens(x)))
+		tokens := float64(max(1, m.ComputedTokens(b)))
 		sum += tokens
 		squares += float64(tokens * tokens)
 	}
-	mean := sum / float64(n)
-	w.FLOPs *= mean / float64(len(x))
-	w.Spread = math.Sqrt(max(0, squares/float64(n)-float64(mean*mean))) / mean
-	return nil
+	mean = sum / float64(len(order))
+	variance := squares/float64(len(order)) - float64(float64(size)*mean*mean)
+	return mean, math.Sqrt(max(0, variance)), nil
 }

@@ -64,6 +64,7 @@ const (
 	SplitByPosition    Rule = 5 // The split of a record follows from its position in the files, not from its inputs.
 	UntrackedData      Rule = 5 // Checkpoints do not identify the data, and a fork may validate on records that its source was trained on.
 	UnidentifiedBase   Rule = 5 // A job records the name of its base, but not its content.
+	RepeatedPrefixes   Rule = 5 // A prefix that the chats of a microbatch share is computed for each of them.
 	PaddedChats        Rule = 5 // Chats are packed, and fingerprinted, with their padding.
 	ArtifactsAsData    Rule = 5 // Images and texts that dlnode has written into a folder of data are samples.
 	UnanimousSystem    Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -26,7 +27,7 @@ type costs struct {
 
 // costMemory is the memory of worker.nextCosts and worker.countTokens.
 type costMemory struct {
-	sample  []float32
+	x, y    []float32 // of a microbatch
 	indices []int
 	values  []uint16
 }
@@ -52,24 +53,26 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	return c
 }
 
-// countTokens returns the number of tokens in some microbatches of a step.
+// countTokens returns the number of tokens that some microbatches of a step compute.
 func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error) {
-	t, m, inputs := w.task, &w.costs, w.task.Trained.InputLen()
-	if m.sample == nil {
-		m.sample = make([]float32, inputs+t.Trained.TargetLen())
+	t, m := w.task, &w.costs
+	nx, ny := t.Trained.InputLen(), t.Trained.TargetLen()
+	if m.x == nil {
+		m.x, m.y = make([]float32, t.Plan.Micro*nx), make([]float32, t.Plan.Micro*ny)
 	}
 	w.loading.Store(true)
 	defer w.loading.Store(false)
 	pass := dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(step)}
 	for mb := r.Lo; mb < r.Hi; mb++ {
 		m.indices = t.Plan.Samples(step, mb, m.indices)
-		for _, i := range m.indices {
-			if _, err := dataset.ReadIn(w.ctx, t.Train, pass, i, m.sample[:inputs], m.sample[inputs:]); err != nil {
+		for k, i := range m.indices {
+			if _, err := dataset.ReadIn(w.ctx, t.Train, pass, i, m.x[k*nx:][:nx], m.y[k*ny:][:ny]); err != nil {
 				return 0, fmt.Errorf("dataset %s: sample %d: %w", t.Train.Info().Name, i, err)
 			}
 			w.work.Add(1)
-			tokens += t.Trained.Tokens(m.sample[:inputs])
 		}
+		n := len(m.indices)
+		tokens += t.Trained.ComputedTokens(&nn.Batch{N: n, X: m.x[:n*nx], Y: m.y[:n*ny]})
 	}
 	return tokens, nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/bits"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
@@ -60,13 +61,23 @@ func (t *Task) Memory() Memory {
 	return m
 }
 
-// longest returns the number of timesteps after which every sample has only padding.
+// longest returns an upper bound on the timesteps that a microbatch computes, divided by its size.
 func (t *Task) longest() int {
-	longest := cmp.Or(t.Train.Info().Longest, math.MaxInt)
+	longest := t.longestIn(t.Train.Info())
 	if t.Validation != nil {
-		longest = max(longest, cmp.Or(t.Validation.Info().Longest, math.MaxInt))
+		longest = max(longest, t.longestIn(t.Validation.Info()))
 	}
 	return longest
+}
+
+// longestIn is longest for one dataset. Only the first sample with each prefix computes it.
+func (t *Task) longestIn(info dataset.Info) int {
+	if info.Longest == 0 || info.Prefixes == 0 || !t.Trained.SharesPrefixes() {
+		return cmp.Or(info.Longest, math.MaxInt)
+	}
+	n := t.Plan.Micro
+	whole := min(n, info.Prefixes)
+	return (whole*info.Longest + (n-whole)*info.LongestSuffix + n - 1) / n
 }
 
 // workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none.

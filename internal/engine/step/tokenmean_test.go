@@ -19,8 +19,14 @@ func chatTask(t *testing.T, more string) *Task {
 	for i := range 32 {
 		lines += fmt.Sprintf(`{"prompt": %q, "completion": %q}`+"\n", "abcde"[i%5:], strings.Repeat(string(rune('f'+i%7)), 1+i*i%23))
 	}
+	return taskOfChats(t, lines, 48, more)
+}
+
+// taskOfChats returns a task for the lines of a file. Each letter is a token.
+func taskOfChats(t *testing.T, lines string, length int, more string) *Task {
+	t.Helper()
 	return textTask(t, `
-data: {chats: {path: %s, tokenizer: %s, sequence_length: 48}}
+data: {chats: {path: %s, tokenizer: %s, sequence_length: %d}}
 model:
   - embedding: {input_dim: 35, output_dim: 8}
   - transformer_decoder: {intermediate_dim: 8, num_heads: 2}
@@ -28,7 +34,7 @@ model:
 loss: sparse_categorical_crossentropy
 metrics: [perplexity]
 validation: 0.25
-%s`, writeTemp(t, "chats.jsonl", lines), must(filepath.Abs("../../data/chat/testdata/model"))(t), more)
+%s`, writeTemp(t, "chats.jsonl", lines), must(filepath.Abs("../../data/chat/testdata/model"))(t), length, more)
 }
 
 // meanOverTokens returns the mean loss of all labeled tokens, and its gradient for the bias of the logits.

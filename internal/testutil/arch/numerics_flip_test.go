@@ -31,6 +31,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"nn", "WinogradLayers", "DirectConvolution"},
 	{"nn", "AWildcardAdapts", "NoConvAdapters"},
 	{"nn", "PackingChangesNoResult", "ComputedPadding"},
+	{"nn", "SharedPrefixesKeep", "RepeatedPrefixes"},
 	{"nn", "ABackboneMayTake", "ShortBackbone"},
 	{"internal/engine/task", "CvalStays", "UnclampedCval"},
 	{"internal/engine/task", "AVocabularyLarger", "UncheckedVocabulary"},

@@ -1,0 +1,52 @@
+package testjobs
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/job"
+)
+
+// The first attention is fused and sees all keys, and the second has a sliding window.
+const promptedJob = `name: prompted
+seed: 3
+data: {synthetic: {samples: 1, test_samples: 1, features: 1, classes: 2}}
+model:
+  - embedding: {input_dim: 11, output_dim: 4}
+  - transformer_decoder: {intermediate_dim: 4, num_heads: 2, rotary: 100, name: block}
+  - projection: {output_shape: [2, 2], name: query}
+  - projection: {output_shape: [1, 2], name: key, inputs: block}
+  - dot_product_attention: {use_causal_mask: true, window: 5, inputs: [query, key, key]}
+  - projection: {output_shape: [4]}
+  - dense: {units: 11, activation: softmax}
+loss: sparse_categorical_crossentropy
+optimizer: {adam: {learning_rate: 0.01}}
+batch: {global: 24, microbatch: 3}
+epochs: 4
+validation: {split: 0.125}
+checkpoint: {every_steps: 4}
+`
+
+// Prompted returns a language model with eight microbatches in a step, and with more fields, if any. Its samples have one of two prompts of
+// eight tokens, and then two to four tokens with labels.
+func Prompted(fields string) (*job.Job, dataset.Dataset, error) {
+	const samples, steps, prompt, vocabulary = 80, 14, 8, 11
+	x := slices.Repeat([]float32{dataset.Padding}, samples*steps)
+	y := slices.Clone(x)
+	for i := range samples {
+		for t := range prompt {
+			x[i*steps+t] = float32((t + i%2*(t/3)) % vocabulary)
+		}
+		for t := prompt; t < prompt+2+i%3; t++ {
+			x[i*steps+t] = float32((i + t) % vocabulary)
+			y[i*steps+t] = float32((i + t + 1) % vocabulary)
+		}
+	}
+	j, err := job.Parse("prompted", []byte(promptedJob+fields))
+	if err != nil {
+		return nil, nil, err
+	}
+	info := dataset.Info{Name: "prompted", Input: []int{steps}, Target: steps, Classes: vocabulary, Sequence: true, Padded: true}
+	data, err := dataset.NewMemory(info, nil, x, y)
+	return j, data, err
+}
