@@ -31,7 +31,8 @@ func openSockets(at netip.AddrPort) (s sockets, err error) {
 			return s, nil
 		}
 		taken := errors.Is(err, errno.AddrInUse) || errors.Is(err, errno.AddrReserved)
-		if err = errors.Join(err, s.tcp.Close()); at.Port() != 0 || !taken {
+		err = errors.Join(err, s.tcp.Close())
+		if at.Port() != 0 || !taken {
 			break
 		}
 	}
