@@ -43,6 +43,9 @@ func (n *Node) Leave(now time.Time) {
 
 func (n *Node) announceLeave(now time.Time) {
 	n.leaving, n.leaveBy = true, now.Add(leaveWait)
+	if g := n.gen; g != nil && g.view.World() == 1 && g.started.Add(n.health.stepTime).After(n.leaveBy) {
+		n.leaveBy = now // the step would not end in time, and a closing console on Windows leaves only 5 s for the checkpoint
+	}
 	n.views.Leave(now)
 }
 
