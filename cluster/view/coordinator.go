@@ -26,6 +26,7 @@ type coordinator struct {
 	graceUntil   time.Time // no proposal until then: another member ended the group and is about to propose
 	fruitless    int       // views installed since the last completed step
 	proposeAfter time.Time // no proposal until then: a pause from the third of these views on, each time twice as long
+	staysUntil   time.Time // the proposer of a view steps aside only then, so that it remains if all members are busy
 }
 
 // onReady is Machine.Ready.
@@ -41,6 +42,9 @@ func (c *coordinator) onInstall() {
 	c.resetGathering()
 	if c.fruitless++; c.fruitless > 2 {
 		c.proposeAfter = c.now.Add(c.cfg.Retry << min(c.fruitless-2, 4))
+	}
+	if c.last.Proposer == c.me {
+		c.staysUntil = c.now.Add(c.cfg.PingAfter << min(c.fruitless, 6))
 	}
 }
 

@@ -68,7 +68,8 @@
 //
 // # Standby
 //
-// The coordinator may send members to standby ([Machine.Rest]) and call them back ([Machine.Call]): see standby.go.
+// The coordinator may send members to standby ([Machine.Rest]) and call them back ([Machine.Call]): see standby.go. A node
+// whose CPUs other programs need goes there by itself ([Machine.Busy]).
 //
 // # Timeouts
 //
@@ -360,7 +361,7 @@ func (m *Machine) Receive(now time.Time, msg Msg) {
 	case msg.Rest != nil:
 		m.standby.onRest(from, *msg.Rest)
 	case msg.Call != nil:
-		m.standby.resume(msg.Call.Reason, m.cfg.Follow && !msg.Call.AtOnce)
+		m.standby.onCall(*msg.Call)
 	case msg.Probe != nil:
 		m.admission.onProbe(from, msg.Probe)
 	case msg.Knock != nil:
@@ -398,6 +399,8 @@ func (m *Machine) react() {
 		case m.self.Standby:
 			m.coordinator.resetGathering()
 			again = m.standby.watch()
+		case m.standby.stepAside(m.coordinator.staysUntil):
+			again = true
 		case m.peers.coordinator() != m.me:
 			m.coordinator.resetGathering()
 			m.member.awaitProposal()

@@ -20,6 +20,11 @@ type standby struct {
 	peers   *peers
 	member  *member
 	watched Node // the coordinator that it pings; zero unless this node is on standby and has left its last view
+
+	busy         bool      // see busy.go
+	aside        bool      // it is on standby because it was busy
+	stayUntil    time.Time // it does not step aside before
+	calledRelief time.Time // when it last asked the nodes on standby to replace it
 }
 
 // Rest sends members of the running view to standby, after the current step. Only the coordinator calls it.
@@ -147,6 +152,10 @@ func (s *standby) watch() (ended bool) {
 		s.resume("no training node is left", false)
 		return true
 	}
+	if s.aside && !s.busy {
+		s.resume("its computer is idle again", s.cfg.Follow)
+		return true
+	}
 	s.watched = p.fact.Node()
 	if !p.pinging && s.since(p.pinged) >= s.peers.watchEvery() {
 		s.peers.probe(p)
@@ -170,7 +179,8 @@ func (s *standby) resume(reason string, follow bool) {
 		return
 	}
 	s.self.Standby, s.self.Reserve, s.self.Following = false, Reserve{}, follow
-	s.watched = Node{}
+	s.watched, s.aside = Node{}, false
+	s.stayFor(s.cfg.Retry)
 	s.peers.reelect()
 	s.member.restartWait()
 	s.emit(Note{"standby", s.me, fmt.Sprintf("%s returns from standby: %s", s.self.ID, reason)})

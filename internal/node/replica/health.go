@@ -62,6 +62,9 @@ func (n *Node) stuckLimit() time.Duration {
 // extraPatience returns how much longer than usual a node may take to answer a ping. To lose a member is to lose the running attempt, so a
 // hiccup of the network is worth waiting for in proportion to the time that this has taken.
 func (n *Node) extraPatience(now time.Time, to view.Node) time.Duration {
+	if n.restsWhileBusy() {
+		return busyPatience
+	}
 	g := n.gen
 	if g == nil || g.closing || g.attempt == nil || g.view.Rank(to) < 0 {
 		return 0
@@ -182,8 +185,12 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	o, g, doing := &n.health.work, n.gen, cmp.Or(s.Doing, computing)
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
 	o.checkedAt = now
-	o.work.update(s.Work, passed)
-	o.disk.update(s.Disk, passed)
+	worked := passed
+	if n.views.IsBusy() {
+		worked /= busySlowdown
+	}
+	o.work.update(s.Work, worked)
+	o.disk.update(s.Disk, worked)
 	if g == nil || !g.computing {
 		o.idleTicks++
 		o.closingFor = 0

@@ -182,6 +182,9 @@ func (h *Host) Overloaded(overload uint8) {
 	h.event(func(now time.Time) { h.node.Overloaded(now, overload) })
 }
 
+// Busy reports whether other programs need this node's CPUs.
+func (h *Host) Busy(busy bool) { h.event(func(now time.Time) { h.node.Busy(now, busy) }) }
+
 // Receive handles a message from another node, which Admit has decoded.
 func (h *Host) Receive(m view.Msg) { h.event(func(now time.Time) { h.node.Receive(now, m) }) }
 

@@ -95,7 +95,7 @@ const (
 // mayLearn reports whether the node is in no view, and may copy while the members train or after the end of the run.
 func (n *Node) mayLearn(now time.Time) bool {
 	joins := n.views.Fact().Following && n.views.Admitted()
-	needsState := joins || n.views.Sources() != nil || n.standby.copyDue(now)
+	needsState := joins || n.views.Sources() != nil || n.standby.copyDue(now) && !n.views.IsBusy()
 	return n.gen == nil && needsState && !n.views.Bound() && !n.leaving && n.exiting == nil && !n.over
 }
 

@@ -99,7 +99,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	}
 	n.measured.windows++
 	m.windows++
-	if coordinator, _ := n.views.Status(now); coordinator == n.views.Self() && !vd.Stop {
+	if coordinator, _ := n.views.Status(now); coordinator == n.views.Self() && !vd.Stop && !n.views.IsBusy() {
 		n.choose(now)
 	}
 	n.assess(g)

@@ -227,6 +227,7 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 func (n *Node) drain(now time.Time) {
 	for {
 		n.followStandby(now)
+		n.dropWorkWhileBusy()
 		n.handOver(now)
 		effects := n.views.Take()
 		if n.over {

@@ -128,7 +128,8 @@ func (n *Node) announceReserve(now time.Time) {
 	}
 	n.views.Reserved(view.Reserve{
 		SampleTime: max(s.last.SampleTime, s.before.SampleTime), Threads: s.last.Threads, LinkTime: max(s.last.LinkTime, s.before.LinkTime),
-		Lag: seconds(now.Sub(s.stateAt)), MaxLag: seconds(max(s.nextCopy.Sub(s.stateAt)+s.cycle, now.Sub(s.stateAt))), Ready: !now.Before(s.readyAt),
+		Lag: seconds(now.Sub(s.stateAt)), MaxLag: seconds(max(s.nextCopy.Sub(s.stateAt)+s.cycle, now.Sub(s.stateAt))),
+		Ready: !now.Before(s.readyAt) && !n.views.IsBusy(),
 	})
 }
 
