@@ -74,7 +74,7 @@ func newJoinCommand(m *Main) *cobra.Command {
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, and of the models that --stay keeps, such as 100GiB (default 16GiB each)"
 	fl.StringVar(&j.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
 	fl.BoolVar(&j.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS, and switch to it as soon as it starts")
-	return c
+	return m.withBackground(c)
 }
 
 // baseCacheDir is the part of --dir in which a node with --stay keeps pretrained weights for later runs.
@@ -143,6 +143,8 @@ func (j *joiner) serve(ctx context.Context) error {
 		switch {
 		case !j.stay, ctx.Err() != nil, is[*train.ExpelledError](err):
 			return err
+		case errors.Is(err, agent.ErrTooLate):
+			j.log.Info(err.Error())
 		case err != nil && !errors.Is(err, errLeft):
 			pause = retryAfter
 			j.log.Error("this node has left the run; joining again in "+pause.String(), "error", err)
@@ -254,7 +256,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 	}
 	err = n.train(ctx)
 	run.Dir = n.cfg.Dir
-	run.over = err == nil && n.result.Finished || is[*train.FatalError](err)
+	run.over = err == nil && n.result.Finished || is[*train.FatalError](err) || errors.Is(err, agent.ErrTooLate)
 	if run.over {
 		return errors.Join(err, j.record.remove())
 	}

@@ -85,6 +85,7 @@ func (n *node) train(ctx context.Context) (err error) {
 		defer n.page.close()
 	}
 	defer n.page.closeExamples()
+	defer n.shareComputer()()
 	return n.trainAndUpload(ctx)
 }
 

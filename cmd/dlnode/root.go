@@ -53,7 +53,7 @@ func newRootCommand(m *Main) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	section("Get started", newTrainCommand(m), newDemoCommand(m), newInitCommand(m), newImportCommand(m))
+	section("Get started", m.withBackground(newTrainCommand(m)), newDemoCommand(m), newInitCommand(m), newImportCommand(m))
 	section("Prepare data and jobs", newDataCommand(m), newJobCommand(m), newTokenizerCommand(m), newWeightsCommand(m))
 	section("Train with several nodes", newLaunchCommand(m), newRunCommand(m), newJoinCommand(m), newStopCommand(m), newTuneCommand(m))
 	section("Monitor runs", newStatusCommand(m), newViewCommand(m), newPlotCommand(m), newHistoryCommand(m), newExplainCommand(m))

@@ -52,6 +52,9 @@ type Config struct {
 	ExpectFor                 time.Duration
 	Stay, NoStandby           bool
 
+	// Busy reports whether other programs need this node's CPUs: see replica.Node.Busy. It is optional, and must not block.
+	Busy func() bool
+
 	Flip *fault.Flip // fault to inject, for tests; optional
 	Even bool        // split microbatches evenly regardless of speed, for benchmarks; must be the same on all nodes
 
@@ -263,6 +266,9 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 	if context.Cause(training) == errRunStopped {
 		a.completeStop(ctx)
 	}
+	if exit := a.host.Exit(); context.Cause(training) == ErrTooLate && !exit.Finished {
+		exit.Err = errors.Join(exit.Err, ErrTooLate)
+	}
 	return a.end(ctx)
 }
 
@@ -328,6 +334,9 @@ func (a *agent) finish(computed func()) {
 }
 
 func (a *agent) tick(now time.Time) {
+	if was := a.host.Node().Views().IsBusy(); a.cfg.Busy != nil && a.cfg.Busy() != was {
+		a.host.Busy(!was)
+	}
 	a.host.Tick()
 	a.reportEnd(now)
 	if a.statusDue(now) {

@@ -72,6 +72,9 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	if err == nil && !from.OwnData {
 		err = a.checkData(a.task.Identity().Data)
 	}
+	if context.Cause(ctx) == ErrTooLate {
+		return ErrTooLate
+	}
 	if err != nil && ctx.Err() != nil {
 		return errStopped
 	}

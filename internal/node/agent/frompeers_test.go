@@ -59,6 +59,22 @@ func TestDataThatAreNotThoseOfTheRunAreRejected(t *testing.T) {
 	}
 }
 
+func TestAJoinedNodeStopsCopyingWhenTheRunIsOver(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, smallTask(t))
+	first := f.startWaiting()
+	c := f.fromPeers("late", first, 0, f.task.Job)
+	c.FromPeers.Joined = &Joined{Invitation: Invitation{Run: f.task.Trajectory}}
+	c.FromPeers.Open = func(ctx context.Context, _ dataset.Source) (*step.Task, error) {
+		must(Run(t.Context(), f.config("b", first, 0)))(t) // the node that the first one waits for
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	if _, err := Run(t.Context(), c); !errors.Is(err, ErrTooLate) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestNodeWithoutDataCanLeave(t *testing.T) {
 	task := smallTask(t)
 	f := newCluster(t, task)

@@ -286,6 +286,7 @@ func (a *agent) onGossip(e cluster.Event) {
 		a.peers.up(e.Fact)
 	} else {
 		a.peers.down(e.Fact)
+		a.endIfTooLate(e.Fact)
 	}
 	if up && e.Fact.Stopped && e.Fact.ID != a.cfg.Gossip.Name {
 		a.server.stopIfIn(e.Fact.Trajectory)

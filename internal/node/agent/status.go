@@ -132,6 +132,9 @@ func (a *agent) progress(now time.Time) report.Progress {
 	}
 	if n.OnStandby() {
 		p.Waiting = "work, on standby"
+		if n.Views().IsBusy() {
+			p.Waiting = "this computer to be idle, on standby"
+		}
 	}
 	p.Epoch, p.Steps = step.Progress(a.task, s)
 	if v, _ := n.View(); v != nil {

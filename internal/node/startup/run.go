@@ -101,7 +101,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 
 // isFinal reports whether an error means that the node can't continue its run, even after a restart.
 func isFinal(err error) bool {
-	return errors.As(err, new(*step.FatalError)) || errors.As(err, new(*replica.ExpelledError))
+	return errors.As(err, new(*step.FatalError)) || errors.As(err, new(*replica.ExpelledError)) || errors.Is(err, agent.ErrTooLate)
 }
 
 // train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.

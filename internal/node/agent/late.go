@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/dlnode/dlnode/cluster/view"
+)
+
+// ErrTooLate ends a node that has joined by invitation, and would otherwise wait forever for nodes that will not return.
+var ErrTooLate = errors.New("the run finished while this machine was still joining it; the model is on the other machines")
+
+// endIfTooLate follows the exit of another node. It ends this one if that was the last node of the finished run, and this one has no step
+// of it. It runs on a goroutine of gossip.
+func (a *agent) endIfTooLate(gone view.Fact) {
+	j, s := a.joined(), a.server.status.Load()
+	if j == nil || gone.Trajectory != j.Run || !gone.Finished || s != nil && s.Progress.Transition > 0 {
+		return
+	}
+	hasState := func(f view.Fact) bool { return f.Trajectory == j.Run && f.Transition > 0 }
+	if !slices.ContainsFunc(a.peers.all(), hasState) {
+		a.interrupt(ErrTooLate)
+	}
+}
