@@ -61,6 +61,8 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		spec := newCSV()
 		spec.Table, spec.Target, spec.Targets, spec.SampleWeight = of.at(path), of.Target, of.Targets, of.SampleWeight
 		o.Spec = spec
+	case steps.Embeds():
+		o.Spec = pairsAt(path, job)
 	case steps.Text != nil && table:
 		spec := newTextCSV()
 		if of, ok := job.(*TextCSV); ok {
@@ -139,6 +141,8 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 			return nil, nil, o.wrongKind("texts")
 		}
 		return o.openTexts(ctx, env, s)
+	case *Pairs:
+		return o.openPairs(ctx, env, s)
 	case *CSV:
 		if steps.Table == nil {
 			return nil, nil, o.wrongKind("a table")

@@ -35,6 +35,10 @@ func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
 	}
 	steps := cmp.Or(m.Preprocess, &Preprocess{})
 	switch s := spec.(type) {
+	case *Pairs:
+		if steps.Embeds() {
+			return m
+		}
 	case *CSV:
 		if steps.Table != nil {
 			return m

@@ -41,7 +41,8 @@ type Hints struct {
 	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
 	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
 
-	Model *Windows // the preprocessing of a published language model, or nil
+	Embeds bool     // the model was published as an embedding model
+	Model  *Windows // the preprocessing of a published language model, or nil
 }
 
 // GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
@@ -55,7 +56,7 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	if known.Encoding != "" && !setEncoding(g.Spec, known.Encoding) {
 		return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
 	}
-	if _, chats := g.Spec.(*Chats); known.Prompt != "" && !chats {
+	if kind := g.Spec.Kind(); known.Prompt != "" && kind != "chats" && kind != "pairs" {
 		return nil, fmt.Errorf("dataset: prompt: %s is not read as chats for a published language model", path)
 	}
 	return g, nil
@@ -100,6 +101,8 @@ func setEncoding(s Spec, name string) bool {
 	case *Chats:
 		s.Encoding = name
 	case *CSV:
+		s.Encoding = name
+	case *Pairs:
 		s.Encoding = name
 	case *TextCSV:
 		s.Encoding = name
@@ -163,16 +166,21 @@ func guessCorpus(path string) *Guess {
 
 // isProse reports whether a file has a text extension and, read as a table, has fewer than two columns.
 func isProse(path string, table *Guess) bool {
-	return slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path))) && (table == nil || len(table.Columns) < 2)
+	return slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path))) && (table == nil || len(table.Columns) < 2 && table.Spec.Kind() != "pairs")
 }
 
-// guessTable tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
+// guessTable returns the guess for records of any kind.
 func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
 	rows := tableDefaults()
 	rows.Path, rows.Encoding = path, known.Encoding
 	if known.Input == languageInput {
 		return guessRecords(ctx, rows, known, env)
 	}
+	return guessPairsOrLabeled(ctx, rows, known, env)
+}
+
+// guessLabeled tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
+func guessLabeled(ctx context.Context, rows Table, known Hints, env Env) (*Guess, error) {
 	var first error
 	for _, delimiter := range []string{rows.Delimiter, reader.Blank} {
 		for _, header := range []bool{true, false} {
@@ -255,6 +263,8 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 		if len(g.losses) > 0 {
 			env.Targets = g.losses
 		}
+	case *Pairs:
+		split, broken = &s.TestSplit, &s.OnBroken
 	case *TextCSV:
 		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
 	case *Chats:

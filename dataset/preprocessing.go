@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
@@ -33,6 +34,9 @@ type Preprocessing struct {
 func PreprocessingOf(info Info) *Preprocessing {
 	if len(info.ClassNames) == 0 && info.Preprocess == nil && len(info.Inputs) == 0 && len(info.Labels) == 0 && !info.Sequence {
 		return nil
+	}
+	if info.Texts() > 0 { // inference embeds one text at a time
+		info.Input = info.Input[1:]
 	}
 	return &Preprocessing{Input: info.Input, ClassNames: info.ClassNames, Preprocess: info.Preprocess, Inputs: info.Inputs, Labels: info.Labels, Sequence: info.Sequence}
 }
@@ -88,7 +92,7 @@ func (i Info) checkSteps(p *Preprocess) error {
 		return nil
 	}
 	made, err := p.ready()
-	if err == nil && made != i.InputLen() {
+	if err == nil && made*max(1, i.Texts()) != i.InputLen() {
 		err = fmt.Errorf("preprocessing produces %d values, but samples of shape %v have %d", made, i.Input, i.InputLen())
 	}
 	return err
@@ -144,7 +148,14 @@ func (m *Preprocessing) Text(s string, x []float32) { m.EncodeText(s, x, nil) }
 
 // Words converts token IDs back to text, without padding, to show what the model sees. It panics unless Preprocess.Text is set.
 func (m *Preprocessing) Words(x []float32) string {
-	return m.Preprocess.Text.Decode(tabular.TokenIDs(x))
+	if !m.Preprocess.Embeds() {
+		return m.Preprocess.Text.Decode(tabular.TokenIDs(x))
+	}
+	var texts []string // of a sample of Pairs
+	for ids := range slices.Chunk(tabular.TokenIDs(x), m.Preprocess.Text.MaxLen) {
+		texts = append(texts, m.Preprocess.Text.Decode(ids))
+	}
+	return strings.Join(slices.DeleteFunc(texts, func(s string) bool { return s == "" }), " | ")
 }
 
 // Known reports whether x contains at least one in-vocabulary word. It returns true for models that do not take text.
@@ -223,6 +234,8 @@ type Preprocess struct {
 	Windows *Windows `json:"windows,omitempty"` // x is a window of tokens for a language model
 
 	Encoding string `json:"encoding,omitempty"` // of text files that are not Unicode; if empty, it is detected for each file
+
+	Prompts *Prompts `json:"prompts,omitempty"` // set with Text for an embedding model
 
 	Target *Column `json:"target,omitempty"` // regression or multi-label target, if Text is set; see [Preprocess.TargetColumns]
 }

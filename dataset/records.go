@@ -32,7 +32,8 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 			t.Shuffle = order.orderKey(t.Shuffle)
 		}
 		open := t.source
-		if _, chats := spec.(*Chats); chats {
+		switch spec.(type) {
+		case *Chats, *Pairs:
 			open = t.records
 		}
 		src, err := open(env)
@@ -45,6 +46,8 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	switch s := spec.(type) {
 	case *CSV:
 		return table(s.Table, s.RowOrder, s.RowRoles, slices.Concat(s.ToPredict(), s.Categorical, s.Names)...)
+	case *Pairs:
+		return table(s.Table, RowOrder{}, RowRoles{SplitByGroup: s.Query})
 	case *TextCSV:
 		return table(s.Table, s.RowOrder, s.RowRoles, s.Label)
 	case *Chats:

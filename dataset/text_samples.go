@@ -98,14 +98,19 @@ func noteTexts(w *setWriter, s text.Stats, tok *text.Tokenizer) {
 	if s.Empty > 0 {
 		w.Warn("training texts without any words: %d", s.Empty)
 	}
-	if u := s.Unknown; u.N > 0 {
-		w.Warn("training texts that largely become unknown tokens: %d of %d, such as %q, which the model reads as %q (use a model or a tokenizer for their language)",
-			u.N, s.Texts, diag.Short(u.Example), diag.Short(tok.Decode(tok.Subwords.Encode(nil, u.Example, false))))
-	}
-	if s.Special.N > 0 {
-		w.Warn("training texts with special tokens, which the model does not read as text: %d, such as %q", s.Special.N, diag.Short(s.Special.Example))
-	}
+	warnOfTokens(w, "training texts", s, tok)
 	if s.Unsplit() && !tok.CharLevel && tok.Subwords == nil {
 		w.Warn("most words occur only once or are whole sentences, so a model cannot learn from them (for languages without spaces between words, set char_level: true)")
+	}
+}
+
+// warnOfTokens warns of the texts that a subword tokenizer misreads. what names them.
+func warnOfTokens(w *setWriter, what string, s text.Stats, tok *text.Tokenizer) {
+	if u := s.Unknown; u.N > 0 {
+		w.Warn("%s that largely become unknown tokens: %d of %d, such as %q, which the model reads as %q (use a model or a tokenizer for their language)",
+			what, u.N, s.Texts, diag.Short(u.Example), diag.Short(tok.Decode(tok.Subwords.Encode(nil, u.Example, false))))
+	}
+	if s.Special.N > 0 {
+		w.Warn("%s with special tokens, which the model does not read as text: %d, such as %q", what, s.Special.N, diag.Short(s.Special.Example))
 	}
 }

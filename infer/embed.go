@@ -24,8 +24,8 @@ type Encoder struct {
 // LoadEncoder loads a Hugging Face text encoder of the BERT family. model is a directory, or a name such as
 // sentence-transformers/all-MiniLM-L6-v2, which is downloaded as by [Load].
 //
-// For a dlnode run, the error matches [ErrIncompatible]. To use a fine-tuned encoder, export it (dlnode export RUN DIR/) and load that
-// directory.
+// model may also be a run that has fine-tuned such an encoder. For a run that did not start from a published model, the error matches
+// [ErrIncompatible].
 func LoadEncoder(model string) (*Encoder, error) {
 	dir, err := predict.Encoder(context.Background(), model, dataset.Env{})
 	if errors.Is(err, predict.ErrRun) {
@@ -39,6 +39,15 @@ func LoadEncoder(model string) (*Encoder, error) {
 		return nil, err
 	}
 	return &Encoder{e.Width, e.Length, e}, nil
+}
+
+// ForSearch returns the encoders for queries and for documents, which put the model's prompts before each text. They share the weights of e.
+func (e *Encoder) ForSearch() (queries, documents *Encoder, err error) {
+	q, d, err := e.encoder.ForSearch()
+	if err != nil {
+		return nil, nil, inference.Incompatible(err)
+	}
+	return &Encoder{e.Dim, e.MaxTokens, q}, &Encoder{e.Dim, e.MaxTokens, d}, nil
 }
 
 // Tokens returns the number of tokens of a text, including special tokens. Embed truncates the text if it exceeds MaxTokens.

@@ -179,6 +179,7 @@ func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
+	spec.Siamese = info.Texts() > 0
 	for _, p := range info.Inputs {
 		spec.Inputs = append(spec.Inputs, nn.Input{Name: p.Name, Shape: p.Shape})
 	}

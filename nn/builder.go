@@ -108,7 +108,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 func newBuilder(spec Spec) *builder {
 	b := &builder{
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
-		m: &Model{recompute: spec.Recompute}, scope: newScope(nil), deterministic: true,
+		m: &Model{recompute: spec.Recompute, texts: 1}, scope: newScope(nil), deterministic: true,
 	}
 	for _, o := range spec.Outputs {
 		b.wanted[o.Layer]++
@@ -120,6 +120,9 @@ func newBuilder(spec Spec) *builder {
 func (b *builder) build(spec Spec, input []int) ([]namedLayer, error) {
 	named, err := spec.named()
 	if err != nil {
+		return nil, err
+	}
+	if input, err = b.m.setTexts(spec, input); err != nil {
 		return nil, err
 	}
 	if err := b.start(input, spec.Inputs); err != nil {
@@ -182,7 +185,7 @@ func (b *builder) layer(l namedLayer) error {
 		outer.flops += b.flops
 		return nil
 	}
-	own := Row{Name: name, Kind: l.spec.Kind(), Output: slices.Clone(b.shape), Params: b.m.params - params, Depth: b.depth, FLOPs: b.flops}
+	own := Row{Name: name, Kind: l.spec.Kind(), Output: slices.Clone(b.shape), Params: b.m.params - params, Depth: b.depth, FLOPs: b.flops * int64(b.m.texts)}
 	if b.block == nil { // the names in a block mean nothing outside
 		own.Inputs = inputs
 	}
@@ -243,7 +246,7 @@ func (b *builder) inside(name string, l LayerSpec) error {
 func (b *builder) account() {
 	for i, e := range b.extents {
 		m := &b.m.rows[i].Memory
-		*m = b.memory(e.lo, e.hi)
+		*m = b.memory(e.lo, e.hi) * int64(b.m.texts)
 		for _, inside := range b.m.rows[e.inside:i] {
 			*m -= inside.Memory
 		}

@@ -37,7 +37,7 @@ func (m *Model) WorkspaceBytes(maxBatch, length int) (least, most int) {
 // Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
 // the packing and band buffers and the outputs of an inference workspace, which are allocated on first use.
 func (w *Workspace) Bytes() int {
-	blank := w.m.newWorkspace(w.maxBatch, w.predicts, nil)
+	blank := w.m.newWorkspace(w.maxBatch/w.m.texts, w.predicts, nil)
 	if w.blocked != nil {
 		blank.blocked = blockedLossOf(w.m)
 	}
@@ -92,8 +92,11 @@ func (w *Workspace) reserve(tokens int) *Workspace {
 	w.bind(&arena{buf: w.memory, pooled: w.predicts, tokens: mem.tokens, lossRows: mem.lossRows})
 	w.heads = nil
 	for i := 0; i < len(w.m.heads) && w.blocked == nil; i++ {
-		h := w.m.heads[i]
-		w.heads = append(w.heads, &headOp{head: h, of: h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)})
+		h := &headOp{head: w.m.heads[i]}
+		if w.siamese == nil {
+			h.of = h.lossKind.make(w.stages[h.stage].lastOp(), h.smoothing)
+		}
+		w.heads = append(w.heads, h)
 	}
 	return w
 }

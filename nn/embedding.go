@@ -216,7 +216,7 @@ func (e *embedding) clearUsed(grads []float32) []int {
 // CheckInput checks that one sample, [InputLen], is a valid input of the model: an embedding requires integers below its
 // input_dim. Forward does not check inputs, so the code that loads data must call CheckInput.
 func (m *Model) CheckInput(x []float32) error {
-	for _, e := range m.vocabularies {
+	for e := range m.embedded {
 		for i, v := range x[e.lo:e.hi] {
 			if v == padding && e.padding == padding {
 				continue
@@ -247,7 +247,7 @@ func (m *Model) SkipsPadding() bool {
 
 // Tokens returns how many values of a sample, [InputLen], are indices that an embedding with mask_zero does not mask.
 func (m *Model) Tokens(x []float32) (n int) {
-	for _, e := range m.vocabularies {
+	for e := range m.embedded {
 		for _, v := range x[e.lo:e.hi] {
 			if e.masked && v != float32(e.padding) {
 				n++
@@ -255,6 +255,18 @@ func (m *Model) Tokens(x []float32) (n int) {
 		}
 	}
 	return n
+}
+
+// embedded yields the vocabularies for each text of a sample.
+func (m *Model) embedded(yield func(vocabulary) bool) {
+	for text := range m.texts {
+		for _, e := range m.vocabularies {
+			e.lo, e.hi = text*m.input+e.lo, text*m.input+e.hi
+			if !yield(e) {
+				return
+			}
+		}
+	}
 }
 
 // vocabulary is the part of a sample that an embedding reads.

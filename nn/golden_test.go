@@ -206,7 +206,7 @@ func TestGoldenCasesCoverEveryLossMetricAndActivation(t *testing.T) {
 		}
 		see(seen, layersOf(t, c.Layers))
 	}
-	for _, name := range slices.Concat(Losses(), Metrics(), Activations(), LayerKinds()) {
+	for _, name := range slices.Concat(sampleLosses(), Metrics(), Activations(), LayerKinds()) {
 		if !seen[name] && !(slices.Contains(Metrics(), name) && counts(name)) {
 			t.Errorf("no recorded case uses %s: see the scripts in testdata", name)
 		}

@@ -124,7 +124,11 @@ func (b *builder) addHead(h *head, stage int) error {
 			return errors.New("the layer is already an output")
 		}
 	}
-	if err := h.fitLoss(); err != nil {
+	fit := (*head).fitLoss
+	if h.lossKind.labels.ComparesTexts() {
+		fit = b.m.fitSiamese
+	}
+	if err := fit(h); err != nil {
 		return fmt.Errorf("loss %s %w", h.loss, err)
 	}
 	if err := h.fitWeights(); err != nil {
@@ -255,6 +259,9 @@ type headOp struct {
 
 // outputs returns the model's output, [n, OutputLen]: the concatenated outputs of all heads.
 func (w *Workspace) outputs() []float32 {
+	if w.siamese != nil {
+		return w.siamese.normalize(w.stages[w.heads[0].stage].y)
+	}
 	if len(w.heads) == 1 {
 		return w.stages[w.heads[0].stage].y
 	}
@@ -273,6 +280,10 @@ func (w *Workspace) lossGradient(h *headOp) []float32 {
 		d = w.stages[h.stage].lastOp().(*softmax).x[:w.n*h.output]
 	} else {
 		d = w.otherGrad(w.n * h.output)
+	}
+	if w.siamese != nil {
+		w.siamese.gradient(w, d)
+		return d
 	}
 	pass(w, w.n, h, d, nil, (*headOp).gradient)
 	return d

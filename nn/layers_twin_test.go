@@ -6,8 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/compute/rng"
 	"pgregory.net/rapid"
+
+	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
 // batchTwin is the layers over axes once more: a whole batch at a time, since
@@ -807,7 +808,7 @@ func TestEveryLayerLossAndActivationIsComparedWithTheTwin(t *testing.T) {
 		see(seen, c.spec.Layers)
 		see(seen, axes.Example(i))
 	}
-	for _, name := range slices.Concat(Losses(), Activations(), LayerKinds()) {
+	for _, name := range slices.Concat(sampleLosses(), Activations(), LayerKinds()) {
 		if !seen[name] {
 			t.Errorf("no drawn model has %s", name)
 		}

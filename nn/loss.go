@@ -16,7 +16,7 @@ type lossKind struct {
 	activation string
 	labels     LabelKind
 	// make returns the loss for a workspace, whose last operation is end. smoothing is
-	// Spec.LabelSmoothing, for a loss with an activation.
+	// Spec.LabelSmoothing, for a loss with an activation. It is nil for the losses of a siamese model.
 	make func(end op, smoothing float64) loss
 }
 

@@ -20,6 +20,8 @@ type Model struct {
 
 	recompute      bool // as in Spec
 	sharesPrefixes bool // see prefix.go
+	siamese        bool // the loss compares texts
+	texts          int  // in a sample, of which input and output describe one; 1 without Spec.Siamese
 
 	vocabularies []vocabulary   // of the embeddings that the model begins with
 	tables       []string       // the names of the tensors of embeddings
@@ -145,10 +147,10 @@ func (m *Model) Tensors() []Tensor { return m.tensors }
 func (m *Model) NumParams() int { return m.params }
 
 // InputLen returns the number of values in one sample.
-func (m *Model) InputLen() int { return m.input }
+func (m *Model) InputLen() int { return m.texts * m.input }
 
 // OutputLen returns the number of values that Forward returns per sample.
-func (m *Model) OutputLen() int { return m.output }
+func (m *Model) OutputLen() int { return m.texts * m.output }
 
 // TargetLen returns the number of values in one label.
 func (m *Model) TargetLen() (n int) {

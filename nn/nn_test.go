@@ -11,10 +11,11 @@ import (
 	"sync"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"pgregory.net/rapid"
 )
 
 // tutorial is the network of the Keras beginners' tutorial, which MNIST trains.
@@ -636,7 +637,7 @@ func (c *drawn) mistake(t *rapid.T) {
 	case 1:
 		c.target = Target{Len: rapid.IntRange(0, 4).Draw(t, "label"), Classes: rapid.IntRange(0, 5).Draw(t, "classes")}
 	case 2:
-		c.spec.Loss = rapid.SampledFrom(append(Losses(), "hinge")).Draw(t, "other loss")
+		c.spec.Loss = rapid.SampledFrom(append(sampleLosses(), "hinge")).Draw(t, "other loss")
 	case 3:
 		c.spec.Metrics = append(c.spec.Metrics, rapid.SampledFrom(append(Metrics(), "f1")).Draw(t, "metric"))
 	case 4:

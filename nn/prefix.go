@@ -51,7 +51,7 @@ func (m *Model) SharesPrefixes() bool { return m.sharesPrefixes }
 // ComputedTokens returns the [Model.Tokens] of a batch with labels. A shared prefix counts once: see [Model.SharesPrefixes].
 func (m *Model) ComputedTokens(b *Batch) (n int) {
 	for i := range b.N {
-		n += m.Tokens(row(b.X, i, m.input)) - m.prefixOf(b, i).steps
+		n += m.Tokens(row(b.X, i, m.InputLen())) - m.prefixOf(b, i).steps
 	}
 	return n
 }

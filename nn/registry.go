@@ -100,6 +100,8 @@ var activations = map[string]activation{
 var losses = map[string]lossKind{
 	binaryCE:      {"sigmoid", BinaryLabels, newBinaryCrossEntropy},
 	categoricalCE: {"softmax", OneHotLabels, newCrossEntropy},
+	cosineSquared: {"", CosineLabels, nil},
+	ranking:       {"", RankingLabels, nil},
 	huber:         {"", NumericLabels, func(op, float64) loss { return huberLoss{} }},
 	meanAbsolute:  {"", NumericLabels, func(op, float64) loss { return absoluteError{} }},
 	meanSquared:   {"", NumericLabels, func(op, float64) loss { return squaredError{} }},
@@ -190,6 +192,8 @@ const (
 	meanSquared     = "mean_squared_error"                // mean of the squared errors over the outputs
 	meanAbsolute    = "mean_absolute_error"               // mean of the absolute errors over the outputs
 	huber           = "huber"                             // Huber loss with δ = 1: half the squared error if the absolute error is at most 1, and the absolute error minus 1/2 otherwise
+	ranking         = "multiple_negatives_ranking"        // for pairs: the cross-entropy of finding a query's document among those of its microbatch, by 20 times the cosine
+	cosineSquared   = "cosine_squared_error"              // for pairs with a score: the squared difference between the cosine of their embeddings and the score
 	accuracy        = "accuracy"                          // fraction of correctly classified samples; equivalent to binary_accuracy if the model has one output unit or the loss is binary_crossentropy
 	binaryAccuracy  = "binary_accuracy"                   // fraction of outputs that match their label at a threshold of 0.5
 	topK            = "top_k_categorical_accuracy"        // the top-5 accuracy for one-hot labels

@@ -48,6 +48,9 @@ type Spec struct {
 	// Padded says that -1 marks the padding of sequences. Every embedding masks it, and losses and metrics ignore timesteps with this
 	// label.
 	Padded bool
+	// Siamese says that the first axis of a sample lists several texts, which the layers embed one by one. The loss must compare texts.
+	// With such a loss the outputs have unit length, and without Siamese the model is for inference only.
+	Siamese bool
 	// Recompute makes Backward recompute the activations inside residual blocks, so that Forward need not store them (gradient
 	// checkpointing). It does not affect results.
 	Recompute bool
@@ -182,6 +185,9 @@ func (s *Spec) Validate() error {
 	}
 	if len(s.Outputs) > 0 {
 		return s.validOutputs()
+	}
+	if losses[s.Loss].labels.ComparesTexts() && len(s.Metrics) > 0 {
+		return field.Check(false, "metrics", s.Metrics, "none with the loss %s; dlnode eval computes its scores", s.Loss)
 	}
 	return cmp.Or(field.OneOf("loss", s.Loss, Losses()...), validMetrics(s.Metrics), validSmoothing(s.Loss, s.LabelSmoothing), validWeights(s.ClassWeights))
 }

@@ -25,7 +25,7 @@ func Split(spec Spec, input []int, target Target) (front, rest *Model, err error
 	early := func(o Output) bool {
 		return slices.ContainsFunc(named[:k], func(l namedLayer) bool { return hasLayer(l, o.Layer) })
 	}
-	if k == 0 || k == len(named) || appliesAgain(named[k:], named[:k]) || slices.ContainsFunc(spec.Outputs, early) {
+	if k == 0 || whole.m.siamese || k == len(named) || appliesAgain(named[k:], named[:k]) || slices.ContainsFunc(spec.Outputs, early) {
 		return nil, nil, nil
 	}
 	b := newBuilder(all)

@@ -4,9 +4,10 @@ import (
 	"math"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/testutil/formula"
-	"pgregory.net/rapid"
 )
 
 // twin is the model once more: one sample at a time, in float64, with package
@@ -236,7 +237,7 @@ func drawDense(t *rapid.T, units int, activation string) *Dense {
 
 // end appends the layers that a loss wants at the end, and its labels.
 func (c *drawn) end(t *rapid.T, outputs int, last string) {
-	c.spec.Loss = rapid.SampledFrom(Losses()).Draw(t, "loss")
+	c.spec.Loss = rapid.SampledFrom(sampleLosses()).Draw(t, "loss")
 	switch c.spec.Loss {
 	case sparseCE, categoricalCE:
 		last = "softmax"

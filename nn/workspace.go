@@ -37,7 +37,8 @@ type Workspace struct {
 	Quantized QuantizedWeights
 
 	m        *Model
-	maxBatch int
+	maxBatch int      // like n, it counts each text of a siamese model as a sample
+	siamese  *siamese // nil for other models
 	stages   []*stageOp
 	heads    []*headOp
 	blocked  *blockedLoss // replaces the last operations and the head; nil if there is none
@@ -177,7 +178,11 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 	}
 	w := &Workspace{m: m, predicts: predicts, blocked: blocked, maxBatch: maxBatch, losses: make([]float64, maxBatch), written: make([]bool, len(m.tables))}
 	w.maxBytes, w.segments = math.MaxInt, m.segments()
-	w.prefixes = make([]prefix, maxBatch)
+	if m.siamese {
+		w.maxBatch *= m.texts
+		w.siamese = &siamese{k: m.texts, width: m.output}
+	}
+	w.prefixes = make([]prefix, w.maxBatch)
 	if predicts {
 		w.pool.last = m.lastConsumers()
 	}
@@ -261,18 +266,21 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	switch m := w.m; {
 	case len(params) != m.params:
 		panic("nn: Forward: wrong length of the parameter vector")
-	case b.N < 1 || b.N > w.maxBatch:
+	case b.N < 1 || b.N*m.texts > w.maxBatch:
 		panic("nn: Forward: the batch is empty or too large for the workspace")
-	case len(b.X) != b.N*m.input:
+	case len(b.X) != b.N*m.InputLen():
 		panic("nn: Forward: wrong length of the inputs")
 	case b.Y != nil && len(b.Y) != b.N*m.TargetLen():
 		panic("nn: Forward: wrong length of the labels")
-	case b.Y != nil && w.predicts:
+	case b.Y != nil && (w.predicts || m.siamese && m.texts == 1):
 		panic("nn: Forward: an inference workspace does not accept labels")
 	case b.W != nil && len(b.W) != b.N:
 		panic("nn: Forward: wrong number of sample weights")
 	case train && len(b.IDs) != b.N:
 		panic("nn: Forward: training requires sample IDs")
+	}
+	if w.siamese != nil {
+		b = w.siamese.spread(w.m, b)
 	}
 	w.labels, w.x = w.m.TargetLen(), b.X
 	w.findPrefixes(b)
@@ -308,6 +316,11 @@ func (w *Workspace) skipPadding() {
 
 // score computes losses and metrics of every sample.
 func (w *Workspace) score() {
+	if w.siamese != nil {
+		w.siamese.score(w)
+		w.scored = true
+		return
+	}
 	if w.blocked != nil {
 		if !w.train { // otherwise Backward needs the logits, too
 			w.blocked.run(w, w.out, false)
@@ -389,7 +402,7 @@ func (w *Workspace) Losses() []float64 {
 	if !w.scored {
 		return nil
 	}
-	return w.losses[:w.n]
+	return w.losses[:w.n/w.m.texts]
 }
 
 // MetricValues returns the per-sample values, [N], of metric i of [Model.Metrics]. It returns nil if the metric is not a mean, or

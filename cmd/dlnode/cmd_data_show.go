@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -251,6 +252,8 @@ func printTexts(out *printer, d dataset.Dataset, n int) error {
 		switch id, err := d.Read(i, x, y); {
 		case err != nil:
 			return fmt.Errorf("sample %d: %w", i, err)
+		case info.Texts() > 0 && recipe.OfPairs(info) == recipe.Retrieval:
+			out.printf("  id %d: %s\n", id, dataset.PreprocessingOf(info).Words(x))
 		case info.Preprocess.Text != nil:
 			out.printf("  id %d, %s: %s\n", id, className(info, y), dataset.PreprocessingOf(info).Words(x))
 		case info.Padded:

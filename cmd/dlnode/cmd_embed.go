@@ -21,6 +21,7 @@ import (
 type embedCommand struct {
 	*Main
 	encoding string
+	as       string
 }
 
 func newEmbedCommand(m *Main) *cobra.Command {
@@ -31,10 +32,11 @@ func newEmbedCommand(m *Main) *cobra.Command {
 		Long: "Print an embedding for each line of the text files, as one JSON array per line. Texts of similar meaning\n" +
 			"have similar embeddings, which makes them useful for search, for clustering, and as features of a table.\n\n" +
 			"MODEL is a Hugging Face encoder of the BERT family: a name such as sentence-transformers/all-MiniLM-L6-v2,\n" +
-			"or a directory. The embeddings match those of sentence-transformers. FILE may be - for standard input.\n" +
-			"Blank lines are skipped and long texts are truncated, each with a warning.",
+			"a directory, or a run that has fine-tuned one. The embeddings match those of sentence-transformers.\n" +
+			"FILE may be - for standard input. Blank lines are skipped and long texts are truncated, each with a warning.",
 		RunE: untilCtrlC(cmd.run),
 	}
+	c.Flags().StringVar(&cmd.as, "as", "", "`role` of the texts in a search, query or document, which selects the model's prompt")
 	addEncodingFlag(c, &cmd.encoding)
 	return c
 }
@@ -43,15 +45,25 @@ func newEmbedCommand(m *Main) *cobra.Command {
 func (cmd *embedCommand) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
 	dir, err := predict.Encoder(ctx, model, cmd.dataEnv())
 	if errors.Is(err, predict.ErrRun) {
-		err = fmt.Errorf(`%w
-To run inference with its model: dlnode predict %s FILE...
-If it fine-tuned a published encoder, export it, and pass that directory:
-  dlnode export %[2]s DIR/`, err, model)
+		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: dlnode predict %s FILE...", err, model)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return infer.LoadEncoder(dir)
+	encoder, err := infer.LoadEncoder(dir)
+	if err != nil {
+		return nil, err
+	}
+	queries, documents, unsupported := encoder.ForSearch()
+	switch {
+	case cmd.as == "query":
+		return queries, unsupported
+	case cmd.as == "document":
+		return documents, unsupported
+	case unsupported == nil && *queries != *documents:
+		cmd.notef("the model has prompts for a search; to apply them, add --as query or --as document")
+	}
+	return encoder, nil
 }
 
 // embedBatch is the number of texts that are embedded before the results are printed.
@@ -59,6 +71,9 @@ const embedBatch = 4096
 
 func (cmd *embedCommand) run(ctx context.Context, args []string) error {
 	model, files := args[0], args[1:]
+	if cmd.as != "" && cmd.as != "query" && cmd.as != "document" {
+		return usage("--as: %q is not allowed (want query or document)", cmd.as)
+	}
 	if err := checkTextFiles(files); err != nil { // before the encoder is loaded, which takes seconds
 		return err
 	}

@@ -56,8 +56,9 @@ func newInitCommand(m *Main) *cobra.Command {
 			"split by time if it is sorted by a date, and by group if an ID repeats. Review the comments, then\n" +
 			"train the job.\n\n" +
 			"With --from, the job fine-tunes a published model, given as a directory or as OWNER/NAME on the\n" +
-			"Hugging Face Hub: an image model on images, a text encoder on labeled texts, or a language model on\n" +
-			"chats or unlabeled text. The model is downloaded, and the job pins its commit.\n\n" +
+			"Hugging Face Hub: an image model on images, a text encoder on labeled texts or on queries with their\n" +
+			"documents, or a language model on chats or unlabeled text. --task chooses if the data allows several\n" +
+			"tasks. The model is downloaded, and the job pins its commit.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
 			"network, from the model's arithmetic and size and from how much the samples differ in length.",
 		Args: func(c *cobra.Command, args []string) error {
@@ -82,7 +83,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	addEncodingFlag(c, &cmd.encoding)
-	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas (default inferred from the data)")
+	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")

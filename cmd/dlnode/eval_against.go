@@ -25,6 +25,7 @@ type rival struct {
 // openSharing opens a model without its optimizer state. If it is a checkpoint, those of its tensors that equal known ones take no memory.
 func (m *Main) openSharing(ctx context.Context, path string, known []checkpoint.Tensor) (*predict.Run, error) {
 	o := m.opener()
+	o.Embeddings = true
 	o.Find = func(path string) (*locate.Checkpoints, error) {
 		found, err := findRun(path)
 		if err == nil {

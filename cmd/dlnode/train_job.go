@@ -153,6 +153,8 @@ func (cmd *trainCommand) warnOfNewTables(j *job.Job) {
 		path = data.Path
 	case *dataset.TextCSV:
 		path = data.Path
+	case *dataset.Pairs:
+		path = data.Path
 	case *dataset.Chats:
 		path = data.Path
 	}
@@ -191,6 +193,9 @@ func (cmd *trainCommand) changedSettings(text string) (changed draft.Settings, r
 
 // promptOf returns the value of --prompt that a job corresponds to, or "".
 func promptOf(j *job.Job) string {
+	if pairs, ok := j.Data.(*dataset.Pairs); ok {
+		return pairs.Query
+	}
 	if chats, ok := j.Data.(*dataset.Chats); ok && chats.Prompt != nil {
 		return strings.Join(*chats.Prompt, ",")
 	}

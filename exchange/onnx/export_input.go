@@ -99,10 +99,12 @@ func (e *exporter) preprocess(in *Input, v *value, p *dataset.Preprocess) onnxpb
 		v.ids = in.Name
 		in.Content = fmt.Sprintf("the ids of %d tokens, with padding; the entry tokenizer of the metadata is a tokenizer.json", p.Text.MaxLen)
 		in.Example = fmt.Sprintf("numpy.array([tokenizer.encode(%q).ids])", p.Text.Prompt+"TEXT")
-		if pair := p.Text.Pair; pair != nil && pair.Offset != 0 {
+		if pair := p.Text.Pair; pair != nil && pair.Offset != 0 && !p.Embeds() {
 			in.Content += fmt.Sprintf("; for a pair of texts, add %d times the type id to each id", pair.Offset)
 		}
-		if p.Text.Prompt != "" {
+		if p.Embeds() && *p.Prompts != (dataset.Prompts{}) {
+			in.Content += fmt.Sprintf("; a query must begin with the prompt %q, and a document with %q", p.Prompts.Query, p.Prompts.Document)
+		} else if p.Text.Prompt != "" {
 			in.Content += fmt.Sprintf("; each text must begin with the prompt %q", p.Text.Prompt)
 		}
 		return onnxpb.Int64

@@ -24,6 +24,8 @@ func (e *exporter) output(m *Model, o recipe.Output, v *value) {
 	out := Output{Name: e.unique(e.scope), Shape: v.shape, Content: head.Content, Classes: head.Names}
 	y := e.asLast(v)
 	switch targets := o.Columns(); {
+	case head.UnitLength:
+		y = e.node("LpNormalization", []string{y}, integer("axis", 1))
 	case len(targets) == 1 && len(targets[0].Names) > 0:
 		out.Classes = targets[0].Names
 	case len(targets) > 0:

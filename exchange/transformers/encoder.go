@@ -28,6 +28,7 @@ type Encoder struct {
 	Length int // maximum number of tokens; longer texts are truncated
 
 	tokens    *text.Tokenizer
+	prompts   func() (dataset.Prompts, error)
 	layers    []nn.LayerSpec
 	params    []float32
 	normalize bool // embeddings are L2-normalized before they are truncated to Width
@@ -64,7 +65,27 @@ func Open(folder string) (*Encoder, error) {
 		return nil, err
 	}
 	width := min(net.OutputLen(), cmp.Or(m.Dim, math.MaxInt))
-	return &Encoder{Width: width, Length: tokens.MaxLen, tokens: tokens, layers: m.Layers, params: params, normalize: m.Normalize}, nil
+	return &Encoder{Width: width, Length: tokens.MaxLen, tokens: tokens, layers: m.Layers, params: params, normalize: m.Normalize, prompts: m.Prompts}, nil
+}
+
+// ForSearch returns the encoders that put the model's prompts before queries and before documents, as encode_query and encode_document
+// do. They share the weights of e, and are e itself if they have its prompt.
+func (e *Encoder) ForSearch() (queries, documents *Encoder, err error) {
+	prompts, err := e.prompts()
+	if err != nil {
+		return nil, nil, err
+	}
+	return e.withPrompt(prompts.Query), e.withPrompt(prompts.Document), nil
+}
+
+func (e *Encoder) withPrompt(prompt string) *Encoder {
+	if prompt == e.tokens.Prompt {
+		return e
+	}
+	other := *e
+	other.tokens = new(*e.tokens)
+	other.tokens.Prompt = prompt
+	return &other
 }
 
 // readWeights reads the weights of an encoder. The file may also be the export of a run whose job lists the layers of [Read], which has dlnode's

@@ -60,7 +60,7 @@ func (b *baseModel) input() recipe.Input {
 func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
-		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task,
+		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
 	}
 }
 
@@ -80,6 +80,7 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 	b.task = r.Hints.Task
 	base := b.describe()
 	r.Hints.Input, r.Hints.Model = base.Hint(), b.Preprocessing.Preprocess.Windows
+	r.Hints.Embeds = base.Embeds
 	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
 	if err != nil {
 		return nil, err
@@ -91,6 +92,12 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 			return nil, fmt.Errorf("%s and %s do not suit --task %s, which needs %s", r.From, path, b.task, recipe.Needs(b.task))
 		}
 		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataContents[g.Spec.Kind()], r.From, modelNeeds[base.Input])
+	}
+	if _, pairs := g.Spec.(*dataset.Pairs); pairs {
+		if b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Embedding, Absent: b.files.Absent}); err != nil {
+			return nil, err
+		}
+		return g, b.ForPairs()
 	}
 	if !base.Embeds {
 		b.Model = b.classifier

@@ -42,6 +42,10 @@ func (b *writer) data(d subject) {
 		b.columns(s)
 		b.roles(s.RowRoles)
 		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.Pairs:
+		b.rows(&s.Table)
+		b.pairs(s)
+		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.NPZ:
 		b.line("    path: %s", quotePath(s.Path))
 		b.line("    x: %s # the input array", quote(s.X))
@@ -119,6 +123,21 @@ func (b *writer) columns(s *dataset.CSV) {
 	} else {
 		b.line("    # ignore: [NAME] # columns to exclude from the features")
 	}
+}
+
+// pairs is columns for the table of an embedding model.
+func (b *writer) pairs(s *dataset.Pairs) {
+	b.line("    query: %s\n    document: %s", quote(s.Query), quote(s.Document))
+	if s.Negatives != nil {
+		b.line("    negatives: %s # documents that the query should not find", list(s.Negatives))
+	}
+	b.line("    maxlen: %d # texts with more tokens are truncated", s.MaxLen)
+	if s.Score != "" {
+		b.line("    score: %s\n    max_score: %v # stands for a cosine of 1", quote(s.Score), s.MaxScore)
+		return
+	}
+	b.line(`    # query_prompt: "query: " # if the model's card asks for prompts that its files lack, as that of E5 does`)
+	b.line(`    # document_prompt: "passage: "`)
 }
 
 func (b *writer) roles(r dataset.RowRoles) {

@@ -30,7 +30,11 @@ func fineTuning(d subject, from string, p recipe.Plan) string {
 	}
 	b.objective(p)
 	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", m.Rate)
-	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", m.Batch, m.Micro, (m.Batch+m.Micro-1)/m.Micro)
+	remark := fmt.Sprintf("enough microbatches for %d nodes", (m.Batch+m.Micro-1)/m.Micro)
+	if recipe.NeedsMicrobatch(p.Kind) {
+		remark = "the negatives of a query are the other documents of its microbatch"
+	}
+	b.line("batch: {global: %d, microbatch: %d} # %s", m.Batch, m.Micro, remark)
 	b.line("epochs: %d", m.Epochs)
 	if m.StepsPerEpoch > 0 {
 		b.line("steps_per_epoch: %d # more than one pass over the few samples", m.StepsPerEpoch)

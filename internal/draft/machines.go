@@ -5,6 +5,7 @@ import (
 	"math"
 	"regexp"
 
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -81,6 +82,10 @@ func plan(j *job.Job, w Work, machines int) (batch job.Batch, workers, local int
 		workers = min(workers, samples)
 		largest = min(samples, max(j.Batch.Global, samples/minStepsPerEpoch))
 	}
+	whole := recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss))
+	if whole { // fewer machines have work instead
+		workers = max(1, min(workers, largest/j.Batch.Microbatch))
+	}
 	each := max(1, (j.Batch.Microbatches()+workers/2)/workers) // microbatches of a virtual worker
 	micro := max(1, min(j.Batch.Microbatch, largest/(workers*each)))
 	batch = job.Batch{Global: workers * each * micro, Microbatch: micro}
@@ -97,8 +102,8 @@ func plan(j *job.Job, w Work, machines int) (batch job.Batch, workers, local int
 	// The gradient of a head or of adapters is small, and a head's time is that of loading cached features.
 	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds)
 	switch {
-	case small || w.exactIsCheap(workers, each*micro):
-		if w.waiting(workers) > waitingShare && micro%2 == 0 && !w.Shared { // nodes balance their tokens by whole microbatches
+	case small || whole && workers == 1 || w.exactIsCheap(workers, each*micro):
+		if w.waiting(workers) > waitingShare && micro%2 == 0 && !w.Shared && !whole { // nodes balance their tokens by whole microbatches
 			batch.Microbatch /= 2
 		}
 		return batch, workers, 0

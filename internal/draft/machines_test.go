@@ -95,3 +95,14 @@ func TestExamplesChangeInNothingButBatchAndSync(t *testing.T) {
 		}
 	}
 }
+
+func TestMachinesTakeNoNegativesAway(t *testing.T) {
+	t.Parallel()
+	const text = "pretrained: a/b\ndata: {pairs: {path: p.csv}}\nloss: multiple_negatives_ranking\noptimizer: adamw\nbatch: {global: 32, microbatch: 32}\nepochs: 2\n"
+	for samples, global := range map[int]int{100: 32, 2000: 96, 1e6: 256} {
+		j := forMachines(t, text, Work{Samples: samples, Params: 1000, FLOPs: 1e9, Spread: 0.4}, 8)
+		if j.Batch.Microbatch != 32 || j.Batch.Global != global {
+			t.Errorf("%d samples: got %+v, want %d in microbatches of 32", samples, j.Batch, global)
+		}
+	}
+}

@@ -127,7 +127,11 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	}
 	r.addNotes(&d, p.Notes...)
 	if p.Method.Validation == 0 && base.input() != recipe.Language {
-		r.addNotes(&d, "There are so few samples per class that none are held out for validation; to measure the model, use dlnode eval --on with other data")
+		few := "samples per class"
+		if recipe.Embeds(p.Kind) {
+			few = "pairs"
+		}
+		r.addNotes(&d, "There are so few "+few+" that none are held out for validation; to measure the model, use dlnode eval --on with other data")
 	}
 	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d)
 }

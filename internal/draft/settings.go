@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -26,6 +27,7 @@ const (
 
 	microbatch = "microbatch"
 	workers    = "virtual-workers"
+	loss       = "loss"
 )
 
 // settingFields matches the paths of the fields that hold each setting.
@@ -35,6 +37,7 @@ var settingFields = map[string]*regexp.Regexp{
 	BatchSize:    regexp.MustCompile(`^\.batch(\.global)?$`),
 	MaxLength:    regexp.MustCompile(`^\.(data|model)\..*\.(sequence_length|maxlen)$`),
 	Base:         regexp.MustCompile(`^\.pretrained(\.from)?$`),
+	loss:         regexp.MustCompile(`^\.loss$`),
 	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
 	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
 }
@@ -59,11 +62,12 @@ func (s Settings) maxLength() int {
 // Apply writes the settings into the text of a job, and keeps its other fields and its comments. The error is a SettingError.
 func (s Settings) Apply(text string) (string, error) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
+		before := Setting(text, name)
 		if text = set(text, name, s[name]); Setting(text, name) != s[name] {
 			return "", SettingError{fmt.Errorf("--%s does not apply: the job for this data does not set such a field", name)}
 		}
 		if name == BatchSize {
-			text = fitMicrobatch(text)
+			text = fitMicrobatch(text, before)
 		}
 		if _, err := job.Parse("the job", []byte(text)); err != nil {
 			return "", SettingError{fmt.Errorf("--%s %s: %v", name, s[name], err)} // not wrapped: no file has that line
@@ -74,14 +78,18 @@ func (s Settings) Apply(text string) (string, error) {
 
 var nodesComment = regexp.MustCompile(`# enough microbatches for \w+ nodes`)
 
-// fitMicrobatch adapts the microbatch and its comment to a new batch size.
-func fitMicrobatch(text string) string {
+// fitMicrobatch adapts the microbatch and its comment to a new batch size. before is the old one.
+func fitMicrobatch(text, before string) string {
 	var b job.Batch
 	if _, err := fmt.Sscan(Setting(text, BatchSize)+" "+Setting(text, microbatch), &b.Global, &b.Microbatch); err != nil {
 		return text // the default fits any batch
 	}
 	b.Microbatch = max(1, min(b.Microbatch, b.Global))
-	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 {
+	whole := recipe.NeedsMicrobatch(recipe.OfLoss(Setting(text, loss)))
+	if whole && Setting(text, microbatch) == before {
+		b.Microbatch = b.Global
+	}
+	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 && !whole {
 		for b.Microbatch > 1 && b.Global%(n*b.Microbatch) != 0 { // each gets the same number of whole microbatches
 			b.Microbatch--
 		}

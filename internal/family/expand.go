@@ -24,7 +24,11 @@ const MergedFile = "merged-from"
 // It returns the model, whose preprocessing the job's data must have. [FitHead] completes the job.
 func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, error) {
 	p := *j.Pretrained
-	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), Classifier), Dropout: p.Dropout, Absent: published.Absent})
+	head, embeds := Classifier, recipe.Embeds(recipe.OfLoss(j.Loss))
+	if embeds {
+		head = Embedding
+	}
+	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), head), Dropout: p.Dropout, Absent: published.Absent})
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +45,11 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	if _, err := m.readEmbeddingHead(published.Dir); err != nil { // so that the run warns that it is dropped
 		return nil, err
 	}
-	if m.Head == Embedding {
+	if embeds {
+		if err := m.ForPairs(); err != nil {
+			return nil, fmt.Errorf("%s: %w", p.From, err)
+		}
+	} else if m.Head == Embedding {
 		top := nn.NewDense(1, "linear")
 		top.Name = OutputLayer
 		m.Layers, m.HeadLayers = append(m.Layers, top), []string{OutputLayer}

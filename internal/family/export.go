@@ -148,7 +148,7 @@ func (r *Run) encodeWeights(originalNames bool) (file safetensors.Stream, notes 
 	if zeros != nil {
 		notes = append(notes, "these tensors are not used by the model, and are written as zeros: "+field.FirstFew(zeros))
 	}
-	if r.Head == Embedding && originalNames { // Export writes it separately
+	if r.Head == Embedding && originalNames && !r.Preprocessing.Preprocess.Embeds() { // Export writes it separately
 		notes = append(notes, "the layer "+OutputLayer+" is dropped: with head: embedding, the exported model computes embeddings")
 	}
 	file = r.stream(rows, merged, cmp.Or(r.DType, "float32"))

@@ -111,6 +111,11 @@ func (r *Run) addInputFiles(all contents) (err error) {
 			return err
 		}
 	}
+	if r.Preprocessing.Preprocess.Embeds() {
+		if err := r.addModules(texts); err != nil {
+			return err
+		}
+	}
 	for name, text := range texts {
 		all[name] = strings.NewReader(text)
 		if path.Ext(name) == ".json" && name != tokenizerFile {

@@ -61,6 +61,9 @@ type Model struct {
 	Normalize bool
 	Dim       int
 
+	prompts     dataset.Prompts // see Prompts
+	skipsPrompt bool            // the pooling leaves out the tokens of a prompt
+
 	prefix  string   // of the backbone's tensors in a model with a head, such as "bert."; files may have it or not
 	ignored []string // patterns of tensors that hold no weights
 	tied    string   // the output projection, if it is the first tensor of the table again; files may have both

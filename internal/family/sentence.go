@@ -1,13 +1,16 @@
 package family
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -15,6 +18,33 @@ import (
 // modulesFile lists the modules through which sentence-transformers passes the output of an encoder. Without it, an embedding is the mean
 // of the tokens' vectors.
 const modulesFile = "modules.json"
+
+// The files with the settings of the whole model, and of its first module.
+const (
+	promptsFile     = "config_sentence_transformers.json"
+	transformerFile = "sentence_bert_config.json"
+)
+
+// moduleOrder lists the supported modules.
+var moduleOrder = []string{"Transformer", "Pooling", "Normalize"}
+
+// Prompts returns the prompts of encode_query and encode_document in sentence-transformers.
+func (m *Model) Prompts() (dataset.Prompts, error) {
+	if m.skipsPrompt && m.prompts != (dataset.Prompts{}) {
+		return m.prompts, errors.New("a pooling that leaves out the prompt (include_prompt: false) is not supported")
+	}
+	return m.prompts, nil
+}
+
+// ForPairs gives a model with the head Embedding the preprocessing of an embedding model that reads dataset.Pairs.
+func (m *Model) ForPairs() error {
+	if m.Head != Embedding || m.Length == 0 {
+		return fmt.Errorf("only a text encoder without a classifier can be trained on pairs, but this is a model of type %s with the head %s", m.Type, m.Head)
+	}
+	prompts, err := m.Prompts()
+	m.Preprocessing.Preprocess.Prompts, m.Outputs, m.Labels = &prompts, 0, nil
+	return err
+}
 
 // readModules reads the settings of sentence-transformers into the model and its tokenizer. It reports whether texts are lowercased.
 func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
@@ -24,19 +54,19 @@ func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
 			d.fail(fmt.Errorf("modules.json: %w", err))
 		}
 	}
-	c := d.settings("config_sentence_transformers.json")
+	c := d.settings(promptsFile)
 	c.harmless("similarity_fn_name")
 	c.only("model_type", "SentenceTransformer")
 	n.Dim = c.between("truncate_dim", 0, 0, maxSize)
 	prompts := get[map[string]string](c, "prompts", nil)
 	t.Prompt = prompts[c.oneOf("default_prompt_name", "", append(slices.Sorted(maps.Keys(prompts)), "")...)]
+	n.prompts = dataset.Prompts{Query: prompts["query"], Document: cmp.Or(prompts["document"], prompts["passage"], prompts["corpus"])}
 
-	order := []string{"Transformer", "Pooling", "Normalize"}
 	for i, m := range modules {
 		kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]
 		encoderInSubfolder := i == 0 && m.Path != ""
 		switch {
-		case i >= len(order) || kind != order[i] || !strings.HasPrefix(m.Type, "sentence_transformers.") || encoderInSubfolder:
+		case i >= len(moduleOrder) || kind != moduleOrder[i] || !strings.HasPrefix(m.Type, "sentence_transformers.") || encoderInSubfolder:
 			d.fail(fmt.Errorf("modules.json: module %d: %s in %q is not supported (want Transformer in the directory itself, Pooling, and optionally Normalize)", i, m.Type, m.Path))
 		case kind == "Pooling":
 			n.readPooling(d.settings(path.Join(m.Path, ConfigFile)), t.Prompt != "")
@@ -48,7 +78,7 @@ func (n *network) readModules(d *directory, t *text.Tokenizer) (lower bool) {
 		}
 	}
 
-	c = d.settings("sentence_bert_config.json")
+	c = d.settings(transformerFile)
 	c.harmless("unpad_inputs")
 	c.only("transformer_task", "feature-extraction")
 	c.only("module_output_name", "token_embeddings")
@@ -68,7 +98,8 @@ var poolingModes = []struct{ name, key, ours string }{
 
 // readPooling reads the settings of a Pooling module.
 func (n *network) readPooling(c *settings, prompt bool) {
-	c.harmless("word_embedding_dimension", "embedding_dimension", "include_prompt")
+	c.harmless("word_embedding_dimension", "embedding_dimension")
+	n.skipsPrompt = !get(c, "include_prompt", true)
 	c.only("pooling_mode_mean_sqrt_len_tokens", false)
 	c.only("pooling_mode_weightedmean_tokens", false)
 	if prompt {

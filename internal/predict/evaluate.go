@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -82,6 +83,7 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 	if err != nil {
 		return nil, err
 	}
+	fitLoss(j, data.Info())
 	t, err := step.ForEvaluation(j, data, nil)
 	if err != nil {
 		return nil, inference.Incompatible(errors.Join(err, dataset.Close(data)))
@@ -91,6 +93,13 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 		l.Notes = append(l.Notes, dataset.Note{Warning: true, Text: s})
 	}
 	return l, nil
+}
+
+// fitLoss gives an embedding model the loss that suits some pairs, so that it can be evaluated on either of its tasks.
+func fitLoss(j *job.Job, data dataset.Info) {
+	if data.Texts() > 0 {
+		j.Loss = recipe.Loss(recipe.OfPairs(data))
+	}
 }
 
 // withoutTraining removes the fields of a job that may need more samples than some data has, and that an evaluation doesn't use.
@@ -154,6 +163,7 @@ func (r *Run) OpenSplits(ctx context.Context, j *job.Job, env dataset.Env) (t *s
 	if err != nil {
 		return nil, err
 	}
+	fitLoss(j, train.Info())
 	build := step.NewTask     // a ledger needs the fingerprints
 	if r.Checkpoints == nil { // a published model may be too large to train
 		build = step.ForEvaluation

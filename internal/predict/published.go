@@ -40,7 +40,13 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	if err := cmp.Or(notFetched, err); err != nil {
 		return nil, err
 	}
-	if model.Head == family.Embedding && model.Length > 0 {
+	switch {
+	case model.Head != family.Embedding || model.Length == 0:
+	case o.Embeddings:
+		if err := model.ForPairs(); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+	default:
 		return nil, fmt.Errorf("%s is a text encoder without a head that classifies whole texts: compute embeddings with dlnode embed or "+
 			"infer.LoadEncoder, or train a classifier with dlnode init DATA --from %[1]s", name)
 	}
@@ -64,16 +70,16 @@ func (o Opener) published(ctx context.Context, name string) (*Run, error) {
 	return &Run{Path: source.Name, Snapshot: snap}, loadHead(snap)
 }
 
-// ErrRun is matched by the error of [Encoder] for the directory of a run.
+// ErrRun is matched by the error of [Encoder] for a run that did not start from a published model.
 var ErrRun = errors.New("this is a dlnode run, not a Hugging Face model directory")
 
-// Encoder returns the directory of a published model that is to compute embeddings. For a name on the Hub, it downloads the weights, but
+// Encoder returns the directory of a published or fine-tuned model that is to compute embeddings. For a name on the Hub, it downloads the weights, but
 // only if the model's configuration is supported.
 func Encoder(ctx context.Context, name string, env dataset.Env) (dir string, err error) {
-	if _, noRun := locate.Find(name); noRun == nil && !files.Exists(filepath.Join(name, family.ConfigFile)) {
+	source, err := locate.Model(ctx, name, env)
+	if errors.Is(err, family.ErrNoOrigin) {
 		return "", fmt.Errorf("%s: %w", name, ErrRun)
 	}
-	source, err := locate.Model(ctx, name, env)
 	if err != nil {
 		return "", err
 	}

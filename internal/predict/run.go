@@ -52,6 +52,8 @@ type Opener struct {
 	Env    dataset.Env                                    // for downloads
 	Find   func(path string) (*locate.Checkpoints, error) // returns the checkpoints of a single run
 	Notify func(note dataset.Note, cause error)           // receives remarks; cause is the error of a skipped checkpoint, or nil
+
+	Embeddings bool // a published text encoder without a head is opened as an embedding model, and is no error
 }
 
 // Run opens the checkpoint at a path, or the newest intact one below it.

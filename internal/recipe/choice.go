@@ -3,6 +3,8 @@ package recipe
 import (
 	"maps"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/pairs"
 )
 
 // A choice is a task that the user can ask for by name, since some data allows several.
@@ -13,6 +15,8 @@ type choice struct {
 
 // choices holds the values of --task.
 var choices = map[string]choice{
+	pairs.Retrieval:  {"a text encoder, and a table of queries and their documents", []planner{retrieval{}}},
+	pairs.Similarity: {"a text encoder, and a table with two text columns and a score", []planner{similarity{}}},
 	"classification": {"an image model or a text encoder, and one image or text with its classes in each sample", []planner{labels{}, classes{}}},
 	crossEncoderTask: {"a text encoder, and a table with two text columns and a score or a class", []planner{reranker{}}},
 }

@@ -19,6 +19,7 @@ type Output struct {
 	Decision nn.Decision   // names the positive class and the threshold
 
 	numerics int
+	texts    int // as in dataset.Info.Texts
 	lossName string
 	loss     nn.LossInfo
 	padded   bool                // sequences are filled with dataset.Padding
@@ -34,7 +35,7 @@ func Outputs(m *job.Maths, info dataset.Info, model *nn.Model) (all []Output) {
 		o := Output{
 			Name: objective.Layer, lossName: objective.Loss, loss: nn.LossOf(objective.Loss),
 			Label:  dataset.Label{Len: info.Target, Classes: info.Classes, ClassNames: info.ClassNames, Sequence: info.Sequence},
-			padded: info.Padded, language: language, data: info.Preprocess, numerics: m.Numerics,
+			padded: info.Padded, language: language, data: info.Preprocess, numerics: m.Numerics, texts: info.Texts(),
 		}
 		if o.Name != "" && i < len(info.Labels) {
 			o.Label = info.Labels[i]

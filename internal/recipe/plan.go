@@ -61,6 +61,7 @@ type Base struct {
 
 	Input         Input
 	Length        int   // maximum number of tokens
+	Width         int   // hidden size of a text model
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
 	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing

@@ -19,13 +19,15 @@ var (
 	Labels     Kind = labels{}
 	Classes    Kind = classes{}
 	Regression Kind = regression{}
+	Retrieval  Kind = retrieval{}
+	Similarity Kind = similarity{}
 )
 
 // The tasks, from the most specific to the most general: the first that matches is used, and the last one matches everything. A task is in
 // kinds if its output has a meaning of its own, and in planners if dlnode init recognizes its data.
 var (
-	kinds    = []Kind{Chat, Corpus, Steps, Labels, Classes, Regression}
-	planners = []planner{chat{}, corpus{}, reranker{}, labels{}, classes{}, regression{}}
+	kinds    = []Kind{Retrieval, Similarity, Chat, Corpus, Steps, Labels, Classes, Regression}
+	planners = []planner{retrieval{}, similarity{}, chat{}, corpus{}, reranker{}, labels{}, classes{}, regression{}}
 )
 
 // A Kind is a task, as far as it concerns a model that exists.
@@ -69,6 +71,7 @@ type Head struct {
 	ProblemType string   // in the config.json of transformers; "" for a head that has none
 	Content     string   // what the values are, as in "the probability of each class"
 	Names       []string // of the classes or labels, if known
+	UnitLength  bool     // the output of the layers is divided by its L2 norm
 }
 
 // Usage is a command of dlnode that uses a model.

@@ -54,7 +54,7 @@ func (reranker) plan(d Data, b *Base) (Plan, error) {
 		p.Notes = []string{fmt.Sprintf("The model keeps its trained head, and learns the labels (%s) as scores", diag.List(grades))}
 	case b.Pooling && b.Outputs == 0:
 		p.Notes = []string{"The model is an embedding model, but the job reads each pair as one sequence, so the result is a cross-encoder, " +
-			"which computes no embeddings. To train embeddings on pairs, use sentence-transformers"}
+			"which computes no embeddings. To train embeddings whose cosine is a numeric score, use --task similarity"}
 	}
 	if !isPair(d.Spec) {
 		p.Notes = append(p.Notes, "The model gets single texts; a reranker needs a table with two text columns, such as query and passage")

@@ -19,7 +19,12 @@ type Subject interface {
 	Losses(ctx context.Context) ([]float64, error)
 	// Generate continues prompts by greedy decoding.
 	Generate(ctx context.Context, requests []Request) ([]Completion, error)
+	// Embed visits the embeddings of some texts, many at a time. what names the texts in a report of progress.
+	Embed(ctx context.Context, what string, texts []Place, visit func(embeddings []float32)) error
 }
+
+// A Place locates a text by the index of its record, and by its index in that sample.
+type Place struct{ Record, Text int }
 
 // A Request is a prompt to continue.
 type Request struct {
@@ -39,6 +44,7 @@ type Sheet struct {
 	Marks    []Mark
 
 	Statistics []Statistic // they precede the measures on a card
+	Documents  int         // as in scorecard.Card
 }
 
 // A Measure is a score that is the mean of one value for each record.

@@ -14,7 +14,7 @@ import (
 // Card returns the statistics, and the mean of each measure that applies to some record. base has the marks of another model for the same
 // records, or is nil. A record counts in a mean only if both models have a value for it.
 func (s *Sheet) Card(base *Sheet) *scorecard.Card {
-	card := &scorecard.Card{Records: len(s.Marks), Scores: []scorecard.Score{}}
+	card := &scorecard.Card{Records: len(s.Marks), Documents: s.Documents, Scores: []scorecard.Score{}}
 	other := cmp.Or(base, s)
 	var pairs [][2]*Mark
 	var thinking, baseThinking int
@@ -74,6 +74,7 @@ func notesOn(c *scorecard.Card, thinking, baseThinking int) (notes []string) {
 	}
 	count(fmt.Sprintf("answers that had not ended after twice the expected length plus %d tokens, and were cut", AnswerLimit(0)), c.Cut, c.BaseCut)
 	count("answers that stop inside <think>, and are scored as empty", thinking, baseThinking)
+	count("documents searched for each query", c.Documents, 0)
 	count("chats that are not scored, because sequence_length cuts their expected answer", c.Truncated, 0)
 	return notes
 }

@@ -89,6 +89,9 @@ const (
 	enoughToAdapt    = 100 // with fewer, adapters do not beat a frozen backbone
 )
 
+// loraHint is the Method.Fields of full fine-tuning.
+const loraHint = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001"
+
 // methodFor returns the method for an encoder or an image model. The features of image models and of embedding models transfer well, and
 // those of a frozen backbone are computed only once. Other encoders must learn to summarize a text, and are small enough to be trained
 // as a whole.
@@ -116,7 +119,7 @@ func methodFor(d Data, b *Base) Method {
 		m.shrink(d, 100)
 	default:
 		m.Name = "full fine-tuning"
-		m.Fields = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001"
+		m.Fields = loraHint
 		m.Rate, m.Epochs = "0.00005", 3
 		m.StopsEarly = true
 		m.Frozen, m.Int8 = false, true

@@ -91,6 +91,13 @@ func (o *output) answer(out, y []float32) observe.Answer {
 		return next(o.text, out, y)
 	}
 	a := observe.Answer{Name: o.Name}
+	if recipe.Embeds(o.Kind) {
+		a.Label, a.Output = "match", []observe.Choice{{Class: "cosine", Value: rounded(float32(o.Cosine(out)))}}
+		if o.Kind == recipe.Similarity {
+			a.Label = o.label(y)
+		}
+		return a
+	}
 	decoded := o.Decode(out, maxClasses)
 	if decoded.Steps != nil {
 		a.Label, a.Output = o.sequence(y[o.lo:o.hi], decoded.Steps)

@@ -132,7 +132,7 @@ var untrainable = []struct {
 }{
 	{PreferencePairs, "to fine-tune a language model on the preferred answers alone, name their key with dlnode init --target, or with completion in the job",
 		[]string{`chosen(_\w+)?|preferred_output`, `rejected(_\w+)?|non_preferred_output`}},
-	{"triplets for an embedding model", "to train a reranker, write two rows for each, with the query, one text and the label 1 or 0",
+	{"triplets for an embedding model", "to train one, name a text encoder with --from, such as sentence-transformers/all-MiniLM-L6-v2",
 		[]string{`anchor|query`, `pos|positives?(_passages)?`, `neg|negatives?(_passages|_1)?`}},
 	{"texts with a label for each token", "to extract the labeled spans with a language model, write each text as a prompt and its spans as the completion",
 		[]string{`tokens|words`, `(ner|pos|chunk)_tags|tags|ner`}},

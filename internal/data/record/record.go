@@ -32,6 +32,7 @@ const (
 	Image Scheme = "image"
 	Chat  Scheme = "chat"
 	Array Scheme = "array"
+	Pair  Scheme = "pair"
 
 	ChatWithSystem Scheme = "chat: with system prompts"
 )
@@ -44,7 +45,7 @@ func (s Scheme) Kind() string {
 
 // kinds includes the datasets that earlier releases have packed without keys.
 var kinds = map[string]string{
-	"text": "table", "csv": "table", "text_csv": "table", "text_folder": "table", "image_folder": "image", "chats": "chat", "npz": "array",
+	"text": "table", "pair": "table", "csv": "table", "text_csv": "table", "text_folder": "table", "image_folder": "image", "chats": "chat", "npz": "array",
 }
 
 // A List holds the key of each sample of a dataset.

@@ -166,7 +166,7 @@ func TestTestJobsUseAllLayersAndOptions(t *testing.T) {
 		seen[initializer] = strings.Contains(text.String(), `initializer":"`+initializer+`"`)
 	}
 	for _, name := range slices.Concat(nn.LayerKinds(), nn.Activations(), nn.Losses(), nn.Metrics(), nn.Initializers(), optim.Kinds(), optim.Schedules()) {
-		if !seen[name] {
+		if !seen[name] && !nn.LossOf(name).Labels.ComparesTexts() { // these need a published model: pairs.txtar of cmd/dlnode has their hashes
 			t.Errorf("no test job uses %s", name)
 		}
 	}

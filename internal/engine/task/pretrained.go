@@ -90,7 +90,7 @@ func sameInput(model, data *dataset.Preprocess) bool {
 	if a == nil || b == nil || (model.Windows == nil) != (data.Windows == nil) {
 		return false
 	}
-	if model.Windows != nil { // the data may have its own chat template
+	if model.Windows != nil || data.Embeds() { // the data may have its own chat template or prompts
 		return sameJSON(a, b)
 	}
 	own := *data.Tokenizer() // with its prompt, its template for pairs, and the side on which it truncates

@@ -27,6 +27,7 @@ type Card struct {
 	Cut       int `json:"cut_answers,omitempty"` // generated answers that reached their limit of tokens
 	BaseCut   int `json:"base_cut_answers,omitempty"`
 	Truncated int `json:"truncated_records,omitempty"` // those of Records that are not scored, because the expected answer is incomplete
+	Documents int `json:"documents,omitempty"`         // that a search has ranked for each query
 }
 
 // A Score is one row of a Card.
