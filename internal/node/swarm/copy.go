@@ -140,11 +140,7 @@ func (c *copier) choosePeer(addrs []string) (_ *peer, complete bool) {
 
 // copyFrom copies a piece from a node, and returns how long to wait before asking that node again.
 func (c *copier) copyFrom(ctx context.Context, p *peer) time.Duration {
-	bitmap, err := c.Get(ctx, p.addr, c.bitmapName(), 0)
-	if err != nil { // the node may not have begun to copy
-		bitmap = nil
-	}
-	i := c.claim(p, new(big.Int).SetBytes(bitmap))
+	i := c.claim(p, c.bitmapOf(ctx, p))
 	if i < 0 {
 		return idlePause
 	}
@@ -162,12 +158,28 @@ func (c *copier) copyFrom(ctx context.Context, p *peer) time.Duration {
 	defer c.mu.Unlock()
 	if !ok {
 		c.claimed.SetBit(&c.claimed, i, 0)
+		p.have = new(big.Int) // it may have restarted
 		return errorPause
 	}
 	c.have.SetBit(&c.have, i, 1)
 	c.done += c.pieces[i].size()
 	c.Progress(c.done, c.total)
 	return 0
+}
+
+// bitmapOf returns the pieces that a node has. A node that has all of them is not asked again, which saves a round trip for each piece.
+func (c *copier) bitmapOf(ctx context.Context, p *peer) *big.Int {
+	c.mu.Lock()
+	have := p.have
+	c.mu.Unlock()
+	if firstMissing := new(big.Int).Not(have).TrailingZeroBits(); firstMissing >= uint(len(c.pieces)) {
+		return have
+	}
+	bitmap, err := c.Get(ctx, p.addr, c.bitmapName(), 0)
+	if err != nil { // the node may not have begun to copy
+		bitmap = nil
+	}
+	return new(big.Int).SetBytes(bitmap)
 }
 
 // claim records the bitmap of a node. Of its unclaimed pieces, it claims a random one of those that the fewest nodes have, or returns -1.

@@ -84,6 +84,22 @@ func TestANodePassesOnPiecesWhileItCopies(t *testing.T) {
 	}
 }
 
+func TestACompleteNodeIsNotAskedForItsBitmapAgain(t *testing.T) {
+	t.Parallel()
+	snap := start(1)
+	source := Of(snap)
+	var asked atomic.Int64
+	copyStart(t, snap, emptyLike(t, source), Cache{}, map[string]answer{"a": func(name string, i int64) ([]byte, error) {
+		if name == source.bitmapName() {
+			asked.Add(1)
+		}
+		return source.Answer(name, i)
+	}})
+	if asked.Load() > perPeer {
+		t.Errorf("%d requests for the bitmap", asked.Load())
+	}
+}
+
 func TestACorruptPieceIsCopiedAgain(t *testing.T) {
 	t.Parallel()
 	snap := start(1)
