@@ -66,7 +66,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	}
 	err = writeSet(spec, dir, "decoding", env, func(w *setWriter) error {
 		w.numerics, w.fitted = numerics.Of(env.Numerics), env.Fitted
-		if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(filepath.Dir(decoded), artifact.CacheMarker), nil, 0o666); err != nil {
 			env.log().Debug("cannot mark the cache directory", "error", err) // it may belong to another user
 		}
 		if err := decode(w); err != nil {

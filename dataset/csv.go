@@ -174,7 +174,7 @@ func (c *CSV) hashImages(ctx context.Context, env Env, columns []string) func(*s
 		return nil
 	}
 	return func(src *source.Table, h hash.Hash) error {
-		if err := os.MkdirAll(src.TempDir, 0o755); err != nil { // a large workbook needs it, and the cache may still be empty
+		if err := os.MkdirAll(src.TempDir, 0o777); err != nil { // a large workbook needs it, and the cache may still be empty
 			return err
 		}
 		return src.With(ctx, func(r *source.Records) error {

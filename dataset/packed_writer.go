@@ -134,7 +134,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	}
 	dir = filepath.Clean(dir) // or filepath.Dir("packed/") would be "packed"
 	above := filepath.Dir(dir)
-	if err := os.MkdirAll(above, 0o755); err != nil {
+	if err := os.MkdirAll(above, 0o777); err != nil {
 		return err
 	}
 	tmp, release, err := files.Temp(dir)
@@ -142,7 +142,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	if err := os.Mkdir(tmp, 0o700); err != nil {
+	if err := os.Mkdir(tmp, 0o777); err != nil {
 		return err
 	}
 	w := &setWriter{dir: tmp, manifest: *m}
@@ -157,7 +157,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	for _, p := range w.parts {
 		err = errors.Join(err, p.w.Close())
 	}
-	if err = errors.Join(err, os.Chmod(tmp, 0o755)); err != nil {
+	if err != nil {
 		return err
 	}
 	if err := files.Rename(tmp, dir); err != nil {
@@ -244,7 +244,7 @@ func (p *part) finish() (pack.Sum, error) {
 // createPart starts a pack in dir, which it creates if necessary.
 func createPart(dir string, meta packMeta) (*part, error) {
 	n, err := meta.payload()
-	if err = cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+	if err = cmp.Or(err, os.MkdirAll(dir, 0o777)); err != nil {
 		return nil, err
 	}
 	w, err := pack.Create(dir, pack.Layout{Payload: n, Varying: meta.Encoding == inChats})

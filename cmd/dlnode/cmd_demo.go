@@ -100,7 +100,7 @@ func (cmd *demoCommand) load() (*job.Job, error) {
 // it.
 func demoDir(dir string) (path string, temporary bool, err error) {
 	if dir != "" {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := os.MkdirAll(dir, 0o777); err != nil {
 			return "", false, err
 		}
 		inside, err := os.ReadDir(dir)
@@ -153,7 +153,7 @@ func writeJob(j *job.Job, path string) error {
 	if err := j.Show(&text); err != nil {
 		return err
 	}
-	return os.WriteFile(path, text.Bytes(), 0o644)
+	return os.WriteFile(path, text.Bytes(), 0o666)
 }
 
 // printTest prints loss and metrics of a model on the test set.

@@ -20,7 +20,7 @@ func newManualCommand(m *Main) *cobra.Command {
 		Long:   "Write a manual page for each command into a directory: dlnode.1, dlnode-run.1, and so on.",
 		Hidden: true, // packages have the pages
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := os.MkdirAll(args[0], 0o755); err != nil {
+			if err := os.MkdirAll(args[0], 0o777); err != nil {
 				return err
 			}
 			return writeManual(c.Root(), args[0])
@@ -30,7 +30,7 @@ func newManualCommand(m *Main) *cobra.Command {
 
 // writeManual writes the pages of a command and of all below it.
 func writeManual(c *cobra.Command, dir string) error {
-	if err := os.WriteFile(filepath.Join(dir, pageName(c)+".1"), []byte(manualPage(c)), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, pageName(c)+".1"), []byte(manualPage(c)), 0o666); err != nil {
 		return err
 	}
 	for _, sub := range listed(c) {

@@ -137,7 +137,7 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err != nil {
 		return err
 	}
-	if err := files.Replace(filepath.Join(dir, name+".yaml"), b); err != nil {
+	if err := writeServiceFile(filepath.Join(dir, name+".yaml"), b); err != nil {
 		return err
 	}
 	secretFile := flags.Lookup("secret-file").Value.String()
@@ -148,6 +148,9 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	}
 	return writeServiceFlags(m, dir, name, secretFile, flags)
 }
+
+// writeServiceFile ignores the umask: the user of the service must be able to read the file, and only root may change it.
+func writeServiceFile(path string, text []byte) error { return files.ReplaceAs(path, text, 0o644, -1) }
 
 // hasServiceSecret reports whether an earlier call has written the secret of a unit.
 func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join(dir, name+".secret")) }
@@ -184,7 +187,7 @@ func writeServiceFlags(m *Main, dir, name, secretFile string, flags *pflag.FlagS
 	}
 	text := "# Flags of dlnode@" + name + ". After a change: systemctl restart dlnode@" + name + "\n" +
 		"DLNODE_FLAGS=" + quoted(append(args, arguments...)) + "\n"
-	return files.Replace(filepath.Join(dir, name+".env"), []byte(text))
+	return writeServiceFile(filepath.Join(dir, name+".env"), []byte(text))
 }
 
 // serviceFlags returns the flags that are set, but the secret's. The service has another working directory, so files that are there
@@ -320,5 +323,5 @@ func writeJoinService(m *Main, dir, override, addr string, flags *pflag.FlagSet)
 	if err := writeServiceFlags(m, dir, joinService, secret.file, flags, addr); err != nil {
 		return err
 	}
-	return files.Replace(override, []byte(joinCommand))
+	return writeServiceFile(override, []byte(joinCommand))
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // makeFolderOf creates the parent directories of an output file.
-func makeFolderOf(path string) error { return os.MkdirAll(filepath.Dir(path), 0o755) }
+func makeFolderOf(path string) error { return os.MkdirAll(filepath.Dir(path), 0o777) }
 
 // writeNew writes the file of the flag --output, which must not exist.
 func writeNew(path string, text []byte) error {
@@ -21,7 +21,7 @@ func createNew(path string, write func(io.Writer) error) error {
 	if err := makeFolderOf(path); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if errors.Is(err, fs.ErrExist) {
 		return existsAlready(path)
 	}
@@ -40,5 +40,5 @@ func writeInPlace(path string, content []byte) error {
 	if err := makeFolderOf(path); err != nil {
 		return err
 	}
-	return os.WriteFile(path, content, 0o644)
+	return os.WriteFile(path, content, 0o666)
 }

@@ -12,11 +12,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 const secretFileUsage = "`file` with the cluster secret, which protects gossip and gRPC (default the environment variable DLNODE_SECRET)"
@@ -88,7 +89,7 @@ func warnWeak(log *slog.Logger, secrets [][]byte) {
 
 // warnReadable logs a warning if every user of the machine can read the file with the secret.
 func warnReadable(log *slog.Logger, file string) {
-	if info, err := os.Stat(file); err == nil && runtime.GOOS != "windows" && info.Mode().Perm()&0o004 != 0 {
+	if info, err := os.Stat(file); err == nil && files.WorldReadable(info) {
 		log.Warn("every user of this machine can read the secret: chmod 600 "+file, "mode", info.Mode().Perm())
 	}
 }

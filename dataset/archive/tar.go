@@ -48,7 +48,7 @@ func unpack(ctx context.Context, f *os.File, tmp string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gzip header: %w", err)
 	}
-	if err := os.MkdirAll(tmp, 0o755); err != nil {
+	if err := os.MkdirAll(tmp, 0o777); err != nil {
 		return nil, err
 	}
 	temp, err := files.Scratch(tmp)

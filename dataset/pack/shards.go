@@ -26,7 +26,7 @@ func newShards(r *Reader) *shards {
 // open opens the files with the flags of [os.OpenFile], and calls prepare for each.
 func (s *shards) open(flag int, prepare func(x *Index, shard int, f *os.File) error) error {
 	for n := range s.index.shards() {
-		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), flag, 0o644)
+		f, err := os.OpenFile(filepath.Join(s.r.dir, shardName(n)), flag, 0o666)
 		if err != nil {
 			return err
 		}

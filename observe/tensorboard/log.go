@@ -167,7 +167,7 @@ func (l *log) nextPath() string {
 
 // create opens a new file, and puts its version before the unsent records.
 func (l *log) create(path string) (err error) {
-	if err := os.MkdirAll(l.dir, 0o755); err != nil {
+	if err := os.MkdirAll(l.dir, 0o777); err != nil {
 		return err
 	}
 	if l.file, err = os.Create(path); err != nil {

@@ -56,7 +56,7 @@ func writeSet(imagesPath, labelsPath string, first, n int) error {
 		images = append(images, draw(digit, rng.New(0, rng.Data, uint64(id), 0, 0)).Pix...)
 		labels = append(labels, byte(digit))
 	}
-	return errors.Join(os.WriteFile(imagesPath, images, 0o644), os.WriteFile(labelsPath, labels, 0o644))
+	return errors.Join(os.WriteFile(imagesPath, images, 0o666), os.WriteFile(labelsPath, labels, 0o666))
 }
 
 // idxHeader returns the header of an IDX file of unsigned bytes.

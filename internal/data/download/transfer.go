@@ -43,7 +43,7 @@ type corruptError struct{ error }
 // Lock waits until no other process uses the partial file, which they show by the lock file at path. That process may have completed the
 // download. If it hangs, or if the file system has no locks, the transfer gets a partial file of its own.
 func (t *Transfer) Lock(ctx context.Context, path string, log *slog.Logger) (release func() error, err error) {
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(filepath.Dir(t.Part), 0o755)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o777), os.MkdirAll(filepath.Dir(t.Part), 0o777)); err != nil {
 		return nil, err
 	}
 	var written time.Time

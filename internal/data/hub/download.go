@@ -36,7 +36,7 @@ func (r *repository) download(ctx context.Context, name string, f file) error {
 		}
 		return resp.Body, from, nil
 	}
-	if err := os.MkdirAll(filepath.Dir(link), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(link), 0o777); err != nil {
 		return fmt.Errorf("cannot write to the Hugging Face cache (set HF_HOME to a writable directory): %w", err)
 	}
 	release, err := t.Lock(ctx, filepath.Join(r.cache, ".locks", filepath.Base(r.dir), f.checksum()+".lock"), r.env.Log.With("model", r.id, "file", name))

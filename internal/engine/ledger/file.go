@@ -30,7 +30,7 @@ const version = 1
 // Write replaces the ledger in a directory of checkpoints, which it creates if necessary.
 func (l *Ledger) Write(dir string) error {
 	content, err := json.Marshal(header{version, l, uint32(len(l.Own)), uint32(len(l.Held))})
-	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+	if err := cmp.Or(err, os.MkdirAll(dir, 0o777)); err != nil {
 		return err
 	}
 	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Own, l.Held, l.Inherited))

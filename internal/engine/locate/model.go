@@ -168,7 +168,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 			_ = os.RemoveAll(dir) // the next merge tries again
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(m.Dir), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(m.Dir), 0o777); err != nil {
 		return nil, err
 	}
 	temp, release, err := files.Temp(m.Dir)
@@ -179,7 +179,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o644), files.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
+	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o666), files.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

@@ -138,7 +138,7 @@ func start(cfg Config) (*Fleet, error) {
 			return nil, fmt.Errorf("no free port on loopback: %w", err)
 		}
 	}
-	if err := os.MkdirAll(string(cfg.Dir), 0o755); err != nil {
+	if err := os.MkdirAll(string(cfg.Dir), 0o777); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	var err error

@@ -88,7 +88,7 @@ func Start(cfg Config, ids ...string) (*Supervisor, error) {
 	if cfg.Command == nil || len(ids) == 0 {
 		panic("supervise: Start needs a command and nodes")
 	}
-	if err := os.MkdirAll(cfg.LogDir, 0o755); err != nil {
+	if err := os.MkdirAll(cfg.LogDir, 0o777); err != nil {
 		return nil, fmt.Errorf("supervise: log directory: %w", err)
 	}
 	s := &Supervisor{

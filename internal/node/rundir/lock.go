@@ -39,7 +39,7 @@ func (e *InUseError) Error() string {
 // as "node a". It does not wait: the error is an *InUseError if another process has the lock. On a file
 // system without locks, it locks nothing.
 func Acquire(dir, what string) (*Lock, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
 	path := filepath.Join(dir, lockName)

@@ -56,7 +56,7 @@ func (c Cache) load(p piece) bool {
 
 // shrink deletes the least recently used pieces until at most size bytes are left.
 func (c Cache) shrink(size int64) error {
-	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(c.Dir)
@@ -80,7 +80,7 @@ func (c *copier) keep(p piece, b []byte) {
 	if c.Cache.Dir == "" {
 		return
 	}
-	if err := os.WriteFile(c.Cache.path(p), b, 0o644); err != nil {
+	if err := os.WriteFile(c.Cache.path(p), b, 0o600); err != nil {
 		c.warnOnce.Do(func() { c.Log.Warn("cannot keep the model for the next run", "dir", c.Cache.Dir, "error", err) })
 	}
 }

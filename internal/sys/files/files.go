@@ -9,40 +9,52 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 )
 
-// Replace writes a file atomically: it appears complete or not at all, even if the machine crashes.
-func Replace(path string, text []byte) error { return ReplaceAs(path, text, 0o644, -1) }
+// Replace writes a file atomically: it appears complete or not at all, even if the machine crashes. Its permissions follow the umask.
+func Replace(path string, text []byte) error {
+	return replace(path, 0o666, writing(bytes.NewReader(text)))
+}
 
-// ReplaceAs is Replace with the given permissions and group; -1 is the group of the process.
+// ReplaceAs is Replace with exactly the given permissions and group; -1 is the group of the process.
 func ReplaceAs(path string, text []byte, mode fs.FileMode, gid int) error {
-	return replace(path, bytes.NewReader(text), mode, gid)
+	return replace(path, 0o600, func(f *os.File) error {
+		_, err := f.Write(text)
+		if gid >= 0 {
+			err = errors.Join(err, f.Chown(-1, gid))
+		}
+		return errors.Join(err, f.Chmod(mode))
+	})
 }
 
 // Write is Replace for content that may be larger than memory. It creates the file's directory if necessary.
 func Write(path string, content io.WriterTo) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	return replace(path, content, 0o644, -1)
+	return replace(path, 0o666, writing(content))
 }
 
-func replace(path string, content io.WriterTo, mode fs.FileMode, gid int) (err error) {
+func writing(content io.WriterTo) func(*os.File) error {
+	return func(f *os.File) error {
+		_, err := content.WriteTo(f)
+		return err
+	}
+}
+
+func replace(path string, mode fs.FileMode, fill func(*os.File) error) (err error) {
 	temp, release, err := Temp(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
-	_, err = content.WriteTo(f)
-	if gid >= 0 {
-		err = errors.Join(err, f.Chown(-1, gid))
-	}
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+	if err = errors.Join(fill(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return Rename(temp, path)
@@ -59,6 +71,9 @@ func IsPattern(path string) bool {
 	_, err := os.Stat(path)
 	return strings.ContainsAny(path, "*?[") && (errors.Is(err, fs.ErrNotExist) || isInvalidName(err))
 }
+
+// WorldReadable reports whether the permissions of a file let every user read it. It is false on Windows, where they don't control access.
+func WorldReadable(info fs.FileInfo) bool { return runtime.GOOS != "windows" && info.Mode()&0o004 != 0 }
 
 // IgnoreMissing returns err, or nil if the file does not exist, since another process may have removed it.
 func IgnoreMissing(err error) error {

@@ -22,7 +22,7 @@ const advisoryLocks = runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && 
 //
 // The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks.
 func Lock(path string, flag int) (io.Closer, error) {
-	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o644))
+	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o666))
 	return l, lockError(l.TryLock())
 }
 
