@@ -16,7 +16,8 @@ import (
 )
 
 // Transfer is the download of one file. The bytes are appended to a partial file, from which a later transfer resumes. That file is
-// renamed when it has been verified, so readers never see a part.
+// renamed when it has been verified, so readers never see a part. If locks are local to a host, two transfers may share that file.
+// Both write the same bytes at the same offsets, and only a corrupt file is truncated.
 type Transfer struct {
 	Path     string // the destination
 	Part     string // the partial file, in the same directory
@@ -79,12 +80,17 @@ func (t *Transfer) Run(ctx context.Context) error {
 		err = t.complete(ctx, part, have)
 	}
 	if have > 0 && errors.As(err, new(corruptError)) {
-		err = t.complete(ctx, part, 0)
+		if err = part.Truncate(0); err == nil {
+			err = t.complete(ctx, part, 0)
+		}
 	}
 	size, _ := part.Seek(0, io.SeekEnd) // 0 after an error
 	switch err = errors.Join(err, part.Close()); {
 	case err == nil:
-		return files.Rename(t.Part, t.Path)
+		err = files.Rename(t.Part, t.Path)
+		if files.Exists(t.Path) {
+			return files.IgnoreMissing(err) // another transfer has renamed it
+		}
 	case size == 0 || errors.As(err, new(corruptError)):
 		return errors.Join(err, files.Remove(t.Part))
 	}
@@ -100,7 +106,7 @@ func (t *Transfer) complete(ctx context.Context, part *os.File, have int64) erro
 			return err
 		}
 		defer body.Close() // only read from
-		for err = part.Truncate(done); err == nil && done <= t.Size; t.Progress(done) {
+		for ; err == nil && done <= t.Size; t.Progress(done) {
 			n, failed := io.CopyN(io.NewOffsetWriter(part, done), body, min(t.Size+1-done, 256<<10))
 			done += n
 			err = failed

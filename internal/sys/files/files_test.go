@@ -88,3 +88,20 @@ func TestAFileIsReplacedOrStays(t *testing.T) {
 		t.Errorf("the directory has %v, %v, want a and b", left, err)
 	}
 }
+
+func TestAFreeLockOfAnotherHostProvesNothing(t *testing.T) {
+	dir := t.TempDir()
+	own, foreign := filepath.Join(dir, ".a."+hostTag()+"1.part.lock"), filepath.Join(dir, ".a.0123abcd-1.part.lock")
+	err := errors.Join(os.WriteFile(own, nil, 0o600), os.WriteFile(foreign, nil, 0o600), SweepDir(dir))
+	if err != nil || Exists(own) == advisoryLocks || !Exists(foreign) {
+		t.Errorf("this host's file exists: %v, the other's: %v (%v)", Exists(own), Exists(foreign), err)
+	}
+}
+
+func TestCreateKeepsAnExistingFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a")
+	first, second := Create(path, []byte("one")), Create(path, []byte("two"))
+	if text, err := os.ReadFile(path); first != nil || !errors.Is(second, fs.ErrExist) || string(text) != "one" {
+		t.Errorf("got %q, %v after %v and %v", text, err, first, second)
+	}
+}

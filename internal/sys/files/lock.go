@@ -3,9 +3,9 @@ package files
 import (
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"runtime"
-	"syscall"
 
 	"github.com/gofrs/flock"
 )
@@ -20,7 +20,8 @@ const advisoryLocks = runtime.GOOS != "solaris" && runtime.GOOS != "illumos" && 
 // Lock takes an exclusive lock on the file at path without waiting. flag is 0 or os.O_CREATE. Closing the result releases the
 // lock, as does the end of the process; closing it again, or after an error, does nothing.
 //
-// The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks.
+// The error is ErrLocked if the lock is held, and matches errors.ErrUnsupported if the file system has no locks. On a network
+// file system, a lock may exclude only the processes of the same host.
 func Lock(path string, flag int) (io.Closer, error) {
 	l := flock.New(path, flock.SetFlag(os.O_RDWR|flag), flock.SetPermissions(0o666))
 	return l, lockError(l.TryLock())
@@ -38,7 +39,7 @@ func LockShared(path string) (io.Closer, error) {
 // lockError translates the result of an attempt to lock a file.
 func lockError(locked bool, err error) error {
 	switch {
-	case errors.Is(err, syscall.ENOLCK):
+	case err != nil && !errors.As(err, new(*fs.PathError)): // the file was opened; file systems reject locks with many different codes
 		err = errors.ErrUnsupported
 	case err == nil && !locked:
 		err = ErrLocked

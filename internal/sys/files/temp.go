@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -13,15 +15,21 @@ import (
 	"time"
 )
 
-// The temporary file or directory for NAME is .NAME.DIGITS.part. Its owner holds a lock on the empty file .NAME.DIGITS.part.lock,
+// The temporary file or directory for NAME is .NAME.HOST-DIGITS.part. Its owner holds a lock on an empty file of that name plus .lock,
 // which the system releases when the process ends. The lock has a file of its own since directories can't be locked over NFS, and
 // since SMB doesn't allow writes to a locked file.
-var tempName = regexp.MustCompile(`^(\.(.+)\.[0-9]+\.part)(\.lock)?$`)
+var tempName = regexp.MustCompile(`^(\.(.+)\.([0-9a-f]{8}-)?[0-9]+\.part)(\.lock)?$`)
+
+// hostTag returns the HOST- of this machine's temporary names. Those of earlier releases have none.
+func hostTag() string {
+	host, _ := os.Hostname() // "" is a name like any other
+	return fmt.Sprintf("%08x-", crc32.ChecksumIEEE([]byte(host)))
+}
 
 const lockSuffix = ".lock"
 
-// staleAfter is the age at which a temporary file without a lock is abandoned. The file system may have no locks, and earlier
-// releases don't create the lock file.
+// staleAfter is the age at which a temporary file without a lock is abandoned. The file system may have no locks or only local ones,
+// and earlier releases don't create the lock file.
 const staleAfter = 24 * time.Hour
 
 // Temp reserves an unused name next to path, for a file or directory that the caller creates and usually renames to path. release
@@ -29,7 +37,7 @@ const staleAfter = 24 * time.Hour
 func Temp(path string) (name string, release func() error, err error) {
 	_ = Sweep(path) // leftovers only cost space, and may belong to another user
 	for {
-		f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.part"+lockSuffix)
+		f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"."+hostTag()+"*.part"+lockSuffix)
 		if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
 			failed.Path = path // the temporary name means nothing to users
 		}
@@ -76,7 +84,7 @@ func sweep(dir string, match func(of string) bool) error {
 	for _, d := range entries {
 		if part := tempName.FindStringSubmatch(d.Name()); part != nil && match(part[2]) {
 			name := filepath.Join(dir, part[1])
-			lock, abandoned := claim(name)
+			lock, abandoned := claim(name, part[3] == "" || part[3] == hostTag())
 			if abandoned {
 				err = errors.Join(err, remove(name, lock))
 			}
@@ -86,10 +94,11 @@ func sweep(dir string, match func(of string) bool) error {
 	return err
 }
 
-// claim tries to take the lock of a temporary name, and reports whether the name is abandoned. The caller closes the lock.
-func claim(name string) (lock io.Closer, abandoned bool) {
+// claim tries to take the lock of a temporary name, and reports whether the name is abandoned. A free lock proves that only for a
+// name of this host. The caller closes the lock.
+func claim(name string, local bool) (lock io.Closer, abandoned bool) {
 	lock, err := LockTemp(name + lockSuffix)
-	if err == nil || errors.Is(err, ErrLocked) {
+	if err == nil && local || errors.Is(err, ErrLocked) {
 		return lock, err == nil
 	}
 	return lock, isStale(name) && isStale(name+lockSuffix)

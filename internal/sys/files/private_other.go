@@ -1,0 +1,10 @@
+//go:build !unix
+
+package files
+
+import "fmt"
+
+// CheckPrivate always fails, since access lists decide who may read a file.
+func CheckPrivate(path string) error {
+	return fmt.Errorf("file modes do not restrict access to %s on this system", path)
+}

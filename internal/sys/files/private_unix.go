@@ -1,0 +1,24 @@
+//go:build unix
+
+package files
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// CheckPrivate returns an error unless a file or directory belongs to this user, and no other user has access to it.
+func CheckPrivate(path string) error {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) != os.Geteuid() {
+		return fmt.Errorf("%s belongs to another user", path)
+	}
+	if info.Mode().Perm()&0o077 != 0 {
+		return fmt.Errorf("%s has the mode %v", path, info.Mode())
+	}
+	return nil
+}
