@@ -61,6 +61,10 @@ type Config struct {
 	// and the name is resolved again for every attempt.
 	Join []string
 
+	// Discover returns more seeds, and is called again for every attempt. They may be stale, so invalid ones are ignored and no failure
+	// to join is final. nil: there are none.
+	Discover func() []string
+
 	// Wait lets Start succeed even if no seed responds yet, since this node may be the first. Discovery continues until Close;
 	// Joined waits for it. Without Wait, Start fails after JoinTimeout.
 	Wait bool

@@ -47,7 +47,7 @@ func newSearch(cfg Config, seeds []seed, p *peers) *search {
 		met:     notify.NewSignal(),
 		moved:   notify.NewSignal(),
 		backoff: firstRetry,
-		joined:  len(seeds) == 0,
+		joined:  len(seeds) == 0 && cfg.Discover == nil,
 	}
 }
 
@@ -56,7 +56,7 @@ func (s *search) run(ctx context.Context) {
 	for {
 		s.round(ctx)
 		pause := s.cfg.RejoinEvery + time.Duration(s.rand.Int64N(int64(s.cfg.RejoinEvery)))
-		if live, _ := s.peers.count(); live == 0 && len(s.seeds) > 0 {
+		if live, _ := s.peers.count(); live == 0 && (len(s.seeds) > 0 || s.cfg.Discover != nil) {
 			pause = min(pause, s.backoff)
 			s.backoff = 2 * pause
 			if joined, _, _ := s.state(); !joined {
@@ -105,6 +105,12 @@ func (s *search) round(ctx context.Context) {
 	live, _ := s.peers.count()
 	self := selves(tries)
 	alone := self > 0 && (self == len(tries) || time.Since(s.started) >= s.cfg.JoinTimeout)
+	if s.cfg.Discover != nil {
+		alone = self == len(tries) // stale seeds disappear, so the others are worth reporting for as long as they don't answer
+		for i, t := range tries {
+			tries[i].Err = errors.New(t.Err.Error()) // no longer a final cause, such as ErrSecret
+		}
+	}
 	s.record(live > 0 || alone, tries)
 	for _, t := range tries {
 		s.cfg.Log.Debug("join failed", "tried", t.String())
@@ -126,7 +132,7 @@ func selves(tries []Try) (n int) {
 // failed attempts.
 func (s *search) targets(ctx context.Context) (targets []Try, failed []Try) {
 	seen := map[netip.AddrPort]bool{}
-	for _, seed := range s.seeds {
+	for _, seed := range slices.Concat(s.seeds, s.discover()) {
 		addrs, err := s.resolve(ctx, seed)
 		if err != nil {
 			failed = append(failed, Try{Seed: seed.text(), Err: explainLookup(err)})
@@ -150,6 +156,19 @@ func (s *search) targets(ctx context.Context) (targets []Try, failed []Try) {
 		}
 	}
 	return targets, failed
+}
+
+// discover returns the valid seeds of Config.Discover.
+func (s *search) discover() (seeds []seed) {
+	if s.cfg.Discover == nil {
+		return nil
+	}
+	for _, text := range s.cfg.Discover() {
+		if one, err := parseSeeds([]string{text}); err == nil {
+			seeds = append(seeds, one...)
+		}
+	}
+	return seeds
 }
 
 func (s *search) resolve(ctx context.Context, seed seed) ([]netip.AddrPort, error) {

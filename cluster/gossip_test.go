@@ -590,3 +590,20 @@ func freePort(t *testing.T) string {
 	defer l.Close()
 	return l.Addr().String()
 }
+
+func TestDiscoveredSeedsMayBeStaleOrLate(t *testing.T) {
+	t.Parallel()
+	foreign := quick("foreign")
+	foreign.Secret = []byte("of another cluster")
+	var seeds atomic.Value
+	seeds.Store([]string{"torn:", start(t, foreign).Addr()})
+	cfg := quick("a")
+	cfg.Wait, cfg.Discover = true, func() []string { return seeds.Load().([]string) }
+	a := start(t, cfg)
+	eventually(t, "a has tried the stale seed", func() bool { return len(a.Status().Failed) == 1 })
+	b := start(t, quick("b"))
+	seeds.Store([]string{b.Addr()})
+	if err := a.Joined(t.Context()); err != nil || !a.sees(b) {
+		t.Errorf("a has not joined b: %v", err)
+	}
+}
