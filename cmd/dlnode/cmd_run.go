@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/train"
 )
@@ -35,6 +36,10 @@ type runCommand struct {
 	http                                                                httpFlags
 	certs                                                               certFlags
 
+	shared, sharedSet bool       // --shared, and whether it is given
+	slurm             slurm.Task // zero for a node that another dlnode process supervises
+	group             *sharedRun // set by share
+
 	solo    bool          // set by dlnode train: the output is for people, and mentions no cluster while the node is alone
 	jobFile string        // "" for a joined node
 	parent  string        // of the default run directory; "" is runs/JOB
@@ -52,7 +57,7 @@ func newRunCommand(m *Main) *cobra.Command {
 			"its share of each step, and exits when the job is finished. Without --join it trains alone until\n" +
 			"other nodes join it. With --join, the first step of a run waits until another node responds.\n\n" +
 			"With --listen, the node prints the 'dlnode join' command for other machines, which then need neither the\n" +
-			"job nor the data.\n\n" +
+			"job nor the data. The tasks of srun, and nodes with --shared, find each other in their run directory.\n\n" +
 			"On SIGTERM or Ctrl-C the node saves a checkpoint of the last completed step and exits with code 0\n" +
 			"(see --left-code). The same command resumes from there. A node that joins after the run has finished\n" +
 			"copies the final state from the others, if one is still running: see --after-end.",
@@ -75,6 +80,7 @@ func (cmd *runCommand) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&cmd.name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
 	fl.BoolVar(&cmd.listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
+	fl.BoolVar(&cmd.shared, "shared", false, sharedUsage)
 	fl.StringVar(&cmd.bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
 	fl.StringVar(&cmd.grpc, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
 	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
@@ -84,7 +90,7 @@ func (cmd *runCommand) add(c *cobra.Command) {
 	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
 	fl.StringVar(&cmd.label, "label", "", "`name` of the cluster, if several clusters share a network")
 	fl.StringVar(&cmd.zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
-	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME)")
+	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
 	fl.Var(&cmd.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
 	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
@@ -116,6 +122,10 @@ func (cmd *runCommand) resolve(fl *pflag.FlagSet) {
 	}
 	cmd.emptyJoin = fl.Changed("join") && len(cmd.join) == 0
 	cmd.named, cmd.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
+	cmd.sharedSet = fl.Changed("shared")
+	if !cmd.supervised {
+		cmd.slurm = slurm.Read(cmd.getenv)
+	}
 }
 
 // expectFor is the default of --expect-for.
@@ -129,11 +139,14 @@ const (
 
 // check checks the flags that need no job.
 func (cmd *runCommand) check() error {
+	if cmd.shared && (cmd.listen || len(cmd.join) > 0) {
+		return usage("--shared cannot be combined with --listen or --join: the nodes find each other in the run directory")
+	}
 	return invalid(checkCount("--threads", cmd.threads, "the default"), checkCount("--min-nodes", cmd.minNodes, "the default"),
 		checkCount("--expect", cmd.expect, "the default"), cmd.end.check())
 }
 
-func (cmd *runCommand) run(ctx context.Context, path string) error {
+func (cmd *runCommand) run(ctx context.Context, path string) (err error) {
 	if err := cmd.check(); err != nil {
 		return err
 	}
@@ -144,6 +157,13 @@ func (cmd *runCommand) run(ctx context.Context, path string) error {
 	cmd.jobFile = path
 	ctx, stop := cmd.untilStopped(ctx, cmd.supervised)
 	defer stop()
+	cmd.followAllocation()
+	if usual := filepath.Join(runsDir, j.Name); cmd.shares(usual) {
+		defer func() { cmd.group.leave(err) }()
+		if err := cmd.share(ctx, usual, path); err != nil {
+			return err
+		}
+	}
 	return (&node{runCommand: *cmd, job: j}).train(ctx)
 }
 
@@ -165,7 +185,7 @@ const lastFreeCode = 125
 func (f *endFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.after, "after-end", afterExit, "`action` when the run is finished, or stopped by 'dlnode stop': exit, or stay until SIGTERM to serve the final state to late nodes and to 'dlnode status'")
-	fl.IntVar(&f.leftCode, "left-code", codeDone, "exit `code` if SIGTERM or Ctrl-C stops an unfinished run, such as 75, so that a supervisor can tell it from success")
+	fl.IntVar(&f.leftCode, "left-code", codeDone, "exit `code` if a signal or Ctrl-C stops an unfinished run, such as 75, so that a supervisor can tell it from success")
 }
 
 func (f *endFlags) check() error {

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -73,6 +74,8 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	if addr, ok := asNodeAddress(ctx, run); ok {
 		cmd.addr = addr
 		cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // on its own machine, a node needs none
+	} else if file, err := rendezvous.SecretFile(cmp.Or(run, newestRunning())); err == nil && cmd.addr == "" && cmd.getenv("DLNODE_SECRET") == "" {
+		cmd.access.secretFile = cmp.Or(cmd.access.secretFile, file)
 	}
 	client, err := cmd.nodeClient(cmd.access)
 	if err != nil {
@@ -106,13 +109,9 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 	if addr != "" {
 		return client.status(ctx, addr)
 	}
-	dir := run
-	if run == "" {
-		roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName), filepath.Join(runsDir, "*", "*", fleet.RosterName))
-		if roster == "" {
-			return nil, notRunning(run)
-		}
-		dir = filepath.Dir(roster)
+	dir := cmp.Or(run, newestRunning())
+	if dir == "" {
+		return nil, notRunning(run)
 	}
 	r, err := fleet.ReadRoster(fleet.Layout(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,6 +129,15 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 		failed = fmt.Errorf("%s of the run in %s: %w", n.Node, dir, err)
 	}
 	return nil, failed
+}
+
+// newestRunning returns the directory of the latest run that is in progress, or "".
+func newestRunning() string {
+	roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName), filepath.Join(runsDir, "*", "*", fleet.RosterName))
+	if roster == "" {
+		return ""
+	}
+	return filepath.Dir(roster)
 }
 
 // notRunning returns the error that no node is training in a run directory, or in any if run is "", and says where to look instead.

@@ -27,7 +27,7 @@ type trainCommand struct {
 // The flags that train shares with init and with run.
 var (
 	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "output"}, settingFlags)
-	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file"}
+	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
@@ -41,11 +41,12 @@ func newTrainCommand(m *Main) *cobra.Command {
 			"is saved in runs/NAME. With --from, the job fine-tunes a published model.\n\n" +
 			"Ctrl-C saves a checkpoint, and the same command resumes from there. With --listen, other machines can\n" +
 			"join the run at any time. At the end, the saved model and its base are scored on held-out records.\n\n" +
+			"The tasks of Slurm's srun train as one cluster. So do all commands with --shared and the same run directory.\n\n" +
 			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
 			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
 			"lists the changes and the commands that continue.",
 		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --listen",
-		RunE:    func(c *cobra.Command, args []string) error { return cmd.run(c, args[0]) },
+		RunE:    func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
 	}
 	cmd.command = c
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
@@ -58,17 +59,40 @@ func newTrainCommand(m *Main) *cobra.Command {
 	cmd.init.output, output.DefValue, output.Usage = "", "", "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
 	fl.Lookup("dir").Usage = "run `directory`; if it contains an earlier run, that run is resumed (default runs/NAME)"
 	fl.Lookup("expect-for").Usage = "timeout of --expect"
-	fl.Lookup("http").Usage = "`host:port` of the live page, or off (default a free port that only this machine can reach)"
+	fl.Lookup("http").Usage = "`host:port` of the live page, or off (default a free port that only this machine can reach; off with --shared)"
 	return c
 }
 
-func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
-	n, err := cmd.newNode(c)
+func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
+	if !isJobFile(arg) {
+		cmd.data = arg
+	}
+	flags := &cmd.node
+	flags.resolve(c.Flags())
+	if err := flags.check(); err != nil {
+		return err
+	}
+	flags.followAllocation()
+	if dir, file := cmd.places(arg); flags.shares(dir) {
+		ctx, stop := cmd.untilStopped(c.Context(), false)
+		defer stop()
+		defer func() { flags.group.leave(err) }()
+		if err := flags.share(ctx, dir, file); err != nil {
+			return err
+		}
+		c.SetContext(ctx)
+		cmd.Main, cmd.init.Main = flags.Main, flags.Main
+	}
+	return cmd.train(c, arg)
+}
+
+func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
+	n, err := cmd.newNode()
 	if err != nil {
 		return err
 	}
 	if n.jobFile, err = cmd.jobFileFor(c, arg); err != nil {
-		return cmd.unlessInterrupted(err)
+		return err
 	}
 	if n.job, err = loadJob(n.jobFile); err != nil {
 		return err
@@ -107,25 +131,21 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) error {
 			err = errors.Join(err, rewriteJob(n.jobFile, cmd.jobText, string(cmd.jobBefore)))
 		}
 	}
-	if err != nil || !n.result.Finished {
-		return cmd.unlessInterrupted(n.end.exit(err))
+	if err != nil || !n.result.Finished || !n.group.leads() {
+		return err
 	}
 	scores.print(ctx, n.result.ModelSHA256) // n is no longer used, so its memory can be freed
 	return nil
 }
 
 // newNode returns the node that the flags describe, without its job.
-func (cmd *trainCommand) newNode(c *cobra.Command) (*node, error) {
+func (cmd *trainCommand) newNode() (*node, error) {
 	n := &node{runCommand: cmd.node}
-	n.resolve(c.Flags())
-	switch n.http.addr {
-	case "":
+	switch {
+	case n.http.addr == "" && n.group == nil: // the hosts of a cluster have other users
 		n.http.addr = loopbackPage()
-	case "off":
+	case n.http.addr == "off":
 		n.http.addr = ""
-	}
-	if err := n.check(); err != nil {
-		return nil, err
 	}
 	reachable := n.listen || n.bind != ""
 	if n.expect > 1 && !reachable {
@@ -137,7 +157,6 @@ func (cmd *trainCommand) newNode(c *cobra.Command) (*node, error) {
 // jobFileFor returns the job file for the command's argument. For data, it writes that file if necessary.
 func (cmd *trainCommand) jobFileFor(c *cobra.Command, arg string) (string, error) {
 	if !isJobFile(arg) {
-		cmd.data = arg
 		err := cmd.writeJob(c.Context())
 		return cmd.init.output, err
 	}
@@ -147,11 +166,11 @@ func (cmd *trainCommand) jobFileFor(c *cobra.Command, arg string) (string, error
 	return arg, nil
 }
 
-// unlessInterrupted returns err, unless it reports a request to stop during startup. That is no failure, as it is none during training.
-func (cmd *trainCommand) unlessInterrupted(err error) error {
-	if !errors.Is(err, errInterrupted) {
-		return err
+// exit gives a request to stop the code of --left-code. During startup it is no failure, as it is none during training.
+func (cmd *trainCommand) exit(err error) error {
+	if errors.Is(err, errInterrupted) {
+		cmd.node.stderr.messagef("interrupted during startup; to resume:\n  %s\n", cmd.node.resumeCommand())
+		err = errLeft
 	}
-	cmd.stderr.messagef("interrupted during startup; to resume:\n  %s\n", shellText(append([]string{"dlnode"}, cmd.args...)))
-	return nil
+	return cmd.node.end.exit(err)
 }

@@ -30,7 +30,7 @@ func (cmd *runCommand) openConsole() (*console, error) {
 		return nil, usage("--log-level: %q is not allowed (want debug, info, warn or error)", cmd.logLevel)
 	}
 	c, o := &console{live: !cmd.events && !cmd.logFormatSet && (cmd.solo || cmd.stderr.interactive())}, &slog.HandlerOptions{Level: level}
-	c.alone.Store(cmd.solo)
+	c.alone.Store(cmd.solo && cmd.group == nil)
 	c.loaded = func() {}
 	switch {
 	case c.live:
@@ -116,6 +116,14 @@ func (h plainHandler) Handle(_ context.Context, r slog.Record) error {
 
 // show prints a log record as launch prints an event: without time and level, but marked if it is a warning or an error.
 func (c *console) show(r slog.Record) {
+	text, kind := plainText(r)
+	if kind != report.EventViewRejected && (kind != report.EventView || !c.alone.Load()) { // normal parts of the protocol
+		c.display.Event(text)
+	}
+}
+
+// plainText returns the line for a log record, and the kind of its event if it has one.
+func plainText(r slog.Record) (string, report.EventKind) {
 	text, details := r.Message, ""
 	if r.Level >= slog.LevelError {
 		text = "error: " + text
@@ -125,18 +133,14 @@ func (c *console) show(r slog.Record) {
 	for a := range r.Attrs {
 		switch a.Key {
 		case "event": // its text is complete
-			kind := report.EventKind(a.Value.String())
-			if kind != report.EventViewRejected && (kind != report.EventView || !c.alone.Load()) { // normal parts of the protocol
-				c.display.Event(text)
-			}
-			return
+			return text, report.EventKind(a.Value.String())
 		case "error", "err", "url":
 			text += fmt.Sprintf(": %v", a.Value)
 		default:
 			details += " " + a.String()
 		}
 	}
-	c.display.Event(text + details)
+	return text + details, ""
 }
 
 // eventLog returns the logger for a component that runs beside the node and outlives it. With --events, its warnings and errors

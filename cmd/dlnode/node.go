@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
@@ -38,11 +40,12 @@ type node struct {
 	takePage func(*livePage) // see keepPage
 	result   train.Result    // set when train returns
 
-	out   *console
-	cfg   train.Config
-	page  *livePage   // nil without --http
-	task  *train.Task // nil until the data is open
-	ended atomic.Bool // the run is finished, and the node stays
+	runDir string // the run directory: cfg.Dir, or its parent if nodes share that
+	out    *console
+	cfg    train.Config
+	page   *livePage   // nil without --http
+	task   *train.Task // nil until the data is open
+	ended  atomic.Bool // the run is finished, and the node stays
 }
 
 // train trains the job. If ctx ends first, the error is errLeft or errInterrupted.
@@ -117,6 +120,10 @@ func (n *node) configure(name string) error {
 		MinNodes: n.minNodes, Expect: n.expect, ExpectFor: n.expectFor, Stay: n.end.after == afterStay, NoStandby: n.noStandby,
 		Log: log, ReserveProc: n.getenv("GOMAXPROCS") == "", // launch sets it for nodes that share a machine
 	}
+	n.runDir = dir
+	if n.group != nil {
+		n.group.configure(n)
+	}
 	return nil
 }
 
@@ -149,7 +156,7 @@ func (n *node) claimName() (release func() error, err error) {
 func (n *node) announce(ctx context.Context) (stop func()) {
 	log := n.out.log
 	if n.solo {
-		log.Info("run directory: " + n.cfg.Dir)
+		log.Info("run directory: " + n.runDir)
 	} else if n.out.live {
 		log.Info(fmt.Sprintf("%s: node %s, run directory %s", n.job.Name, n.cfg.Gossip.Name, n.cfg.Dir))
 	}
@@ -184,7 +191,7 @@ func serveHealth(addr string, log *slog.Logger) (*train.Health, error) {
 
 // trainAndUpload runs the configured node, waits until its checkpoints are in their bucket, and reports the result.
 func (n *node) trainAndUpload(ctx context.Context) error {
-	_, address := n.checkpoints.of(n.job, n.cfg.Dir)
+	_, address := n.checkpoints.of(n.job, n.runDir)
 	bucketLog := n.out.eventLog(report.EventBucket)
 	uploads, err := openUploads(ctx, address, n.cfg.Checkpoints, n.job.Checkpoint.Keep, bucketLog)
 	if err != nil {
@@ -222,7 +229,11 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 	if err = errors.Join(err, n.out.close()); err != nil {
 		return err
 	}
-	n.report(result, time.Since(start))
+	took := time.Since(start)
+	if n.group != nil && result.Finished {
+		n.group.Await(ctx, rendezvous.Ended) // the leader may have died
+	}
+	n.report(result, took)
 	if ctx.Err() != nil && !result.Finished {
 		return errLeft
 	}
@@ -231,7 +242,8 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 
 // observer returns an observer that acts when the node has its data, when it is ready, and when the run is finished.
 func (n *node) observer() train.Observer {
-	log, roster := n.out.log, filepath.Join(n.cfg.Dir, fleet.RosterName) // in which dlnode status finds the node
+	log := n.out.log
+	var unrecorded *train.Ready // until the node leads
 	kernels := sync.OnceFunc(func() { logKernels(log, n.out.live) })
 	return train.Observer{
 		Task: func(t *train.Task) { kernels(); n.task = t },
@@ -243,39 +255,57 @@ func (n *node) observer() train.Observer {
 				if n.listen && !n.solo { // see announceNeeds
 					n.logHowToJoin(log, l.Ready.GRPC)
 				}
-				if n.supervised { // launch has a directory for all its nodes
-					return
+				if !n.supervised { // launch has a directory for all its nodes
+					unrecorded = l.Ready
 				}
-				self := fleet.Roster{PID: l.Ready.PID, Job: n.job.Name, Started: time.Now(), Nodes: []train.Ready{*l.Ready}}
-				if err := jsonfile.Write(roster, self); err != nil {
-					log.Warn("'dlnode status' will need the address of this node", "err", err)
-				}
-				if n.jobFile == "" {
-					return
-				}
-				if err := locate.RememberJob(n.cfg.Dir, n.jobFile); err != nil {
-					log.Warn("cannot record the job file in the run directory", "err", err)
-				}
-			case l.Result != nil:
-				_ = os.Remove(roster) // a killed node leaves it behind too
+			case l.Result != nil && n.group.leads():
+				unrecorded = nil
+				_ = os.Remove(filepath.Join(n.runDir, fleet.RosterName)) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
-				if n.cfg.Stay && !n.supervised { // otherwise report draws them
-					n.drawOwnCurves(n.cfg.Dir)
+				if n.cfg.Stay && !n.supervised && n.group.leads() { // otherwise report draws them
+					n.drawOwnCurves(n.runDir)
 				}
+			}
+			if unrecorded != nil && n.group.leads() {
+				n.record(*unrecorded)
+				unrecorded = nil
 			}
 		},
 	}
 }
 
+// record writes to the run directory where dlnode status finds this node, and where other commands find the job.
+func (n *node) record(ready train.Ready) {
+	self := fleet.Roster{PID: ready.PID, Job: n.job.Name, Started: time.Now(), Nodes: []train.Ready{ready}}
+	if err := jsonfile.Write(filepath.Join(n.runDir, fleet.RosterName), self); err != nil {
+		n.out.log.Warn("'dlnode status' will need the address of this node", "err", err)
+	}
+	if n.jobFile == "" {
+		return
+	}
+	if err := locate.RememberJob(n.runDir, n.jobFile); err != nil {
+		n.out.log.Warn("cannot record the job file in the run directory", "err", err)
+	}
+}
+
+// resumeCommand returns the command that resumes the run.
+func (cmd *runCommand) resumeCommand() string {
+	words := append([]string{"dlnode"}, cmd.args...)
+	if tasks := cmd.slurm.Tasks; cmd.group != nil && tasks > 0 {
+		words = append([]string{"srun", "-n", strconv.Itoa(tasks)}, words...)
+	}
+	return shellText(words)
+}
+
 // report prints or logs the result of the run.
 func (n *node) report(result train.Result, took time.Duration) {
-	if result.Finished && !n.supervised { // launch draws the curves of all its nodes
-		n.drawOwnCurves(n.cfg.Dir)
+	if result.Finished && !n.supervised && n.group.leads() { // launch draws the curves of all its nodes
+		n.drawOwnCurves(n.runDir)
 	}
-	o := outcome{solo: n.solo, job: n.job, model: n.cfg.Dir, dir: n.cfg.Dir, resume: shellText(append([]string{"dlnode"}, n.args...))}
+	o := outcome{solo: n.solo, job: n.job, model: n.runDir, dir: n.runDir, resume: n.resumeCommand()}
 	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result, took, map[string]*train.Result{n.cfg.Gossip.Name: &result}
-	if n.cfg.Checkpoints != fleet.Layout(n.cfg.Dir).Checkpoints() {
+	if n.cfg.Checkpoints != fleet.Layout(n.runDir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, n.cfg.Checkpoints)
 	}
 	if n.task != nil && !n.cfg.DataFromPeers {

@@ -29,7 +29,7 @@ type closingScores struct {
 // begin notes what to score, once a node has its task.
 func (c *closingScores) begin(n *node, t *step.Task) {
 	c.Main, c.threads = n.Main, n.threads
-	c.dir, c.checkpoints, c.run = n.cfg.Dir, n.cfg.Checkpoints, t.Trajectory
+	c.dir, c.checkpoints, c.run = n.runDir, n.cfg.Checkpoints, t.Trajectory
 	if t.Test != nil {
 		c.part = "test"
 	} else if t.Validation != nil {

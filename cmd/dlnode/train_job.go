@@ -46,6 +46,15 @@ func (cmd *trainCommand) author() string {
 	return shell.POSIX.Join(slices.Concat([]string{"dlnode", "train", filepath.ToSlash(filepath.Clean(cmd.data))}, cmd.init.flags()))
 }
 
+// jobPath returns the job file for cmd.data.
+func (cmd *trainCommand) jobPath() string {
+	file, former := runName(cmd.data)+".yaml", formerRunName(cmd.data)+".yaml"
+	if text, err := os.ReadFile(former); err == nil && comment(string(text), writtenBy) == cmd.author() && !files.Exists(file) {
+		file = former
+	}
+	return cmp.Or(cmd.init.output, file)
+}
+
 // writeJob writes the job for cmd.data, unless an earlier command with the same data and flags has written it.
 func (cmd *trainCommand) writeJob(ctx context.Context) error {
 	in := &cmd.init
@@ -53,11 +62,7 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 		return usage("--output: %q is not allowed (want a file name that ends in .yaml)", in.output)
 	}
 	in.name = runName(cmp.Or(in.output, cmd.data))
-	former := formerRunName(cmd.data) + ".yaml"
-	if text, err := os.ReadFile(former); err == nil && comment(string(text), writtenBy) == cmd.author() && !files.Exists(in.name+".yaml") {
-		in.output = cmp.Or(in.output, former)
-	}
-	in.output = cmp.Or(in.output, in.name+".yaml")
+	in.output = cmd.jobPath()
 	if existing, err := os.ReadFile(in.output); err == nil {
 		return cmd.reuseJob(ctx, string(existing))
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +85,10 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 		}
 	}
 	text += "\n" + writtenWith + strings.Join(written, " ") + "\n" + writtenBy + cmd.author() + "\n"
-	if err := writeNew(in.output, []byte(text)); err != nil {
+	err = files.Create(in.output, []byte(text))
+	if existing, unread := os.ReadFile(in.output); errors.Is(err, fs.ErrExist) && unread == nil { // another process was faster
+		return cmd.reuseJob(ctx, string(existing))
+	} else if err != nil {
 		return err
 	}
 	cmd.stderr.messagef("wrote %s, which you can edit\n", in.output)

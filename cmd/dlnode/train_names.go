@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -71,6 +73,21 @@ func defaultRunDir(j *job.Job, file string) string {
 		return former
 	}
 	return dir
+}
+
+// places returns the default run directory and the job file for the command's argument. Both are the same before and after the job is written.
+func (cmd *trainCommand) places(arg string) (dir, file string) {
+	file = arg
+	if !isJobFile(arg) {
+		file = cmd.jobPath()
+	}
+	if j, err := job.Load(file); err == nil {
+		return defaultRunDir(j, file), file
+	}
+	if !files.Exists(arg) && slices.ContainsFunc(examples.All(), func(e examples.Example) bool { return e.Name == arg }) {
+		return filepath.Join(runsDir, arg), file // an example keeps its name
+	}
+	return filepath.Join(runsDir, runName(cmp.Or(cmd.init.output, arg))), file
 }
 
 // unusedJobFile returns a name for a job file such that neither the file nor its run directory exists.

@@ -47,6 +47,9 @@ type Config struct {
 	Dir, Checkpoints string
 	Locked           bool // the caller has locked Dir
 	Mirror           *mirror.Mirror
+	// Sweeps reports whether the unfinished checkpoints that the node finds at its start are those of dead processes. If it is nil, file
+	// locks decide that.
+	Sweeps func() bool
 
 	Threads, MinNodes, Expect int
 	ExpectFor                 time.Duration

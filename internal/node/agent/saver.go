@@ -32,7 +32,11 @@ type saver struct {
 }
 
 func newSaver(a *agent) (*saver, error) {
-	fsys, disk := checkpoint.Watch(cmp.Or(a.cfg.fs, checkpoint.OS()))
+	fsys := cmp.Or(a.cfg.fs, checkpoint.OS())
+	if a.cfg.Sweeps != nil {
+		fsys = locklessFS{fsys, a.cfg.Sweeps}
+	}
+	fsys, disk := checkpoint.Watch(fsys)
 	store, err := checkpoint.Open(fsys, a.cfg.Checkpoints)
 	if err != nil {
 		return nil, err
@@ -42,6 +46,15 @@ func newSaver(a *agent) (*saver, error) {
 	}
 	return &saver{store: store, disk: disk, queue: a.queue, journal: a.report.journal, mirror: a.cfg.Mirror, log: a.log}, nil
 }
+
+// locklessFS applies Config.Sweeps. A wrong answer is harmless: a writer that loses its directory starts again.
+type locklessFS struct {
+	checkpoint.FS
+	sweeps func() bool
+}
+
+// Abandoned implements checkpoint.FS.
+func (f locklessFS) Abandoned(string) (bool, error) { return f.sweeps(), nil }
 
 // restore downloads newer checkpoints of the run, or of a run that it continues, from Config.Mirror.
 func (a *agent) restore(ctx context.Context) error {

@@ -350,6 +350,12 @@ func (a *agent) reportUnanswered(err error) {
 		a.unanswered = failed.Tried()
 		v, _ := a.host.Node().View()
 		text = unansweredText(failed, v != nil, a.waitsForOthers(a.host.Node().State()), cmp.Or(a.cfg.MinNodes, a.task.Job.MinNodes))
+		if a.cfg.Gossip.Discover != nil {
+			if len(failed.Tries) == 0 {
+				return // the first attempts are still running
+			}
+			text = "no other node answers at its published address: " + a.unanswered + ". If this lasts, allow connections between the hosts, or choose a network with --bind"
+		}
 	}
 	a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 }

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+)
+
+const sharedUsage = "form one cluster with all nodes that have this flag and the same run directory, on a shared file system (default true for the tasks of srun)"
+
+// followAllocation limits the process to its share of a Slurm allocation, which not every site enforces.
+func (cmd *runCommand) followAllocation() {
+	t := cmd.slurm
+	if t.CPUs > 0 && cmd.getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), max(t.CPUs, cmd.threads)))
+	}
+	if t.InJob && cmd.getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(min(memlimit.Soft(), cmp.Or(t.Memory, memlimit.Bytes()/int64(t.OnHost))/10*9))
+	}
+}
+
+// shares reports whether the node meets others in its run directory, whose default is usual.
+func (cmd *runCommand) shares(usual string) bool {
+	t := cmd.slurm
+	switch {
+	case cmd.sharedSet:
+		return cmd.shared
+	case len(cmd.join) > 0 || cmd.emptyJoin:
+		return false
+	case cmd.listen || cmd.bind != "": // the other tasks may have --join
+		if t.Tasks > 1 {
+			cmd.notef("warning: with --listen or --bind, the %d tasks do not find each other (omit it, or use --bind with --shared)", t.Tasks)
+		}
+		return false
+	case t.Tasks > 1:
+		return true
+	}
+	namedAfterHost := !cmd.solo && !cmd.named && cmd.dir == ""
+	return t.InJob && t.ArrayIndex == "" && (rendezvous.Exists(cmp.Or(cmd.dir, usual)) || t.Requeued && namedAfterHost)
+}
+
+// openShared opens the directory of --dir, or else the first of usual, usual-2, ... that no other job has taken.
+func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error) {
+	if cmd.dir != "" {
+		return rendezvous.Open(cmd.dir, jobFile, newSecret())
+	}
+	if index := cmd.slurm.ArrayIndex; index != "" && !cmd.sharedSet {
+		usual += "_" + index
+	} else if !cmd.solo && !rendezvous.Exists(usual) {
+		usual = cmp.Or(startedAlone(usual, jobFile), usual)
+	}
+	for i, path := 2, usual; ; i++ {
+		d, err := rendezvous.Open(path, jobFile, newSecret())
+		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // it was renamed
+			return d, err
+		}
+		path = startup.Numbered(usual, i)
+	}
+}
+
+// startedAlone returns the directory runs/JOB/HOST in which dlnode run has trained a job, or "". parent is runs/JOB.
+func startedAlone(parent, jobFile string) string {
+	hosts, _ := os.ReadDir(parent) // it need not exist
+	for _, host := range hosts {
+		dir := filepath.Join(parent, host.Name())
+		if file, err := os.ReadFile(filepath.Join(dir, locate.JobPointerName)); err == nil && sameJob(string(bytes.TrimSpace(file)), jobFile) {
+			return dir
+		}
+	}
+	return ""
+}
+
+// sameJob reports whether two job files have the same path or the same text.
+func sameJob(a, b string) bool {
+	if a == b {
+		return true
+	}
+	textA, errA := os.ReadFile(a)
+	textB, errB := os.ReadFile(b)
+	return errA == nil && errB == nil && bytes.Equal(textA, textB)
+}

@@ -1,0 +1,59 @@
+// Package slurm reads what Slurm's environment variables say about this process.
+package slurm
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+)
+
+// Task describes a process and its share of an allocation. Outside Slurm it is zero.
+type Task struct {
+	InJob      bool
+	Requeued   bool
+	ArrayIndex string // "" outside a job array
+	Tasks      int    // of the job step; 0 in a batch script, which runs once however many tasks the job has
+	OnHost     int    // tasks of the step on this host, at least 1
+	CPUs       int    // 0 if unknown
+	Memory     int64  // bytes; 0 if unknown
+}
+
+// Read returns the Task of an environment.
+func Read(getenv func(string) string) Task {
+	if getenv("SLURM_JOB_ID") == "" {
+		return Task{}
+	}
+	number := func(name string) int { return count(getenv("SLURM_" + name)) }
+	t := Task{
+		InJob: true, Requeued: number("RESTART_COUNT") > 0, ArrayIndex: getenv("SLURM_ARRAY_TASK_ID"), Tasks: number("STEP_NUM_TASKS"),
+		OnHost: max(1, countAt(getenv("SLURM_STEP_TASKS_PER_NODE"), number("NODEID"))),
+	}
+	if all := number("CPUS_ON_NODE"); all > 0 {
+		t.CPUs = max(1, all/t.OnHost)
+	}
+	if t.Tasks > 0 {
+		t.CPUs = cmp.Or(number("CPUS_PER_TASK"), t.CPUs)
+	}
+	t.Memory = int64(cmp.Or(number("MEM_PER_NODE")/t.OnHost, number("MEM_PER_CPU")*t.CPUs)) << 20
+	return t
+}
+
+// countAt returns element i of a list such as "2(x3),1", which stands for 2,2,2,1. It returns 0 if there is none.
+func countAt(list string, i int) int {
+	for item := range strings.SplitSeq(list, ",") {
+		value, repeats, _ := strings.Cut(strings.TrimSuffix(item, ")"), "(x")
+		if i -= max(1, count(repeats)); i < 0 {
+			return count(value)
+		}
+	}
+	return 0
+}
+
+// count returns 0 for a text that is not a count.
+func count(text string) int {
+	n, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return 0
+	}
+	return int(n)
+}
