@@ -10,6 +10,7 @@
 //	DLNODE_SECRET  cluster secret, unless --secret-file is given
 //	DLNODE_CPU     kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
 //	NO_COLOR       disables color on terminals
+//	SLURM_*        the tasks, CPUs and memory of a Slurm job, for train and run
 //
 // Exit codes. A supervisor may restart a node that exited with 1; after 2 to 6 a restart fails
 // in the same way:
