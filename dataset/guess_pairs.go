@@ -25,6 +25,9 @@ func guessPairsOrLabeled(ctx context.Context, rows Table, known Hints, env Env) 
 	known.Task = pairs.Retrieval
 	g, survey, noPairs := guessPairs(ctx, rows, known, env)
 	if noPairs != nil {
+		if err != nil && survey != nil && known.Embeds && !errors.Is(err, guess.ErrUnsupported) {
+			err = fmt.Errorf("%w\nFor retrieval: %w", err, noPairs)
+		}
 		return other, err
 	}
 	columns := g.Spec.(*Pairs).columns()
@@ -53,7 +56,7 @@ func targetOf(table Spec) string {
 	return table.(*CSV).Target
 }
 
-// guessPairs returns the guess for the task in the hints.
+// guessPairs returns the guess for the task in the hints. survey is nil if the table cannot be read.
 func guessPairs(ctx context.Context, rows Table, known Hints, env Env) (_ *Guess, survey *pairs.Survey, err error) {
 	src, err := rows.records(env)
 	if err != nil {
@@ -77,7 +80,7 @@ func guessPairs(ctx context.Context, rows Table, known Hints, env Env) (_ *Guess
 	}
 	columns, err := survey.Guess(known.Task, given)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", rows.Path, err)
+		return nil, survey, fmt.Errorf("%s: %w", rows.Path, err)
 	}
 	spec := newPairs()
 	spec.Table = rows

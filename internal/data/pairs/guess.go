@@ -29,7 +29,7 @@ var (
 		`(sentence|sent|text|question)[2b]|hypothesis`, `completion|output`}
 	negativeNames = names{`(hard)?neg(atives?)?(passages?|ctxs|texts?|documents?)?\d*`}
 	scoreNames    = names{`(similarity|relatedness|relevance)(score)?|score|sim`, `labels?|target|class|grade|(is)?(duplicate|relevant|selected)`}
-	topicNames    = names{`category|topic|section|source|lang(uage)?|url|link|title|tags?|intent|index`}
+	topicNames    = names{`category|topic|section|source|lang(uage)?|url|link|title|tags?|intent|index`, `product|department|author|(note|comment|remark)s?`}
 )
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "", ".", "")
@@ -126,6 +126,17 @@ func (s *Survey) kinds() (texts, numbers []string) {
 	return texts, numbers
 }
 
+// describe lists the columns for a message.
+func (s *Survey) describe() string {
+	all := slices.Clone(s.header)
+	for i, name := range all {
+		if c := s.columns[name]; c.texts+c.numbers == 0 {
+			all[i] += " (empty)"
+		}
+	}
+	return diag.List(all)
+}
+
 // Guess completes the columns of a task. A column is found by its name, or by its place if no other one remains.
 func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	texts, numbers := s.kinds()
@@ -156,10 +167,10 @@ func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	}
 	switch found := c.Query != "" && c.Document != ""; {
 	case task == Similarity && (!found || c.Score == ""):
-		return c, fmt.Errorf("cannot find two texts and a numeric score among the columns %s (name them sentence1, sentence2 and score)", diag.List(s.header))
+		return c, fmt.Errorf("cannot find two texts and a numeric score among the columns %s (name them sentence1, sentence2 and score)", s.describe())
 	case !found:
 		return c, fmt.Errorf("cannot find a query and its document among the columns %s (name them query and document, or select them with "+
-			"--prompt and --target of dlnode train)", diag.List(s.header))
+			"--prompt and --target of dlnode train)", s.describe())
 	}
 	_, err := c.In(s.header)
 	return c, err
@@ -227,7 +238,7 @@ func (s *Survey) Like(trained Columns) (Columns, error) {
 	c, err := s.Guess(Retrieval, Columns{})
 	if err != nil || scoreNames.among(c.Names()...) != nil || s.LacksHeader() {
 		return c, fmt.Errorf("an embedding model is evaluated on the columns query and document, or sentence1, sentence2 and score, but the table has %s "+
-			"(rename them, or train a classifier with dlnode train DATA --from MODEL)", diag.List(s.header))
+			"(rename them, or train a classifier with dlnode train DATA --from MODEL)", s.describe())
 	}
 	return c, nil
 }
