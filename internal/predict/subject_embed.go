@@ -2,6 +2,7 @@ package predict
 
 import (
 	"context"
+	"runtime"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/inference"
@@ -30,6 +31,7 @@ func (s subject) Embed(ctx context.Context, what string, texts []recipe.Place, v
 			return err
 		}
 		visit(out[:len(batch)*width])
+		runtime.GC() // or the garbage would grow as large as the embeddings that the caller keeps
 		done += len(batch)
 		s.report("embedding", what, done, len(texts))
 	}
