@@ -6,10 +6,14 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -51,5 +55,15 @@ func TestAnInterruptDuringTheStartupOfTrainIsNoFailure(t *testing.T) {
 		if code != codeDone || !strings.HasSuffix(stderr.String(), "during startup; to resume:\n  dlnode train "+arg+" --http off\n") {
 			t.Errorf("%s: exit code %d:\n%s", arg, code, &stderr)
 		}
+	}
+}
+
+func TestThreadsAndMemoryFollowTheAllocation(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	cmd := runCommand{Main: quietMain(), slurm: slurm.Task{InJob: true, OnHost: 2, CPUs: 3, Memory: 500e6}}
+	cmd.followAllocation()
+	if threads, memory := runtime.GOMAXPROCS(0), memlimit.Soft(); threads != 3 || memory != 450e6 {
+		t.Errorf("the node plans with %d threads and %d bytes", threads, memory)
 	}
 }

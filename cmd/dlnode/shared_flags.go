@@ -55,28 +55,37 @@ func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error)
 	}
 	if index := cmd.slurm.ArrayIndex; index != "" && !cmd.sharedSet {
 		usual += "_" + index
-	} else if !cmd.solo && !rendezvous.Exists(usual) {
-		usual = cmp.Or(startedAlone(usual, jobFile), usual)
 	}
-	for i, path := 2, usual; ; i++ {
+	path, next := usual, 2
+	if !cmd.solo && !rendezvous.Exists(usual) {
+		if own, others := runsOfHosts(usual, jobFile); own != "" {
+			return rendezvous.Open(own, jobFile, newSecret())
+		} else if others { // their journals would count as this run's
+			path, next = startup.Numbered(usual, 2), 3
+		}
+	}
+	for ; ; next++ {
 		d, err := rendezvous.Open(path, jobFile, newSecret())
-		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // it was renamed
+		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // a missing file was renamed
 			return d, err
 		}
-		path = startup.Numbered(usual, i)
+		path = startup.Numbered(usual, next)
 	}
 }
 
-// startedAlone returns the directory runs/JOB/HOST in which dlnode run has trained a job, or "". parent is runs/JOB.
-func startedAlone(parent, jobFile string) string {
+// runsOfHosts returns the directory runs/JOB/HOST in which dlnode run has begun a job, or else whether other jobs have such directories.
+// parent is runs/JOB.
+func runsOfHosts(parent, jobFile string) (own string, others bool) {
 	hosts, _ := os.ReadDir(parent) // it need not exist
 	for _, host := range hosts {
 		dir := filepath.Join(parent, host.Name())
-		if file, err := os.ReadFile(filepath.Join(dir, locate.JobPointerName)); err == nil && sameJob(string(bytes.TrimSpace(file)), jobFile) {
-			return dir
+		file, err := os.ReadFile(filepath.Join(dir, locate.JobPointerName))
+		if err == nil && sameJob(string(bytes.TrimSpace(file)), jobFile) {
+			return dir, false
 		}
+		others = others || err == nil
 	}
-	return ""
+	return "", others
 }
 
 // sameJob reports whether two job files have the same path or the same text.

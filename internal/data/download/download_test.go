@@ -603,3 +603,20 @@ func TestFilesAreCopiedFromALocalDirectory(t *testing.T) {
 	}
 	wantCache(t, dir, "big.gz", "small.gz")
 }
+
+func TestTwoHostsMayShareAPartialFile(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("an open file can't be renamed")
+	}
+	path := filepath.Join(t.TempDir(), "a")
+	fast := Transfer{Path: path, Part: path + ".part", Size: 4, Check: func(io.Reader) error { return nil }, Progress: func(int64) {}}
+	fast.Open = func(int64) (io.ReadCloser, int64, error) { return io.NopCloser(strings.NewReader("text")), 0, nil }
+	slow := fast
+	slow.Open = func(int64) (io.ReadCloser, int64, error) {
+		return io.NopCloser(strings.NewReader("te")), 0, fast.Run(t.Context())
+	}
+	err := slow.Run(t.Context())
+	if text, unread := os.ReadFile(path); err != nil || string(text) != "text" {
+		t.Errorf("got %q (%v), and the slower transfer returned %v", text, unread, err)
+	}
+}
