@@ -63,6 +63,14 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		o.Spec = spec
 	case steps.Embeds():
 		o.Spec = pairsAt(path, job)
+	case like.Tagged():
+		spec := newTagged()
+		if of, ok := job.(*Tagged); ok {
+			*spec = *of
+		}
+		spec.Table = spec.at(path)
+		spec.Encoding = ""
+		o.Spec = spec
 	case steps.Text != nil && table:
 		spec := newTextCSV()
 		if of, ok := job.(*TextCSV); ok {
@@ -110,6 +118,9 @@ func (o *Other) Validate() error {
 
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	steps := cmp.Or(o.Like.Preprocess, &Preprocess{})
+	if o.Like.Tagged() && o.Kind() != "tagged" && o.Kind() != "packed" {
+		return nil, nil, fmt.Errorf("the data is of the kind %s, but the model expects tagged texts", o.Kind())
+	}
 	switch s := o.Spec.(type) {
 	case folderSpec:
 		_, kind := s.folder()
@@ -136,6 +147,11 @@ func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err err
 			return nil, nil, o.wrongKind("chats")
 		}
 		return o.openRecords(ctx, env, s, steps.Windows)
+	case *Tagged:
+		if !o.Like.Tagged() {
+			return nil, nil, o.wrongKind("tagged texts")
+		}
+		return decodeRecords(ctx, env, o, nil, (&taggedWriter{tokenizer: steps.Text, tags: o.Like.ClassNames, part: o.Part}).fill)
 	case *TextCSV:
 		if steps.Text == nil {
 			return nil, nil, o.wrongKind("texts")

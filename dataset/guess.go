@@ -49,9 +49,16 @@ type Hints struct {
 // may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
 // audio, the error names the kind.
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	g, err := guessPath(ctx, path, known, env)
-	if err != nil {
-		return nil, fmt.Errorf("dataset: %w", err)
+	g, notes := guessTagged(ctx, path, known, env)
+	if g != nil && known.Input == "" {
+		return nil, fmt.Errorf("dataset: %s has texts with entities, which need a published encoder (add --from, with a model such as sentence-transformers/all-MiniLM-L6-v2)", path)
+	}
+	if g == nil {
+		var err error
+		if g, err = guessPath(ctx, path, known, env); err != nil {
+			return nil, fmt.Errorf("dataset: %w", err)
+		}
+		g.Notes = append(g.Notes, notes...)
 	}
 	if known.Encoding != "" && !setEncoding(g.Spec, known.Encoding) {
 		return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
@@ -99,6 +106,8 @@ func setEncoding(s Spec, name string) bool {
 	case *Corpus:
 		s.Encoding = name
 	case *Chats:
+		s.Encoding = name
+	case *Tagged:
 		s.Encoding = name
 	case *CSV:
 		s.Encoding = name
@@ -268,6 +277,8 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 	case *TextCSV:
 		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
 	case *Chats:
+		split, broken = &s.TestSplit, &s.OnBroken
+	case *Tagged:
 		split, broken = &s.TestSplit, &s.OnBroken
 	case *Corpus:
 		split, broken = &s.TestSplit, &s.OnBroken

@@ -38,6 +38,9 @@ type Info struct {
 // Padding is the value of x and y where a padded sequence has no token or no label.
 const Padding = -1
 
+// SkipsSteps reports whether time steps may have the label [Padding]. The weight of a sample is then its number of other labels.
+func (i Info) SkipsSteps() bool { return i.Padded && i.Sequence || i.Tagged() }
+
 // InputLen returns the length of one sample's x, the product of Input.
 func (i Info) InputLen() int { return ndarray.Size(i.Input) }
 
@@ -95,7 +98,7 @@ func (i *Info) checkTarget(y []float32) error {
 		return err
 	}
 	for _, c := range y {
-		if !isClass(c, i.Classes) && !(c == Padding && i.Padded && i.Sequence) {
+		if !isClass(c, i.Classes) && !(c == Padding && i.SkipsSteps()) {
 			return fmt.Errorf("class id is %v, want an integer from 0 to %d", c, i.Classes-1)
 		}
 	}

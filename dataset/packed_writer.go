@@ -69,7 +69,7 @@ func (w *setWriter) finish() error {
 			return err
 		}
 		if i == 0 && w.validationFrom > 0 {
-			for w.manifest.Validation < d.Len() && d.ID(d.Len()-1-w.manifest.Validation) >= w.validationFrom {
+			for w.manifest.Validation < d.Len() && record.IDOf(d.ID(d.Len()-1-w.manifest.Validation)) >= w.validationFrom {
 				w.manifest.Validation++
 			}
 		}

@@ -89,7 +89,7 @@ func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 	}
 	byID := record.DecodeKeys(content)
 	for i := range keys {
-		id := d.ID(i)
+		id := record.IDOf(d.ID(i))
 		if id >= uint64(len(byID)) {
 			return RecordKeys{}, fmt.Errorf("%s has no key for the sample with ID %d", keysName, id)
 		}

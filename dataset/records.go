@@ -24,7 +24,7 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	if other != nil {
 		spec = other.Spec
 	}
-	table := func(t Table, order RowOrder, roles RowRoles, used ...string) (source.Source, error) {
+	table := func(t Table, order RowOrder, roles RowRoles, used ...string) (*source.Table, error) {
 		if roles.SplitByTime != "" || roles.SplitByGroup != "" { // the rows are split after they have been sorted
 			t.TestSplit = 0
 		}
@@ -50,6 +50,10 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		return table(s.Table, RowOrder{}, RowRoles{SplitByGroup: s.Query})
 	case *TextCSV:
 		return table(s.Table, s.RowOrder, s.RowRoles, s.Label)
+	case *Tagged:
+		src, err := table(s.Table, s.RowOrder, RowRoles{})
+		src.Conversion, src.AnyKeys = s.reading(src).Conversion(), true
+		return src, err
 	case *Chats:
 		return table(s.table(), s.RowOrder, RowRoles{})
 	case folderSpec:

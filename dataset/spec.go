@@ -40,6 +40,7 @@ var all = []func() Spec{
 	func() Spec { return newIMDb() },
 	func() Spec { return newTextCSV() },
 	func() Spec { return newPairs() },
+	func() Spec { return newTagged() },
 	func() Spec { return newCorpus() },
 	func() Spec { return &TinyShakespeare{*newCorpus()} },
 	func() Spec { return newChats() },
@@ -103,7 +104,7 @@ func HeldOut(train Dataset) int {
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
 func MayHoldOut(s Spec) bool {
 	switch s.(type) {
-	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Pairs, *Corpus, *TinyShakespeare, *Chats, *Packed:
+	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Pairs, *Tagged, *Corpus, *TinyShakespeare, *Chats, *Packed:
 		return true
 	}
 	return false

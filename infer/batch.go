@@ -56,6 +56,9 @@ func (b *batcher) flush(ctx context.Context) error {
 	if len(b.pending) == 0 {
 		return nil
 	}
+	if b.network.Whole().Kind == recipe.Entities {
+		return b.flushTexts(ctx)
+	}
 	batch, x, err := b.decode(ctx)
 	if err != nil {
 		return err

@@ -36,13 +36,16 @@ func (m *Model) raw(accepted bool, input string, decode samples.Decode) (samples
 	return samples.Sample{Shape: m.pre.Input, Decode: decode}, nil
 }
 
-// Text returns an input for a model that was trained on texts. The text is tokenized, then padded or truncated.
+// Text returns an input for a model that was trained on texts. The text is tokenized, then padded or truncated. A model that finds
+// entities reads all of it.
 func Text(text string) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		return m.raw(m.preprocess().Text != nil, "a text", func(x []float32, warn func(dataset.Warning)) error {
+		s, err := m.raw(m.preprocess().Text != nil, "a text", func(x []float32, warn func(dataset.Warning)) error {
 			m.pre.EncodeText(text, x, warn)
 			return nil
 		})
+		s.Text = func() (string, error) { return text, nil }
+		return s, err
 	})
 }
 

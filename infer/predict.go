@@ -61,6 +61,9 @@ type Output struct {
 	Labels []Class
 	// Steps has the most probable class of each time step if the model labels sequences. It is nil otherwise.
 	Steps []Class
+	// Entities lists the entities in a text of any length, in order, in place of Values. It may be empty, but it is nil only for other
+	// models.
+	Entities []Entity
 }
 
 // A Class is a class with its predicted probability.

@@ -180,6 +180,7 @@ func (m *Maths) NetworkFor(info dataset.Info) (nn.Spec, error) {
 		return spec, err
 	}
 	spec.Siamese = info.Texts() > 0
+	spec.SparseSteps = info.Tagged()
 	for _, p := range info.Inputs {
 		spec.Inputs = append(spec.Inputs, nn.Input{Name: p.Name, Shape: p.Shape})
 	}

@@ -21,6 +21,7 @@ type Pretrained struct {
 	From string `yaml:"from" json:"-"`
 	// The head of an encoder or an image model. By default, the run trains the classifier that transformers or timm has for the model.
 	// With "embedding", it trains a dense layer on the model's embeddings, and an export contains the embedding model, with that layer beside it.
+	// With "tagger", the default for tagged data, it classifies each token.
 	Head string `yaml:"head,omitempty"`
 	// The rate of the model's dropout layers, in [0, 1). The rates in the model's configuration are not used.
 	Dropout float64 `yaml:"dropout,omitempty"`
@@ -97,7 +98,7 @@ func (m *Maths) lora() *nn.Lora {
 func (c *checker) pretrained(j *Job) {
 	p := j.Pretrained
 	c.check("pretrained",
-		field.Check(p.Head == "" || p.Head == "classifier" || p.Head == "embedding", "head", p.Head, "classifier or embedding"),
+		field.Check(p.Head == "" || p.Head == "classifier" || p.Head == "embedding" || p.Head == "tagger", "head", p.Head, "classifier, embedding or tagger"),
 		field.Check(p.Dropout >= 0 && p.Dropout < 1, "dropout", p.Dropout, "at least 0 and less than 1"),
 		field.Check(p.HeadL2 >= 0 && p.HeadL2 <= math.MaxFloat32, "head_l2", p.HeadL2, "at least 0"))
 	if !j.NeedsExpansion() {

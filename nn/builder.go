@@ -108,7 +108,7 @@ func buildLayers(spec Spec, input []int) (*builder, []namedLayer, error) {
 func newBuilder(spec Spec) *builder {
 	b := &builder{
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
-		m: &Model{recompute: spec.Recompute, texts: 1}, scope: newScope(nil), deterministic: true,
+		m: &Model{recompute: spec.Recompute, sparse: spec.SparseSteps, texts: 1}, scope: newScope(nil), deterministic: true,
 	}
 	for _, o := range spec.Outputs {
 		b.wanted[o.Layer]++

@@ -110,7 +110,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	h.lossKind, h.steps, h.units, h.mask = losses[h.loss], 1, s.width, -1
 	if h.target.Sequence {
 		h.units = s.shape[len(s.shape)-1]
-		h.steps, h.padded = s.width/h.units, b.ragged
+		h.steps, h.padded = s.width/h.units, b.ragged || b.m.sparse
 		if len(s.shape) == 2 { // whose first axis is time
 			h.mask = s.mask
 		} else { // the loss has several labels for a timestep, and ignores the mask
@@ -257,10 +257,24 @@ type headOp struct {
 	of loss
 }
 
+// packsOutputs reports whether the last stage leaves out masked timesteps: see Spec.SparseSteps.
+func (w *Workspace) packsOutputs() bool {
+	return w.predicts && w.m.sparse && len(w.m.heads) == 1 && w.m.heads[0].mask >= 0
+}
+
 // outputs returns the model's output, [n, OutputLen]: the concatenated outputs of all heads.
 func (w *Workspace) outputs() []float32 {
 	if w.siamese != nil {
 		return w.siamese.normalize(w.stages[w.heads[0].stage].y)
+	}
+	if h := w.heads[0]; w.packsOutputs() {
+		out, time := w.joined[:w.n*h.output], timeAxis{h.mask, h.steps}
+		clear(out)
+		for i := range w.n {
+			steps, _ := time.stored(w, i)
+			copy(out[i*h.output+steps.lo*h.units:], time.sample(w, w.stages[h.stage].y, i, h.units))
+		}
+		return out
 	}
 	if len(w.heads) == 1 {
 		return w.stages[w.heads[0].stage].y

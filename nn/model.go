@@ -19,6 +19,7 @@ type Model struct {
 	masks  []maskPlan
 
 	recompute      bool // as in Spec
+	sparse         bool // Spec.SparseSteps
 	sharesPrefixes bool // see prefix.go
 	siamese        bool // the loss compares texts
 	texts          int  // in a sample, of which input and output describe one; 1 without Spec.Siamese

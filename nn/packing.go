@@ -72,7 +72,7 @@ const firstUnit = 4
 
 // in returns the plan for a workspace. One that returns outputs needs all their timesteps.
 func (m maskPlan) in(w *Workspace) maskPlan {
-	if m.returned && w.blocked == nil {
+	if m.returned && w.blocked == nil && !w.packsOutputs() {
 		m.read = interval{0, m.steps}
 	}
 	return m

@@ -51,6 +51,9 @@ type Spec struct {
 	// Siamese says that the first axis of a sample lists several texts, which the layers embed one by one. The loss must compare texts.
 	// With such a loss the outputs have unit length, and without Siamese the model is for inference only.
 	Siamese bool
+	// SparseSteps says that only some timesteps of the only output matter. Losses and metrics ignore those with the label -1, and a
+	// workspace for inference does not compute masked ones, whose outputs are undefined.
+	SparseSteps bool
 	// Recompute makes Backward recompute the activations inside residual blocks, so that Forward need not store them (gradient
 	// checkpointing). It does not affect results.
 	Recompute bool

@@ -231,7 +231,7 @@ func (w *Workspace) bind(mem *arena) {
 	if slices.ContainsFunc(w.m.heads, func(h *head) bool { return h.mask >= 0 }) {
 		w.counted = mem.take(w.maxBatch * w.m.TargetLen())
 	}
-	if len(w.m.heads) > 1 {
+	if len(w.m.heads) > 1 || w.packsOutputs() {
 		w.joined = mem.take(w.maxBatch * w.m.output)
 	}
 	if !mem.pooled {

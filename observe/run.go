@@ -155,6 +155,14 @@ type Prediction struct {
 	Right   *bool    `json:"right,omitempty"`   // whether the predicted class is correct; absent for regression
 	Others  []Answer `json:"others,omitempty"`  // predictions of the other outputs
 	Reply   *string  `json:"reply,omitempty"`   // for chats, the generated answer to the prompt in Text; Label is the answer in the data
+	Pieces  []Piece  `json:"pieces,omitempty"`  // for a model that finds entities, the text divided at those; Label lists the true ones
+}
+
+// Piece is a predicted entity, or the text between two.
+type Piece struct {
+	Text  string `json:"text"`
+	Type  string `json:"type,omitempty"`  // of an entity
+	Wrong bool   `json:"wrong,omitempty"` // the data does not have this entity
 }
 
 // Answer is the prediction of one of several outputs. The fields are as in Prediction.

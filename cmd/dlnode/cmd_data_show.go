@@ -254,6 +254,10 @@ func printTexts(out *printer, d dataset.Dataset, n int) error {
 			return fmt.Errorf("sample %d: %w", i, err)
 		case info.Texts() > 0 && recipe.OfPairs(info) == recipe.Retrieval:
 			out.printf("  id %d: %s\n", id, dataset.PreprocessingOf(info).Words(x))
+		case info.Tagged():
+			labels := slices.DeleteFunc(slices.Clone(y), func(class float32) bool { return class == dataset.Padding })
+			tags := joinFunc(labels, " ", func(class float32) string { return info.ClassName(int(class)) })
+			out.printf("  id %d: %s\n    %s\n", id, dataset.PreprocessingOf(info).Words(x), tags)
 		case info.Preprocess.Text != nil:
 			out.printf("  id %d, %s: %s\n", id, className(info, y), dataset.PreprocessingOf(info).Words(x))
 		case info.Padded:

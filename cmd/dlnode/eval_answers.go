@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -51,7 +52,7 @@ func scoredAnswerOf(s *recipe.Sheet, i int) scoredAnswer {
 func (cmd *evalCommand) addAnswers(ctx context.Context, data *predict.Labeled, s scored, r *evalResult) error {
 	sources := sync.OnceValue(func() map[uint64]string { return cmd.sourcesOf(ctx, data) })
 	record := func(i int) scoredRecord {
-		m, id := s.own.Marks[i], data.Data.ID(s.samples[i])
+		m, id := s.own.Marks[i], record.IDOf(data.Data.ID(s.samples[i]))
 		rec := scoredRecord{
 			Source: cmp.Or(sources()[id], fmt.Sprint("sample ", id)), Prompt: m.Input, Expected: m.Expected, Truncated: m.Truncated,
 			scoredAnswer: scoredAnswerOf(s.own, i),

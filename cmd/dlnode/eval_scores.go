@@ -36,13 +36,13 @@ func (c *recordCount) Set(text string) error {
 	return nil
 }
 
-// recordsToScore returns the limit on the number of records. Scoring takes a second pass over them. Except for chats and embeddings the metrics tell the
-// same, so it is done only for a flag that needs it.
+// recordsToScore returns the limit on the number of records. Scoring takes a second pass over them. Except for chats, entities and
+// embeddings the metrics tell the same, so it is done only for a flag that needs it.
 func (cmd *evalCommand) recordsToScore(data *predict.Labeled) int {
 	switch o := data.Task.Outputs()[0]; {
 	case cmd.given("records"):
 		return int(cmd.records)
-	case o.Kind == recipe.Chat, recipe.Embeds(o.Kind), cmd.json, cmd.against != "", cmd.answersFile != "", cmd.worst > 0 && needClasses(data) != nil:
+	case o.Kind == recipe.Chat, o.Kind == recipe.Entities, recipe.Embeds(o.Kind), cmd.json, cmd.against != "", cmd.answersFile != "", cmd.worst > 0 && needClasses(data) != nil:
 		return data.ScoredRecords()
 	}
 	return 0

@@ -104,6 +104,8 @@ func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 func (w *csvWriter) addResults(o infer.Output) {
 	kind := "predicted"
 	switch {
+	case o.Entities != nil:
+		w.results = appendCell(w.cell(kind, "entities"), joinEntities(o.Entities))
 	case o.Steps != nil:
 		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "classes")), joinClasses(o.Steps, " "))
 		return

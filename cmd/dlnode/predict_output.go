@@ -29,7 +29,9 @@ type prediction struct {
 }
 
 // hasResult reports whether a prediction is that of a valid sample.
-func hasResult(p *infer.Prediction) bool { return p.Values != nil || p.Completion != nil }
+func hasResult(p *infer.Prediction) bool {
+	return p.Values != nil || p.Entities != nil || p.Completion != nil
+}
 
 // answer is the printed form of an infer.Output.
 type answer struct {
@@ -39,8 +41,33 @@ type answer struct {
 	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
 	Steps       []choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
 	Labels      []choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
+	Entities    []entity        `json:"entities,omitzero"` // those in a text; Output is then empty
 	Output      []real          `json:"output"`            // of the model
 	Targets     map[string]real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
+}
+
+// entity is the printed form of an infer.Entity.
+type entity struct {
+	Type        string `json:"type"`
+	Text        string `json:"text"`
+	Start       int    `json:"start"`
+	End         int    `json:"end"`
+	Probability real   `json:"probability"`
+}
+
+func entitiesOf(found []infer.Entity) []entity {
+	if found == nil {
+		return nil
+	}
+	all := make([]entity, len(found))
+	for i, e := range found {
+		all[i] = entity{e.Type, e.Text, e.Start, e.End, real(e.Probability)}
+	}
+	return all
+}
+
+func joinEntities(all []infer.Entity) string {
+	return joinFunc(all, "; ", func(e infer.Entity) string { return fmt.Sprintf("%s (%s, %d-%d)", e.Text, e.Type, e.Start, e.End) })
 }
 
 // choice is a class with its probability for a sample.
@@ -124,6 +151,7 @@ func choicesOf(classes []infer.Class) []choice {
 
 func answerOf(o infer.Output) answer {
 	a := answer{Output: make([]real, len(o.Values)), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
+	a.Entities = entitiesOf(o.Entities)
 	for i, v := range o.Values {
 		a.Output[i] = real(v)
 	}
@@ -205,6 +233,8 @@ func (w *tableWriter) addResults(p *infer.Prediction) {
 		for _, o := range p.Outputs {
 			add(o.Layer, describeOutput(o))
 		}
+	case p.Entities != nil:
+		add("entities", joinEntities(p.Entities))
 	case p.Steps != nil:
 		add("classes", joinClasses(p.Steps, " "))
 	case p.Classes != nil:

@@ -163,6 +163,8 @@ func (cmd *trainCommand) warnOfNewTables(j *job.Job) {
 		path = data.Path
 	case *dataset.Pairs:
 		path = data.Path
+	case *dataset.Tagged:
+		path = data.Path
 	case *dataset.Chats:
 		path = data.Path
 	}

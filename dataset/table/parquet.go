@@ -45,6 +45,8 @@ type parquetFile struct {
 	json    bool              // as Options.JSONFields
 	done    bool              // all rows have been read
 	values  [][]parquet.Value // for each leaf column, the values of the current row that have not been written
+
+	features string // as in Table
 }
 
 // parquetColumn is a column, or a part of a nested one.
@@ -61,6 +63,7 @@ func openParquet(in io.ReaderAt, size int64, o Options) (*parquetFile, error) {
 		return nil, fmt.Errorf("reading a Parquet file: %w", err)
 	}
 	p := &parquetFile{json: o.JSONFields}
+	p.features, _ = f.Lookup("huggingface")
 	metadata, _ := f.Lookup("ARROW:schema")
 	schema := arrowSchemaOf(metadata)
 	var head [][]byte
@@ -126,6 +129,7 @@ func (p *parquetFile) read(ctx context.Context, t *Table, size int) (err error) 
 		}
 	}
 	t.columns, t.format, t.text = p.names, cellFormat, out.text
+	t.features = p.features
 	err = t.findRows(ctx)
 	if t.before == 0 {
 		t.warnGarbled()

@@ -57,6 +57,8 @@ type Table struct {
 	first   string // first line of the text
 	notes   diag.Log
 
+	features string // the metadata of Hugging Face in a Parquet file
+
 	text      []byte // in UTF-8
 	release   func() error
 	unchanged func() error

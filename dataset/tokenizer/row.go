@@ -64,6 +64,9 @@ func (t *Tokenizer) Row(row []int32, text string) {
 	}
 }
 
+// Affixes returns the special tokens before and after a text. They must not be modified.
+func (t *Tokenizer) Affixes() (before, after []int32) { return t.before, t.after }
+
 // RowLength returns the number of ids of a text, including special tokens.
 func (t *Tokenizer) RowLength(text string) int { return len(t.Encode(nil, text, true)) }
 

@@ -61,6 +61,7 @@ func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
+		Tags: b.Head == family.Tagger,
 	}
 }
 
@@ -99,6 +100,10 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 		}
 		return g, b.ForPairs()
 	}
+	if base.Tags {
+		b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Tagger, Absent: b.files.Absent})
+		return g, err
+	}
 	if !base.Embeds {
 		b.Model = b.classifier
 	}
@@ -130,4 +135,5 @@ var modelNeeds = map[recipe.Input]string{
 // dataContents describes the kinds of data that dataset.GuessSpec detects.
 var dataContents = map[string]string{
 	"image_folder": "images", "corpus": "unlabeled text", "text_folder": "labeled texts", "text_csv": "labeled texts", "csv": "a table", "npz": "arrays",
+	"tagged": "texts with entities",
 }

@@ -74,6 +74,12 @@ func (b *writer) data(d subject) {
 		b.key("tools", s.Tools, "the definitions of tools")
 		b.line("    sequence_length: %d # longer chats are truncated", s.SequenceLength)
 		b.parts(s.TestSplit, s.OnBroken)
+	case *dataset.Tagged:
+		b.rows(&s.Table)
+		b.key("text", s.Text, "the column of words or texts")
+		b.key("tags", s.Tags, "the column of tags or spans")
+		b.line("    maxlen: %d # texts with more tokens are split into windows", s.MaxLen)
+		b.parts(s.TestSplit, s.OnBroken)
 	case *dataset.Corpus:
 		b.line("    path: %s", quotePath(s.Path))
 		b.encoding(s.Encoding)

@@ -81,7 +81,7 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 	}
 	config, _ := json.Marshal(c) // can't fail for a validated job
 	all := contents{"adapter_model.safetensors": weights, AdapterFile: indented(string(config))}
-	if r.Head == Classifier {
+	if r.Head.classifies() {
 		all[labelsFile] = jsonFile(r.labels())
 		notes = append(notes, "in Python, pass the values in "+labelsFile+" to from_pretrained, so that the base model gets a head of the right size")
 	}
@@ -101,7 +101,7 @@ func (r *Run) peftConfig(l *nn.Lora) *peftConfig {
 	}
 	var config struct{ Architectures []string }
 	if r.Preprocessing.Preprocess.Image == nil {
-		c.Task = map[Head]string{Language: "CAUSAL_LM", Classifier: "SEQ_CLS", Embedding: "FEATURE_EXTRACTION"}[r.Head]
+		c.Task = map[Head]string{Language: "CAUSAL_LM", Classifier: "SEQ_CLS", Tagger: "TOKEN_CLS", Embedding: "FEATURE_EXTRACTION"}[r.Head]
 	} else if json.Unmarshal([]byte(r.Files[ConfigFile]), &config) == nil && len(config.Architectures) > 0 {
 		c.Class = map[string]string{"base_model_class": config.Architectures[0], "parent_library": "transformers"}
 	}
@@ -117,7 +117,7 @@ func (r *Run) adapterHead(c *peftConfig, spec nn.Spec) (head []checkpoint.Tensor
 	model := r.unscaled(r.Weights)
 	for _, t := range r.Tensors {
 		module, learned := t.module(), slices.ContainsFunc(net.Tensors(), func(x nn.Tensor) bool { return x.Use != nn.Frozen && slices.Contains(t.Ours, x.Name) })
-		if c.Task == "SEQ_CLS" && strings.Contains(module, "classifier") { // for this task, PEFT always saves that whole module
+		if strings.HasSuffix(c.Task, "_CLS") && strings.Contains(module, "classifier") { // for these tasks, PEFT always saves that whole module
 			module, _, _ = strings.Cut(module, ".")
 		} else if !learned && !t.isNew() {
 			continue

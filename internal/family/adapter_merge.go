@@ -35,6 +35,7 @@ type Adapter struct {
 	alpha  float64
 	alphas map[string]float64 // by the pattern of a module's name
 	rslora bool
+	head   Head             // that of the model, if the adapter has trained one
 	tokens map[string][]int // trainable_token_indices by the end of a module's name; "" matches all
 }
 
@@ -71,7 +72,11 @@ func OpenAdapter(dir string) (*Adapter, error) {
 	} else {
 		a.tokens = get[map[string][]int](c, tokensKey, nil)
 	}
-	c.only("task_type", "CAUSAL_LM", "SEQ_CLS", "FEATURE_EXTRACTION")
+	c.only("task_type", "CAUSAL_LM", "SEQ_CLS", "TOKEN_CLS", "FEATURE_EXTRACTION")
+	a.head = Classifier
+	if get(c, "task_type", "") == "TOKEN_CLS" {
+		a.head = Tagger
+	}
 	c.only("init_lora_weights", true, false, "gaussian", "eva", "orthogonal") // the others change the weights of the base model
 	// The names and shapes of the adapter's tensors tell the same as these.
 	c.harmless("r", "rank_pattern", "target_modules", "exclude_modules", "layers_to_transform", "layers_pattern", "modules_to_save", "bias", "fan_in_fan_out")
@@ -166,7 +171,7 @@ func (m *merger) take(name string) weights.Tensor {
 
 // plan lists the merged tensors, and returns their config.json. It fails if a tensor of the adapter has no place in the model.
 func (m *merger) plan(config, processor string) (_ string, err error) {
-	if m.model, err = describe(inMemory(config, processor), Options{Head: Classifier}); err != nil {
+	if m.model, err = describe(inMemory(config, processor), Options{Head: m.head}); err != nil {
 		return "", err
 	}
 	m.left = map[string]weights.Tensor{}

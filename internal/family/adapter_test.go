@@ -63,7 +63,7 @@ func TestAnAdapterThatCannotBeMergedIsRejectedByName(t *testing.T) {
 		{"llama", `{"use_dora": true}`, "use_dora: true is not supported"},
 		{"llama", `{"a_new_variant": {"a": 1}}`, "a_new_variant"},
 		{"llama", `{"init_lora_weights": "pissa"}`, "init_lora_weights"},
-		{"llama", `{"task_type": "TOKEN_CLS"}`, "task_type"},
+		{"llama", `{"task_type": "QUESTION_ANS"}`, "task_type"},
 		{"llama", `{"base_model_name_or_path": null}`, "base_model_name_or_path: missing"},
 		{"llama", `{"trainable_token_indices": [3, 24]}`, "does not fit trainable_token_indices [3 24]"},
 		{"llama", `{"alpha_pattern": {"q_proj": 1, "self_attn.q_proj": 2}}`, "alpha_pattern has several values"},

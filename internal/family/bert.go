@@ -15,13 +15,19 @@ func bert(d *directory, n *network) {
 	n.encoderHead("Bert", base+"pooler.dense", "tanh", "classifier")
 }
 
-// encoderHead adds the layers after an encoder: its pooling, or a classifier of the first token with one hidden layer. class begins the
+// encoderHead adds the layers after an encoder: its pooling, a tagger, or a classifier of the first token with one hidden layer. class begins the
 // names of its classes in transformers, and hidden and output name the published modules.
 func (n *network) encoderHead(class, hidden, activation, output string) {
 	if n.Head == Embedding {
 		n.exportAs(class + "Model")
 		n.unused("pooler.dense.weight", "pooler.dense.bias")
 		n.pool()
+		return
+	}
+	if n.Head == Tagger {
+		n.exportAs(class + "ForTokenClassification")
+		n.ignore("pooler.dense.weight", "pooler.dense.bias")
+		n.classifier("classifier")
 		return
 	}
 	n.exportAs(class + "ForSequenceClassification")

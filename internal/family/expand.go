@@ -27,6 +27,11 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	head, embeds := Classifier, recipe.Embeds(recipe.OfLoss(j.Loss))
 	if embeds {
 		head = Embedding
+	} else if recipe.OfJob(&j.Named().Maths) == recipe.Entities {
+		head = Tagger
+	}
+	if head == Tagger && cmp.Or(Head(p.Head), head) != head {
+		return nil, fmt.Errorf("tagged data needs a head for each token (remove head: %s)", p.Head)
 	}
 	m, err := Open(published.Dir, Options{Head: cmp.Or(Head(p.Head), head), Dropout: p.Dropout, Absent: published.Absent})
 	if err != nil {
@@ -90,7 +95,9 @@ func FitHead(j *job.Job, data dataset.Info) *job.Job {
 	top.Activation, top.KernelRegularizer.L2 = recipe.Outputs(&j.Maths, data, nil)[0].Head().Activation, j.Pretrained.HeadL2
 	if j.Weights != nil && j.Weights.From != "" {
 		top.Units = data.Target
-		if top.Activation == "softmax" {
+		if data.Tagged() {
+			top.Units = data.Classes
+		} else if top.Activation == "softmax" {
 			top.Units = max(data.Classes, data.Target)
 		}
 	}

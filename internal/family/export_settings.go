@@ -23,7 +23,7 @@ import (
 // config returns the exported config.json.
 func (r *Run) config(dtype string) (string, error) {
 	edits := map[string]any{}
-	if r.Head == Classifier {
+	if r.Head.classifies() {
 		edits = r.labels()
 	}
 	if r.Type == timmType {
@@ -80,11 +80,15 @@ func (r *Run) labels() map[string]any {
 	if r.Type == timmType && r.Head == Classifier {
 		return map[string]any{"num_classes": outputs, "label_names": labels, "label_descriptions": nil}
 	}
+	var problem any
+	if name := r.output().Head().ProblemType; name != "" {
+		problem = name
+	}
 	names, ids := map[string]string{}, map[string]int{}
 	for i, label := range labels {
 		names[strconv.Itoa(i)], ids[label] = label, i
 	}
-	return map[string]any{"id2label": names, "label2id": ids, "problem_type": r.output().Head().ProblemType, "num_labels": nil, "_num_labels": nil}
+	return map[string]any{"id2label": names, "label2id": ids, "problem_type": problem, "num_labels": nil, "_num_labels": nil}
 }
 
 // addInputFiles adds the files that a model and its adapter have in common: all but the weights and config.json.
@@ -163,6 +167,8 @@ func (r *Run) tokenizerConfig(t *tokenizer.Tokenizer, texts map[string]string) (
 			return "", err
 		}
 		edits["model_max_length"] = m.Length
+	} else if r.Head == Tagger && t.Type() == "BPE" {
+		_, _, edits["add_prefix_space"] = affixes(t)
 	} else if r.Head == Classifier { // so that it truncates texts as the run did
 		edits["model_max_length"] = r.Preprocessing.Preprocess.Tokenizer().MaxLen
 	}

@@ -30,9 +30,13 @@ type Head string
 // The heads.
 const (
 	Classifier Head = "classifier" // class probabilities or scores, from a dense layer named [OutputLayer]
+	Tagger     Head = "tagger"     // the same for each token
 	Embedding  Head = "embedding"  // one vector per sample
 	Language   Head = "language"   // the probabilities of the next token
 )
+
+// classifies reports whether the head ends with [OutputLayer].
+func (h Head) classifies() bool { return h == Classifier || h == Tagger }
 
 // OutputLayer is the name of the last layer of a classifier.
 const OutputLayer = "classifier"
@@ -112,9 +116,12 @@ func describe(d *directory, o Options) (*Model, error) {
 		return nil, d.failed()
 	}
 	rejectQuantized(c)
-	own := n.readHead(c)
+	own := n.readHead(c, o.Head)
 	n.Head = cmp.Or(o.Head, own)
 	family(d, n)
+	if n.Head == Tagger && n.Length == 0 {
+		c.reject("model_type", "a text encoder, since the job tags words")
+	}
 	if own == Classifier && n.Head == Language {
 		c.reject("architectures", "a causal language model")
 	}

@@ -1,6 +1,7 @@
 package family
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,8 +17,8 @@ import (
 const timmType = "timm"
 
 // readHead reads the settings that all configurations share, and returns the head that the model was published with. A head that dlnode
-// doesn't have, such as that of a masked language model, counts as none.
-func (n *network) readHead(c *settings) Head {
+// doesn't have, such as that of a masked language model, counts as none. So does a tagger if another head is wanted, and the reverse.
+func (n *network) readHead(c *settings, wanted Head) Head {
 	n.Loss = recipe.Loss(recipe.Classes)
 	if n.Type == timmType {
 		n.Outputs, n.Labels = c.between("num_classes", 0, 0, maxSize), get[[]string](c, "label_names", nil)
@@ -33,7 +34,11 @@ func (n *network) readHead(c *settings) Head {
 	c.only("pruned_heads", struct{}{})
 	n.edits["torch_dtype"], n.edits["dtype"], n.edits["_name_or_path"] = nil, "float32", nil
 	architecture := strings.Join(get[[]string](c, "architectures", nil), " ")
-	if !strings.HasSuffix(architecture, "ForSequenceClassification") && !strings.HasSuffix(architecture, "ForImageClassification") {
+	if strings.HasSuffix(architecture, "ForTokenClassification") && cmp.Or(wanted, Tagger) == Tagger {
+		n.readLabels(c)
+		return Tagger
+	}
+	if wanted == Tagger || !strings.HasSuffix(architecture, "ForSequenceClassification") && !strings.HasSuffix(architecture, "ForImageClassification") {
 		return Embedding
 	}
 	n.readLabels(c)
@@ -85,7 +90,7 @@ func (m *Model) readLabels(c *settings) {
 // nameOutputs gives the preprocessing the labels of the published classifier, if it has classes.
 func (m *Model) nameOutputs() {
 	switch task := recipe.OfLoss(m.Loss); {
-	case m.Head != Classifier || m.Preprocessing == nil || len(m.Labels) < 2 || task == recipe.Regression:
+	case !m.Head.classifies() || m.Preprocessing == nil || len(m.Labels) < 2 || task == recipe.Regression:
 	case task == recipe.Labels && m.Preprocessing.Preprocess.Text != nil:
 		m.Preprocessing.Preprocess.Target = &dataset.Column{Name: "labels", Names: m.Labels, Scale: 1, Read: &column.Reading{Separator: ","}}
 	default:

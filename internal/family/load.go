@@ -30,7 +30,11 @@ type Plan struct {
 func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error) {
 	p := &Plan{Filled: map[string]bool{}, net: net, data: data}
 	labels := outputLabels(data)
-	keep := o.Outputs == net.OutputLen() && (o.Outputs == 1 || labels != nil && slices.Equal(labels, o.Labels))
+	outputs := net.OutputLen()
+	if o.Head == Tagger {
+		outputs /= net.InputLen()
+	}
+	keep := o.Outputs == outputs && (o.Outputs == 1 || labels != nil && slices.Equal(labels, o.Labels))
 	for _, t := range o.Tensors {
 		if t.Shape == nil || len(t.Ours) == 0 || !keep && path.Dir(t.Ours[0]) == OutputLayer {
 			continue
@@ -57,7 +61,7 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 	case p.Filled[OutputLayer+"/kernel"]:
 		p.note(false, "the published head is kept (%s)", describeOutputs(o.Outputs, o.Labels))
 	case o.Outputs > 0:
-		p.note(true, "the published output layer (%s) is dropped, and a new one is trained (%s)", describeOutputs(o.Outputs, o.Labels), describeOutputs(net.OutputLen(), labels))
+		p.note(true, "the published output layer (%s) is dropped, and a new one is trained (%s)", describeOutputs(o.Outputs, o.Labels), describeOutputs(outputs, labels))
 	}
 	if o.Pooling {
 		p.note(false, "the pooling of sentence-transformers is dropped for the classifier of transformers (to keep it, set pretrained.head: embedding)")

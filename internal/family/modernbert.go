@@ -59,9 +59,13 @@ func modernBERTHead(c *settings, n *network) {
 		n.pool()
 		return
 	}
-	n.exportAs("ModernBertForSequenceClassification")
-	n.pooling = []string{map[string]string{"cls": "first", "mean": "mean"}[pooling]}
-	n.pool()
+	if n.Head == Tagger {
+		n.exportAs("ModernBertForTokenClassification")
+	} else {
+		n.exportAs("ModernBertForSequenceClassification")
+		n.pooling = []string{map[string]string{"cls": "first", "mean": "mean"}[pooling]}
+		n.pool()
+	}
 	backbone := len(n.Tensors)
 	n.add(pooler)
 	n.linearWith("head.dense", pooler.Name, pooler.UseBias)

@@ -79,7 +79,7 @@ func build(spec nn.Spec, input []int) (*nn.Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(shape) == 2 { // a language model
+	if len(shape) == 2 { // a language model or a tagger
 		spec.Loss = recipe.Loss(recipe.Corpus)
 		return nn.Build(spec, input, nn.Target{Len: shape[0], Classes: shape[1], Sequence: true})
 	}

@@ -33,12 +33,15 @@ func (n *network) textInput(d *directory, vocabulary, segments int) (padding int
 	lower := false
 	if n.Head == Embedding {
 		lower = n.readModules(d, t)
-	} else {
+	} else if n.Head != Tagger {
 		n.Pooling = bytes.Contains(d.read(modulesFile), []byte(".Pooling"))
 	}
 	file, err := openTokenizer(d.path)
 	if err == nil {
 		file.override(c, lower)
+		if byteLevel, ok := file["pre_tokenizer"].(map[string]any); ok && n.Head == Tagger && n.Outputs == 0 {
+			byteLevel["add_prefix_space"] = true // transformers needs it for a text that is split into words
+		}
 		t.Subwords, err = file.finish(c, t.MaxLen)
 	}
 	d.fail(err)
@@ -65,7 +68,7 @@ func (n *network) textInput(d *directory, vocabulary, segments int) (padding int
 	segmented := slices.Contains(get(c, "model_input_names", inputs), "token_type_ids") && segments > 1
 	t.Pair = file.pair(t.Subwords, segmented, vocabulary)
 	t.Padding, t.Truncating = "post", map[bool]string{true: "pre", false: "post"}[t.Subwords.CutsLeft()]
-	n.Preprocessing = &dataset.Preprocessing{Input: []int{t.MaxLen}, Preprocess: &dataset.Preprocess{Text: t}}
+	n.Preprocessing = &dataset.Preprocessing{Input: []int{t.MaxLen}, Sequence: n.Head == Tagger, Preprocess: &dataset.Preprocess{Text: t}}
 	return t.PaddingID()
 }
 

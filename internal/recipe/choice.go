@@ -18,6 +18,7 @@ var choices = map[string]choice{
 	pairs.Retrieval:  {"a text encoder, and a table of queries and their documents", []planner{retrieval{}}},
 	pairs.Similarity: {"a text encoder, and a table with two text columns and a score", []planner{similarity{}}},
 	"classification": {"an image model or a text encoder, and one image or text with its classes in each sample", []planner{labels{}, classes{}}},
+	"entities":       {"a text encoder, and words with tags or texts with spans", []planner{entities{}}},
 	crossEncoderTask: {"a text encoder, and a table with two text columns and a score or a class", []planner{reranker{}}},
 }
 

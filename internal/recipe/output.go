@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -65,6 +66,8 @@ func OfJob(m *job.Maths) Kind {
 	var pre *dataset.Preprocessing
 	if isLanguage(m.Data) {
 		pre = &dataset.Preprocessing{Sequence: true, Preprocess: &dataset.Preprocess{Windows: &dataset.Windows{}}}
+	} else if is[*dataset.Tagged](m.Data) {
+		pre = &dataset.Preprocessing{Sequence: true, Preprocess: &dataset.Preprocess{Text: &text.Tokenizer{}}}
 	}
 	return Of(m, Samples(m, pre))
 }

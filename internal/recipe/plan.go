@@ -61,12 +61,13 @@ type Base struct {
 
 	Input         Input
 	Length        int   // maximum number of tokens
-	Width         int   // hidden size of a text model
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
 	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing
 	Pooling       bool // it was published with the pooling of sentence-transformers
 	Embeds        bool // the job's head reads these sentence embeddings
+	Tags          bool // the job's head classifies each token
+	Width         int  // hidden size of a text model
 
 	OutputLayer string   // the name of a classifier's last layer
 	Outputs     int      // of the published classifier; 0 if there is none

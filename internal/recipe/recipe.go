@@ -15,6 +15,7 @@ import "context"
 var (
 	Chat       Kind = chat{}
 	Corpus     Kind = corpus{}
+	Entities   Kind = entities{}
 	Steps      Kind = steps{}
 	Labels     Kind = labels{}
 	Classes    Kind = classes{}
@@ -26,8 +27,8 @@ var (
 // The tasks, from the most specific to the most general: the first that matches is used, and the last one matches everything. A task is in
 // kinds if its output has a meaning of its own, and in planners if dlnode init recognizes its data.
 var (
-	kinds    = []Kind{Retrieval, Similarity, Chat, Corpus, Steps, Labels, Classes, Regression}
-	planners = []planner{retrieval{}, similarity{}, chat{}, corpus{}, reranker{}, labels{}, classes{}, regression{}}
+	kinds    = []Kind{Retrieval, Similarity, Chat, Corpus, Entities, Steps, Labels, Classes, Regression}
+	planners = []planner{retrieval{}, similarity{}, chat{}, corpus{}, entities{}, reranker{}, labels{}, classes{}, regression{}}
 )
 
 // A Kind is a task, as far as it concerns a model that exists.

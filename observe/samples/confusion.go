@@ -46,7 +46,7 @@ func (p *panel) confusion(ctx context.Context, m *train.Predictor, outputs []*ou
 	if len(p.counted) < p.data.Len() {
 		c.Of = p.data.Len()
 	}
-	err := p.ask(ctx, m, p.counted, func(_ int, out, y []float32) {
+	err := p.ask(ctx, m, p.counted, func(_ int, _, out, y []float32) {
 		c.Counts[o.class(y)][o.Decode(out, 1).Classes[0].Class]++
 	})
 	if err != nil {

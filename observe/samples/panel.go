@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
@@ -51,8 +52,8 @@ func newPanel(ctx context.Context, t *train.Task, first *output) (*panel, error)
 	return p, nil
 }
 
-// ask runs the model on some samples, and calls use with the label and the output of each.
-func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use func(i int, out, y []float32)) error {
+// ask runs the model on some samples, and calls use with the input, the output and the label of each.
+func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use func(i int, x, out, y []float32)) error {
 	info, width := p.data.Info(), m.Model.OutputLen()
 	in, label := info.InputLen(), info.Target
 	x, y := make([]float32, p.batch*in), make([]float32, p.batch*label)
@@ -68,7 +69,7 @@ func (p *panel) ask(ctx context.Context, m *train.Predictor, indices []int, use 
 			return err
 		}
 		for k := range some {
-			use(done+k, out[k*width:(k+1)*width], y[k*label:(k+1)*label])
+			use(done+k, x[k*in:(k+1)*in], out[k*width:(k+1)*width], y[k*label:(k+1)*label])
 		}
 		done += len(some)
 	}
@@ -82,8 +83,12 @@ func (p *panel) predictions(ctx context.Context, m *train.Predictor) (*observe.P
 	}
 	outputs := outputsOf(p.task, m)
 	all := &observe.Predictions{Part: p.part, Samples: slices.Clone(p.previews)}
-	err := p.ask(ctx, m, p.shown, func(i int, out, y []float32) {
+	err := p.ask(ctx, m, p.shown, func(i int, x, out, y []float32) {
 		s := &all.Samples[i]
+		if o := outputs[0]; o.Kind == recipe.Entities {
+			markEntities(s, o.Tagging(x, y, o.Of(out)))
+			return
+		}
 		first := outputs[0].answer(out, y)
 		s.Name, s.Label, s.Output, s.Right = first.Name, first.Label, first.Output, first.Right
 		for _, o := range outputs[1:] {

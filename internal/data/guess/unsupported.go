@@ -48,7 +48,7 @@ var unsupported = []struct {
 	{"labeled text in the format of fastText", contains(`\A\x{FEFF}?__label__\S+ `),
 		"convert it to a table with the columns text and label, and join several labels with semicolons"},
 	{"tagged tokens in a CoNLL format", contains(`(?m)^[^\s,;]+([ \t]\S+)*[ \t]B-[\w-]+\r?\n(\S+([ \t]\S+)*[ \t](O|[BIES]-[\w-]+)\r?\n)+\r?\n|^\d+\t[^\t\n]+\t[^\t\n]+\t(NOUN|VERB|PUNCT)(\t[^\t\n]+){6}$`),
-		"save the token IDs and the tag IDs as arrays x and y of shape [sentences, tokens], and " + perStep},
+		"for entities, use tags such as B-PER and --from with a text encoder; otherwise save the token IDs and the tag IDs as arrays x and y of shape [sentences, tokens], and " + perStep},
 	{"a class for each step of a sequence", func(c *clues) bool { return c.targetOfStep }, perStep},
 	{"audio", mostly(audioFile), "convert each recording to a spectrogram, and save the spectrograms as images with one folder per class"},
 	{"video", mostly(regexp.MustCompile(`(?i)\.(mp4|avi|mov|mkv|webm|mpe?g)$`)), "save frames as images with one folder per class"},

@@ -55,6 +55,15 @@ type List struct {
 	Files  []string // the names of the files of a table
 }
 
+// partShift is the first bit of a sample ID that numbers the samples of one record, such as the windows of a long text.
+const partShift = 40
+
+// PartID returns the ID of one of the samples of a record. That of the first is the record's.
+func PartID(id uint64, part int) uint64 { return id | uint64(part)<<partShift }
+
+// IDOf returns the ID of the record that a sample was read from.
+func IDOf(sample uint64) uint64 { return sample % (1 << partShift) }
+
 // OfBytes returns the digest of binary content.
 func OfBytes(b []byte) Key { return Key(xxhash.Sum64(b)) }
 

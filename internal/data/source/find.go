@@ -33,8 +33,11 @@ type Files struct {
 
 // FindFiles returns the files of the table at path. They are all training files, unless their names or those of their directories
 // imply different splits, as in train-00000-of-00002.parquet and test/part-0.csv.
-func FindFiles(path string) (Files, error) {
-	root, names, err := listTables(path)
+func FindFiles(path string) (Files, error) { return (*Conversion)(nil).FindFiles(path) }
+
+// FindFiles is like the function, and also finds the files that c converts.
+func (c *Conversion) FindFiles(path string) (Files, error) {
+	root, names, err := listTables(path, c)
 	if err != nil {
 		return Files{}, err
 	}
@@ -43,13 +46,13 @@ func FindFiles(path string) (Files, error) {
 	}
 	by := map[split.Split][]string{}
 	for _, name := range names {
-		s := split.OfPath(name)
+		s := c.splitOf(name)
 		by[s] = append(by[s], filepath.Join(root, filepath.FromSlash(name)))
 	}
 	f := Files{listing: digestNames(names)}
 	switch {
 	case len(by) == 1:
-		f.Train = by[split.OfPath(names[0])]
+		f.Train = by[c.splitOf(names[0])]
 	case by[split.Train] == nil:
 		f.Train, f.Validation, f.Test = by[split.None], by[split.Validation], by[split.Test]
 	default:
@@ -82,7 +85,7 @@ func isZip(info fs.FileInfo) bool {
 
 // listTables returns the names of the tables at path, relative to root and in natural order. There are none if path is a
 // single file.
-func listTables(path string) (root string, names []string, err error) {
+func listTables(path string, c *Conversion) (root string, names []string, err error) {
 	root, pattern, info, err := cutPath(path)
 	if err != nil {
 		return "", nil, err
@@ -99,7 +102,7 @@ func listTables(path string) (root string, names []string, err error) {
 	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // a single file; opening it reports any error
 		return "", nil, nil
 	}
-	if names, err = matchTables(tree, pattern); err == nil && len(names) == 0 {
+	if names, err = matchTables(tree, pattern, c); err == nil && len(names) == 0 {
 		err = errors.New("no tables found (expected files that end in .csv, .tsv, .xlsx, .parquet or .jsonl)")
 	}
 	if err != nil {
@@ -111,10 +114,10 @@ func listTables(path string) (root string, names []string, err error) {
 
 // matchTables returns the files that match a pattern, and the tables below the directories that match it. Files that end in .json
 // count as tables only if there are no others.
-func matchTables(tree fs.FS, pattern string) (names []string, err error) {
+func matchTables(tree fs.FS, pattern string, c *Conversion) (names []string, err error) {
 	matches, err := fs.Glob(tree, pattern)
 	artifacts := artifact.In(tree)
-	var json []string
+	var converted, json []string
 	for _, match := range artifacts.Without(matches) {
 		err = errors.Join(err, fs.WalkDir(tree, match, func(name string, d fs.DirEntry, err error) error {
 			if err != nil {
@@ -128,11 +131,16 @@ func matchTables(tree fs.FS, pattern string) (names []string, err error) {
 			case ignored || d.IsDir() || HasRecords(name) && artifacts.Is(name):
 			case name == match || IsTable(name):
 				names = append(names, name)
+			case c.lists(name):
+				converted = append(converted, name)
 			case extension(name) == ".json":
 				json = append(json, name)
 			}
 			return nil
 		}))
+	}
+	if names == nil {
+		names = converted
 	}
 	if names == nil {
 		names = json

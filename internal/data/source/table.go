@@ -27,6 +27,7 @@ type Table struct {
 	AnyKeys      bool     // the files may have different columns; a field that a file lacks is empty
 	SplitColumns []string // the columns that may name the split of each row
 	TempDir      string
+	Conversion   *Conversion // may be nil
 
 	// Extra, if set, adds to the digest what else the samples depend on.
 	Extra func(h hash.Hash) error
@@ -37,7 +38,7 @@ func (s *Table) Close() error { return nil }
 
 // files returns the files to read. Test and TestSplit take precedence over the test files at Path.
 func (s *Table) files() (Files, error) {
-	f, err := FindFiles(s.Path)
+	f, err := s.Conversion.FindFiles(s.Path)
 	if err != nil {
 		return f, err
 	}
@@ -48,7 +49,7 @@ func (s *Table) files() (Files, error) {
 		f.replaced, f.Test = f.Test, nil
 	}
 	if s.Test != "" {
-		other, err := FindFiles(s.Test)
+		other, err := s.Conversion.FindFiles(s.Test)
 		for _, paths := range [][]string{other.Train, other.Validation, other.Test} { // the last that exists
 			if paths != nil {
 				f.Test = paths
@@ -207,7 +208,7 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 	}
 	first, n := g.Failures.Total-g.Failures.Count, 0
 	for _, path := range paths {
-		open, err := s.openFile(ctx, path)
+		open, err := s.openFile(ctx, path, &g.Notes)
 		if err != nil {
 			return nil, err
 		}
@@ -222,7 +223,10 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 	return split.Permutation(s.Shuffle, first, n), nil
 }
 
-func (s *Table) openFile(ctx context.Context, path string) (*reader.Table, error) {
+func (s *Table) openFile(ctx context.Context, path string, log *diag.Log) (*reader.Table, error) {
+	if s.Conversion != nil {
+		return s.openConverted(ctx, path, log)
+	}
 	if _, _, zipped := inZip(path); !zipped {
 		return reader.Open(ctx, path, s.TempDir, s.Format)
 	}

@@ -48,6 +48,7 @@ func (r *Reader) withText(s Sample, text []byte) Sample {
 	if isLanguage(r.Preprocessing) {
 		return s.prompted(r.textPrompt(text))
 	}
+	s.Text = func() (string, error) { return verbatim(text) }
 	s.Shape = r.Preprocessing.Input
 	s.Decode = func(x []float32, warn func(dataset.Warning)) error {
 		return r.Preprocessing.EncodeTextFile(text, x, warn)

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -35,8 +36,9 @@ type Sample struct {
 	Shape []int
 
 	Decode Decode
-	Prompt []int32 // in place of Shape and Decode, the tokens that a language model is to continue
-	Err    error   // why the record or the file can't be read; includes its origin
+	Text   func() (string, error) // returns the whole text that Decode would tokenize; nil for other samples
+	Prompt []int32                // in place of Shape and Decode, the tokens that a language model is to continue
+	Err    error                  // why the record or the file can't be read; includes its origin
 }
 
 // A Decode function writes the model's input to x. It is called once, from any goroutine.
@@ -262,7 +264,17 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 		}
 		return r.Use(r.withText(Sample{File: path, Whole: true}, text))
 	}
-	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Decode: func(x []float32, warn func(dataset.Warning)) error {
+	var text func() (string, error)
+	if kind == source.Text {
+		text = func() (string, error) {
+			b, err := content()
+			if err != nil {
+				return "", err
+			}
+			return verbatim(b)
+		}
+	}
+	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Text: text, Decode: func(x []float32, warn func(dataset.Warning)) error {
 		b, err := content()
 		switch {
 		case err != nil:
@@ -272,6 +284,16 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 		}
 		return r.Preprocessing.EncodeTextFile(b, x, warn)
 	}})
+}
+
+// verbatim returns the characters of a text file after any byte order mark. It keeps the line endings, since offsets count them.
+func verbatim(file []byte) (string, error) {
+	encoding, err := charset.Detect(file)
+	if err != nil {
+		return "", err
+	}
+	text, _, err := charset.Decode(file, encoding)
+	return string(text), err
 }
 
 // readFile opens a file and passes it to read. The error of opening it doesn't include the path.

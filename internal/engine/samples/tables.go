@@ -79,8 +79,12 @@ func (r *Reader) rowFiller(ctx context.Context, rows *dataset.Rows, column strin
 		return r.promptFiller(rows.Header)
 	}
 	encode, err := r.rowEncoder(ctx, rows, column)
+	text := dataset.ColumnNamed(rows.Header, column)
 	return func(s Sample, fields []string) (Sample, []string) {
 		row := slices.Clone(fields)
+		if text >= 0 {
+			s.Text = func() (string, error) { return row[text], nil }
+		}
 		s.Shape, s.Decode = r.Preprocessing.Input, func(x []float32, warn func(dataset.Warning)) error { return encode(row, x, warn) }
 		return s, fields
 	}, err

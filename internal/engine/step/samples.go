@@ -113,7 +113,7 @@ func (s *samples) load(mb microbatch) error {
 	if err := s.loadAll(mb); err != nil {
 		return err
 	}
-	if s.batch.W != nil && info.Padded && info.Sequence {
+	if s.batch.W != nil && info.SkipsSteps() {
 		s.mean.normalize(s.task, mb, s.batch.W)
 	}
 	s.idSum = 0

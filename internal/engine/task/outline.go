@@ -13,6 +13,8 @@ func Outline(j *job.Job) *Task {
 	case *dataset.Chats:
 		info.Input[0], info.Target, info.Sequence, info.Padded = data.SequenceLength, data.SequenceLength, true, true
 		info.Longest = 1
+	case *dataset.Tagged:
+		info.Sequence = true
 	case *dataset.Corpus:
 		info.Input[0], info.Target, info.Sequence = data.SequenceLength, data.SequenceLength, true
 	case *dataset.ImageFolder:

@@ -61,7 +61,17 @@ function build(place) {
 // fit puts more images in a row if they are small.
 const fit = ({ target }) => target.closest('ul')?.classList.toggle('small', target.naturalWidth <= 48);
 
+// taggedCard marks the predicted entities in a text, and lists the true ones if they differ.
+const taggedCard = (s) =>
+  h(
+    'li',
+    { class: 'tagged', title: s.sample },
+    s.pieces.flatMap((p) => [p.type ? h('mark', { class: p.wrong && 'wrong' }, p.text, h('small', {}, `${p.wrong ? ' ×' : ''} ${p.type}`)) : p.text, ' ']),
+    !s.right && h('div', { class: 'truth' }, `true: ${s.label}`),
+  );
+
 function card(s) {
+  if (s.pieces) return taggedCard(s);
   const answers = [s, ...(s.others ?? [])];
   const isImage = s.picture?.startsWith('data:image/');
   return h(

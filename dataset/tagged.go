@@ -1,0 +1,84 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tagged"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// Tagged reads texts with named entities, for fine-tuning a published encoder. The format of each file is detected: CoNLL, a table of
+// words or of sentences with their tags, or texts with the character spans that doccano and Label Studio export. Tags may be in IO,
+// IOB1, IOB2, BIOES or BILOU.
+//
+// The first token of each word is labeled, and the loss is the mean over all words in the global batch. A long text becomes several
+// overlapping windows, which stay on one side of a split.
+type Tagged struct {
+	Table    `yaml:",inline"`
+	RowOrder `yaml:",inline"`
+	Text     string   `yaml:"text" json:"text"`           // name of the column of words or texts; in a CoNLL file, its number from 1; detected by default
+	Tags     string   `yaml:"tags" json:"tags"`           // name or number of the column of tags or spans; detected by default
+	TagNames []string `yaml:"tag_names" json:"tag_names"` // names of the tags 0, 1, 2, … of a table; by default those that a Parquet file stores
+	MaxLen   int      `yaml:"maxlen" json:"maxlen"`       // number of tokens in a window
+}
+
+func newTagged() *Tagged { return &Tagged{Table: tableDefaults(), MaxLen: 128} }
+
+// Kind returns "tagged".
+func (*Tagged) Kind() string { return "tagged" }
+
+// Validate implements [Spec].
+func (t *Tagged) Validate() error {
+	return errors.Join(t.check(), field.Between("maxlen", t.MaxLen, 8, maxSequence))
+}
+
+// Tagged reports whether x is a text, and y has the tag of each word at its first token and [Padding] elsewhere.
+func (i Info) Tagged() bool { return i.Sequence && i.Preprocess != nil && i.Preprocess.Text != nil }
+
+func (t *Tagged) textOptions() text.Options { return text.Options{MaxLen: t.MaxLen} }
+
+// reading returns the options for the files of a source.
+func (t *Tagged) reading(src *source.Table) tagged.Options {
+	return tagged.Options{Text: t.Text, Tags: t.Tags, TagNames: t.TagNames, Format: src.Format, TempDir: src.TempDir}
+}
+
+func (t *Tagged) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	m := env.Fitted
+	if m == nil || m.Preprocess.Text == nil || m.Preprocess.Text.Subwords == nil {
+		return nil, nil, errors.New("tagged texts need the tokenizer of a published encoder (name one in the job's field pretrained)")
+	}
+	return decodeRecords(ctx, env, t, nil, (&taggedWriter{tokenizer: m.Preprocess.Text, tags: m.ClassNames}).fill)
+}
+
+// entitiesTask is the [Hints.Task] for tagged texts.
+const entitiesTask = "entities"
+
+// guessTagged returns the guess for tagged texts. For other data it returns nil, and a note if those have entities too. Files that can't
+// be read count as other data, whose reader reports them.
+func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Guess, notes []string) {
+	asked := known.Task == entitiesTask
+	if !asked && (known.Task != "" || known.Input == languageInput || known.Input == "image") {
+		return nil, nil
+	}
+	spec := newTagged()
+	spec.Path, spec.Encoding, spec.Tags = path, known.Encoding, known.Target
+	var found *tagged.Found
+	if src, err := spec.source(env); err == nil {
+		found = spec.reading(src).Detect(ctx, src.Path)
+	}
+	switch {
+	case found == nil && !asked:
+		return nil, nil
+	case found == nil:
+	case found.Label != "" && !asked && known.Target == "":
+		return nil, []string{fmt.Sprintf("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)}
+	default:
+		spec.Text, spec.Tags = found.Text, found.Tags
+		notes = []string{fmt.Sprintf("The texts are in column %s, and their entities in column %s", found.Text, found.Tags)}
+	}
+	return &Guess{Spec: spec, Notes: notes}, nil
+}

@@ -1,0 +1,63 @@
+package source
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/split"
+)
+
+// A Conversion lets a [Table] read files whose records are not rows, such as sentences with a word on each line.
+type Conversion struct {
+	Extensions []string          // of its files in a directory without tables; .txt files count if they are named after a split
+	SplitNames *strings.Replacer // from the names that such files have for splits to the usual ones
+	// Convert returns JSON Lines, with each record in the line where the file has it.
+	Convert func(ctx context.Context, content []byte, notes *diag.Log) ([]byte, error)
+}
+
+// lists reports whether a file in a directory is one to convert. c may be nil, also for splitOf and FindFiles.
+func (c *Conversion) lists(name string) bool {
+	return c != nil && (slices.Contains(c.Extensions, extension(name)) || extension(name) == ".txt" && c.splitOf(path.Base(name)) != split.None)
+}
+
+func (c *Conversion) splitOf(name string) split.Split {
+	if c != nil {
+		name = c.SplitNames.Replace(name)
+	}
+	return split.OfPath(name)
+}
+
+// openConverted reads one of the files into memory, and converts it.
+func (s *Table) openConverted(ctx context.Context, file string, log *diag.Log) (*reader.Table, error) {
+	f, err := OpenFile(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // only read from
+	var content []byte
+	var notes diag.Log
+	in, err := Gunzip(bufio.NewReader(f))
+	if err == nil {
+		content, err = io.ReadAll(in)
+	}
+	if err == nil {
+		content, err = s.Conversion.Convert(ctx, content, &notes)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	for _, n := range notes {
+		n.Text = filepath.Base(file) + ": " + n.Text
+		*log = append(*log, n)
+	}
+	return reader.Read(ctx, bytes.NewReader(content), file, s.TempDir, reader.Options{JSONFields: true, Numerics: s.Format.Numerics})
+}

@@ -1,0 +1,147 @@
+package tagged
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// conll is a file with a word on each line, and an empty line after each sentence.
+type conll struct {
+	text      string
+	header    []string // nil if there is none
+	columns   []census
+	word, tag int // indices of the columns
+	census    *census
+	sentences int
+}
+
+// lines yields the number and the fields of each line, except for comments. A line between sentences has no fields.
+func (c *conll) lines(yield func(int, []string) bool) {
+	number, between := 0, true
+	for line := range strings.Lines(c.text) {
+		number++
+		line = strings.Trim(line, " \n\ufeff\x1a")
+		separator := ' '
+		if strings.Contains(strings.Trim(line, "\t"), "\t") {
+			separator = '\t'
+		}
+		fields := strings.FieldsFunc(line, func(r rune) bool { return r == separator || r == '\t' })
+		for i, f := range fields {
+			fields[i] = strings.TrimSpace(f)
+		}
+		switch {
+		case strings.TrimSpace(line) == "" || fields[0] == "-DOCSTART-":
+			fields = nil
+		case between && line[0] == '#' && (strings.Contains(line, " = ") || !slices.ContainsFunc(fields, isTag)):
+			continue
+		case len(fields) == 1 && fields[0] == Outside: // the word is whitespace
+			continue
+		}
+		between = fields == nil
+		if !yield(number, fields) {
+			return
+		}
+	}
+}
+
+func isTag(field string) bool { return field == Outside || hasPrefix(field) }
+
+// asCoNLL returns nil unless a file has that format. The tags are in the first column that has any, apart from syntactic chunks. The words
+// are in the first other column that does not number them.
+func (o Options) asCoNLL(content []byte) *conll {
+	text, notText := source.DecodeText(content, o.Format.Encoding)
+	if notText != nil || jsonStart.MatchString(text) {
+		return nil
+	}
+	c := &conll{text: text, word: -1, tag: -1}
+	var first, previous []string
+	var numbers []int // in each column
+	for _, fields := range c.lines {
+		if first == nil {
+			first = fields
+		}
+		if previous == nil && fields != nil {
+			c.sentences++
+		}
+		previous = fields
+		for i, f := range fields {
+			if i == len(c.columns) {
+				c.columns, numbers = append(c.columns, census{}), append(numbers, 0)
+			}
+			if isNumber(f) {
+				numbers[i]++
+			}
+			if slices.ContainsFunc(strings.FieldsFunc(f, separatesTags), func(part string) bool { return part != f && part == Outside }) {
+				f = "" // the tags of a whole sentence
+			}
+			c.columns[i].add(f)
+		}
+	}
+	for i, column := range c.columns {
+		switch tags := column.likely() && 2*column.all > c.columns[0].all; {
+		case tags && (c.tag < 0 || c.columns[c.tag].chunks || c.columns[c.tag].outside == 0):
+			c.tag = i
+		case !tags && c.word < 0 && 2*numbers[i] <= column.all:
+			c.word = i
+		}
+	}
+	if c.tag < 0 || c.word < 0 {
+		return nil
+	}
+	c.census = &c.columns[c.tag]
+	if slices.ContainsFunc(first, isTag) {
+		return c
+	}
+	if c.sentences == 1 || slices.ContainsFunc(first, sentenceColumn.MatchString) { // a table
+		return nil
+	}
+	if word := findColumn(first, wordColumns); word >= 0 {
+		c.header, c.word = first, word
+	}
+	return c
+}
+
+var jsonStart = regexp.MustCompile(`^\s*(\[\s*)?\{\s*"[^"\n]*"\s*:`)
+
+// column returns the index of the column with a name or a number, or else detected if name is empty.
+func (c *conll) column(name string, detected int) (int, error) {
+	number, _ := strconv.Atoi(name) // 0 for a name
+	switch i := max(number-1, match.Column(c.header, name)); {
+	case i >= 0 && i < len(c.columns):
+		return i, nil
+	case name == "":
+		return detected, nil
+	}
+	return 0, fmt.Errorf("there is no column %q (want a number from 1 to %d)", name, len(c.columns))
+}
+
+func (c *conll) records(o Options) (all []record, err error) {
+	word, noWord := c.column(o.Text, c.word)
+	tag, noTag := c.column(o.Tags, c.tag)
+	err = cmp.Or(noWord, noTag)
+	if o.Format.Lenient && (err != nil || !c.columns[tag].likely()) { // the options are those of a file with other columns
+		word, tag = c.word, c.tag
+	} else if err != nil {
+		return nil, err
+	}
+	var s sentence
+	for line, fields := range c.lines {
+		switch {
+		case fields == nil || slices.Equal(fields, c.header):
+			all = s.end(all)
+		case len(fields) <= max(word, tag):
+			s.add(line, "", Outside, fmt.Errorf("%q has no column %d", diag.Short(strings.Join(fields, " ")), max(word, tag)+1))
+		default:
+			s.add(line, fields[word], fields[tag], c.columns[tag].check(fields[tag]))
+		}
+	}
+	return s.end(all), nil
+}

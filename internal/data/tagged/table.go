@@ -1,0 +1,243 @@
+package tagged
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// The usual names of columns, in the order of preference.
+var (
+	wordColumns    = strings.Fields("tokens words token word form text sentence")
+	textColumns    = strings.Fields("text data sentence content")
+	entityColumns  = strings.Fields("ner_tags ner_tag ner annotations entities spans tags tag labels label")
+	classColumns   = strings.Fields("label target class category intent sentiment")
+	sentenceColumn = regexp.MustCompile(`(?i)^(sent(ence)?|doc(ument)?)[\W_]*(id|idx|index|no|nr|num|number)?$|^text.?id$`)
+)
+
+// findColumn returns the index of the first of some names that a header has, or -1.
+func findColumn(header, names []string) int {
+	for _, name := range names {
+		if i := slices.IndexFunc(header, func(h string) bool { return match.SameColumn(h, name) }); i >= 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+// columns is a table whose rows are texts with spans, sentences with lists of tags, or words with a tag.
+type columns struct {
+	*table.Table
+	text, tags int // indices of the columns
+	survey         // of tags
+}
+
+// A survey describes the first values of a column.
+type survey struct {
+	census       census
+	names        []string // of tags that are numbers
+	spans, lists bool
+	numbers      bool // all tags are numbers without names
+	clear        bool // the column can't be mistaken for another kind
+	bytes        int
+}
+
+// survey reads a column until it has seen enough rows, or many values that mark no entities.
+func (o Options) survey(t *table.Table, column int, rows [][][]byte) survey {
+	const enoughOthers = 200
+	name := t.Columns()[column]
+	s := survey{names: o.TagNames, numbers: true}
+	if s.names == nil {
+		s.names = t.ClassNames(name)
+	}
+	for _, fields := range rows {
+		s.bytes += len(fields[column])
+		if s.spans || s.census.all > enoughOthers && !s.census.likely() {
+			continue
+		}
+		value := structured(decode(fields[column]))
+		spans, _ := spansIn(value) // an invalid row is reported when it is read
+		s.spans = spans != nil
+		tags := s.tagsIn(value)
+		s.lists = s.lists || len(tags) > 1 && (isTag(tags[1]) || isNumber(tags[1]))
+		for _, tag := range tags {
+			s.census.add(tag)
+			s.numbers = s.numbers && isNumber(tag)
+		}
+	}
+	s.numbers = s.numbers && s.lists
+	namedTags := strings.Contains(name, "ner_tag") || slices.Contains(entityColumns, name) && slices.Contains(t.Columns(), "tokens")
+	s.clear = s.spans || s.census.clear() || s.lists && (namedTags || s.census.likely() && s.census.outside > 0)
+	return s
+}
+
+func separatesTags(r rune) bool { return unicode.IsSpace(r) || r == ',' }
+
+// tagsIn returns the tags in a value, with names in place of numbers.
+func (s *survey) tagsIn(value any) []string {
+	tags := listOf(value, separatesTags)
+	for i, tag := range tags {
+		if id, err := strconv.Atoi(tag); err == nil && id >= 0 && id < len(s.names) {
+			tags[i] = s.names[id]
+		}
+	}
+	return tags
+}
+
+// columnsOf finds the entities of a table by the values of its columns. Their names decide among several candidates.
+func (o Options) columnsOf(t *table.Table) (c *columns, err error) {
+	const surveyedFields = 20_000
+	header := t.Columns()
+	rows := make([][][]byte, min(t.Len(), 1+surveyedFields/max(1, len(header))))
+	for i := range rows {
+		if rows[i], err = t.Row(i, nil); err != nil {
+			return nil, err
+		}
+	}
+	surveys := make([]survey, len(header))
+	candidates := make([]string, len(header)) // the names of those that may have entities
+	for i, name := range header {
+		surveys[i] = o.survey(t, i, rows)
+		if s := surveys[i]; s.clear || s.census.likely() && s.census.outside > 0 {
+			candidates[i] = name
+		}
+	}
+	c = &columns{Table: t}
+	firstClear := slices.IndexFunc(surveys, func(s survey) bool { return s.clear && !s.census.chunks })
+	if c.tags, err = o.choose(header, "tags or spans", o.Tags, findColumn(candidates, entityColumns), firstClear, slices.IndexFunc(candidates, isSet)); err != nil {
+		return nil, err
+	}
+	c.survey = surveys[c.tags]
+	usual, longest := findColumn(header, wordColumns), -1
+	if c.spans {
+		usual = findColumn(header, textColumns)
+	} else if !c.lists {
+		c.clear = c.clear && usual >= 0
+	}
+	for i, s := range surveys {
+		if i != c.tags && candidates[i] == "" && (longest < 0 || s.bytes > surveys[longest].bytes) {
+			longest = i
+		}
+	}
+	c.text, err = o.choose(header, "words or texts", o.Text, usual, longest)
+	return c, err
+}
+
+func isSet(name string) bool { return name != "" }
+
+// choose returns the index of the column with a name, or else the first of the detected ones that is not -1.
+func (o Options) choose(header []string, content, name string, detected ...int) (int, error) {
+	if i := match.Column(header, name); name != "" && i >= 0 {
+		return i, nil
+	} else if name != "" && !o.Format.Lenient {
+		return 0, fmt.Errorf("there is no column %q (expected one of %s)", name, diag.List(header))
+	}
+	for _, i := range detected {
+		if i >= 0 {
+			return i, nil
+		}
+	}
+	return 0, fmt.Errorf("no column has %s (found %s; expected a CoNLL file, words with tags such as B-PER and O, or texts with spans)", content, diag.List(header))
+}
+
+// label returns the name of another column that seems to hold a class for each text, or "".
+func (c *columns) label() string {
+	others := slices.Delete(slices.Clone(c.Columns()), c.tags, c.tags+1)
+	if i := findColumn(others, classColumns); i >= 0 && (c.spans || c.lists) {
+		return others[i]
+	}
+	return ""
+}
+
+func (c *columns) records(ctx context.Context) (all []record, err error) {
+	if c.numbers {
+		return nil, fmt.Errorf("the tags in column %s are numbers, and the file does not name them (replace them by names such as B-PER, "+
+			"save the dataset with to_parquet, or list the names in the job's tag_names)", c.Columns()[c.tags])
+	}
+	broken, n := c.Broken()
+	if n > len(broken) || n > 0 && !c.spans && !c.lists { // a sentence would lose a word
+		return nil, fmt.Errorf("line %d: %w (malformed rows: %d)", broken[0].Line, broken[0].Err, n)
+	}
+	for _, b := range broken {
+		all = append(all, invalid(b.Line, b.Err))
+	}
+	var s sentence
+	begins := c.sentenceStarts()
+	for i := 0; i < c.Len() && ctx.Err() == nil; i++ {
+		fields, err := c.Row(i, nil)
+		if err != nil {
+			return nil, err
+		}
+		line, text, tags := c.Line(i), decode(fields[c.text]), decode(fields[c.tags])
+		if begins(line, fields) {
+			all = s.end(all)
+			s.splits = c.splits(fields)
+		}
+		switch {
+		case c.spans:
+			r := record{line: line, splits: s.splits}
+			if r.Text, err = withSpans(text, structured(tags)); err != nil {
+				r.Invalid = err.Error()
+			}
+			all = append(all, r)
+		case c.lists:
+			c.addWords(&s, line, listOf(structured(text), unicode.IsSpace), c.tagsIn(structured(tags)))
+		default:
+			c.addWords(&s, line, []string{scalar(text)}, c.tagsIn([]any{tags}))
+		}
+	}
+	const longSentence = 200
+	if all == nil && !c.lists && len(s.words) > longSentence {
+		return nil, errors.New("the rows are words, but nothing divides them into sentences (add a column sentence_id, or an empty row after each sentence)")
+	}
+	return s.end(all), ctx.Err()
+}
+
+func (c *columns) addWords(s *sentence, line int, words, tags []string) {
+	if len(words) != len(tags) {
+		s.add(line, "", Outside, fmt.Errorf("%d words, but %d tags", len(words), len(tags)))
+		return
+	}
+	for i, word := range words {
+		s.add(line, word, tags[i], c.census.check(tags[i]))
+	}
+}
+
+// sentenceStarts returns a function that tells for each row in turn whether it begins a sentence. A word does so if it has a new value in
+// a column that numbers sentences or documents. Without such a column, it does so after an empty line.
+func (c *columns) sentenceStarts() func(line int, fields [][]byte) bool {
+	var numbering []int
+	for i, name := range c.Columns() {
+		if i != c.text && sentenceColumn.MatchString(name) {
+			numbering = append(numbering, i)
+		}
+	}
+	current, previous := map[int]string{}, -1
+	return func(line int, fields [][]byte) bool {
+		begins := c.spans || c.lists || numbering == nil && line > previous+1
+		previous = line
+		for _, i := range numbering {
+			if value := scalar(decode(fields[i])); value != "" && value != current[i] {
+				current[i], begins = value, true
+			}
+		}
+		return begins
+	}
+}
+
+func (c *columns) splits(fields [][]byte) map[string]any {
+	if i := findColumn(c.Columns(), source.SplitColumns); i >= 0 {
+		return map[string]any{c.Columns()[i]: decode(fields[i])}
+	}
+	return nil
+}
