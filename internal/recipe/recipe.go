@@ -41,7 +41,7 @@ type Kind interface {
 	Objective() (loss string, metrics []string)
 	// Check returns an error if the labels would train another model than the user expects.
 	Check(Output) error
-	// Baseline returns the trivial predictor that the output should beat, or nil if the meaning of its values is unknown.
+	// Baseline returns the trivial predictor that the output should beat, or nil if there is no meaningful one.
 	Baseline(Output) *Baseline
 	// Decode interprets the output's values for one sample. top limits the number of classes.
 	Decode(o Output, values []float32, top int) Answer

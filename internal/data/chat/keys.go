@@ -134,7 +134,7 @@ var untrainable = []struct {
 		[]string{`chosen(_\w+)?|preferred_output`, `rejected(_\w+)?|non_preferred_output`}},
 	{"triplets for an embedding model", "to train one, name a text encoder with --from, such as sentence-transformers/all-MiniLM-L6-v2",
 		[]string{`anchor|query`, `pos|positives?(_passages)?`, `neg|negatives?(_passages|_1)?`}},
-	{"texts with a label for each token", "to extract the labeled spans with a language model, write each text as a prompt and its spans as the completion",
+	{"texts with a label for each token", "use a text encoder with --task entities; for a language model, write each text as a prompt and its spans as the completion",
 		[]string{`tokens|words`, `(ner|pos|chunk)_tags|tags|ner`}},
 }
 
