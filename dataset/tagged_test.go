@@ -102,6 +102,8 @@ func TestMistakesInTaggedFilesAreReported(t *testing.T) {
 		"bad O\nfilm B-X\n\nthe O\nsoup 0\n":                                `a.txt:5: "0" is not a tag`,
 		"bad O\nfilm B-X\n\nthe O\nsoup\n":                                  `a.txt:5: "soup" has no column 2`,
 		`{"tokens": ["bad", "film"], "ner_tags": [0, 1]}`:                   "the tags in column ner_tags are numbers",
+		"bad O\nfilm B-X\nsoup B-x\n":                                       `"X" and "x" are learned as different types`,
+		"sentence,tags\nthe bad film,O O B-X\n\nthe good film,O B-X O\n":    "X (2)",
 		"text,group\ngood,O\nbad,B\nfine,O\nsoup,B-\n":                      "other data",
 		"text,tags,intent\nbad film,O B-X,rate\n":                           "other data",
 	} {

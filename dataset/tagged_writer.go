@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"unicode"
 
+	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
@@ -43,7 +46,8 @@ func (t *taggedWriter) each(ctx context.Context, r *source.Records, rows []int, 
 		if err != nil {
 			return one, err
 		}
-		if one.Tokens = parsed.Tokenize(t.tokenizer); len(one.Words) == 0 {
+		one.Tokens = parsed.Tokenize(t.tokenizer)
+		if len(one.Words) == 0 {
 			return one, errors.New("the text is empty")
 		}
 		var cut []tagged.Span
@@ -160,6 +164,14 @@ func (t *taggedWriter) report(log *diag.Log) error {
 	log.Note("texts: %d, with the entities %s", t.texts, list(t.types))
 	if t.long > 0 {
 		log.Note("texts with more than %d tokens (maxlen): %d; each of their windows counts as a sample", t.tokenizer.MaxLen, t.long)
+	}
+	spellings := map[string]string{}
+	for _, kind := range slices.Sorted(maps.Keys(t.types)) {
+		key := strings.TrimFunc(column.Fold(kind), unicode.IsPunct)
+		if other, twice := spellings[key]; twice {
+			log.Warn("%+q and %+q are learned as different types of entities (if they are the same, spell them alike)", other, kind)
+		}
+		spellings[key] = kind
 	}
 	if t.cut != nil {
 		log.Warn("spans that cut a word or a token, and are widened to include it: %d: %s", len(t.cut), field.FirstFew(t.cut))

@@ -3,6 +3,7 @@ package tagged
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -63,7 +64,8 @@ func (o Options) asCoNLL(content []byte) *conll {
 	}
 	c := &conll{text: text, word: -1, tag: -1}
 	var first, previous []string
-	var numbers []int // in each column
+	var numbers []int       // in each column
+	widths := map[int]int{} // the number of lines with so many fields
 	for _, fields := range c.lines {
 		if first == nil {
 			first = fields
@@ -72,6 +74,7 @@ func (o Options) asCoNLL(content []byte) *conll {
 			c.sentences++
 		}
 		previous = fields
+		widths[len(fields)]++
 		for i, f := range fields {
 			if i == len(c.columns) {
 				c.columns, numbers = append(c.columns, census{}), append(numbers, 0)
@@ -93,14 +96,15 @@ func (o Options) asCoNLL(content []byte) *conll {
 			c.word = i
 		}
 	}
-	if c.tag < 0 || c.word < 0 {
+	delete(widths, 0)
+	if c.tag < 0 || c.word < 0 || 2*slices.Max(slices.Collect(maps.Values(widths))) <= c.columns[0].all { // the lines may be sentences
 		return nil
 	}
 	c.census = &c.columns[c.tag]
 	if slices.ContainsFunc(first, isTag) {
 		return c
 	}
-	if c.sentences == 1 || slices.ContainsFunc(first, sentenceColumn.MatchString) { // a table
+	if c.sentences == 1 || strings.ContainsAny(first[0], ",;") || slices.ContainsFunc(first, sentenceColumn.MatchString) { // a table
 		return nil
 	}
 	if word := findColumn(first, wordColumns); word >= 0 {

@@ -84,6 +84,9 @@ func isLanguage(p *dataset.Preprocessing) bool {
 	return p != nil && p.Preprocess != nil && p.Preprocess.Windows != nil
 }
 
+// isTagger reports whether p belongs to a model that finds entities. p may be nil.
+func isTagger(p *dataset.Preprocessing) bool { return trainedOn(p) == source.Text && p.Sequence }
+
 // TrainingData names a model's training data for messages. p may be nil.
 func TrainingData(p *dataset.Preprocessing) string {
 	if isLanguage(p) {

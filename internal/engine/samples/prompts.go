@@ -40,7 +40,7 @@ func (r *Reader) promptEncoder(header []string, column string) (dataset.PromptEn
 	}, err
 }
 
-// promptRows starts reading a table of prompts.
+// promptRows starts reading a table of prompts, or of other texts whose whitespace must stay as it is.
 func (r *Reader) promptRows(ctx context.Context, b *bufio.Reader, delimiter string) (*dataset.Rows, error) {
 	own, _ := r.Job.Data.(*dataset.Chats)
 	chats := *cmp.Or(own, new(dataset.Chats))
@@ -59,12 +59,17 @@ func (r *Reader) promptFiller(header []string) (rowFiller, error) {
 	}
 	encode, err := r.promptEncoder(header, r.Column)
 	return func(s Sample, fields []string) (Sample, []string) {
-		texts := slices.Clone(fields)
-		for i, f := range fields {
-			_ = json.Unmarshal([]byte(f), &texts[i]) // other values than strings stay JSON
-		}
-		return s.prompted(encode(fields)), texts
+		return s.prompted(encode(fields)), plainTexts(fields)
 	}, err
+}
+
+// plainTexts decodes the fields of promptRows.
+func plainTexts(fields []string) []string {
+	texts := slices.Clone(fields)
+	for i, f := range fields {
+		_ = json.Unmarshal([]byte(f), &texts[i]) // other values than strings stay JSON
+	}
+	return texts
 }
 
 // textPrompt returns the tokens of a prompt that is a line or a whole file.

@@ -65,7 +65,7 @@ func (r *Reader) rows(ctx context.Context, path, kind string, b *bufio.Reader) e
 }
 
 func (r *Reader) openRows(ctx context.Context, table dataset.Table, b *bufio.Reader) (*dataset.Rows, error) {
-	if isLanguage(r.Preprocessing) {
+	if isLanguage(r.Preprocessing) || isTagger(r.Preprocessing) {
 		return r.promptRows(ctx, b, table.Delimiter)
 	}
 	return table.Rows(ctx, b, r.Job.Numerics)
@@ -82,11 +82,12 @@ func (r *Reader) rowFiller(ctx context.Context, rows *dataset.Rows, column strin
 	text := dataset.ColumnNamed(rows.Header, column)
 	return func(s Sample, fields []string) (Sample, []string) {
 		row := slices.Clone(fields)
-		if text >= 0 {
+		if isTagger(r.Preprocessing) {
+			row = plainTexts(row)
 			s.Text = func() (string, error) { return row[text], nil }
 		}
 		s.Shape, s.Decode = r.Preprocessing.Input, func(x []float32, warn func(dataset.Warning)) error { return encode(row, x, warn) }
-		return s, fields
+		return s, row
 	}, err
 }
 
