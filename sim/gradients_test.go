@@ -53,7 +53,7 @@ func TestAWrongHugeGradientChangesNoExponent(t *testing.T) {
 	}
 }
 
-// The first step is always retried, to find the exponents. An exponent that only one of its attempts requires is not used.
+// These workloads retry their first step, to find the exponents. An exponent that only one of its attempts requires is not used.
 func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 	for repeat := range 2 {
 		t.Run(fmt.Sprintf("repeat=%d", repeat), func(t *testing.T) {
@@ -73,6 +73,29 @@ func TestAnOverflowInOnlyOneAttemptIsRetried(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The retry after the fault returns to the guessed exponents, so the final state is the usual one.
+func TestAWrongGradientThatOverflowsAGuessIsDetected(t *testing.T) {
+	t.Parallel()
+	w := promptedWorkloads(t)[0]
+	for nodes, report := range map[int]string{1: "gradient mismatch between two attempts", 3: "fault: node-1 computed the gradient"} {
+		r := mustRun(t, quietOptions(1, w, nodes), func(c *Cluster) {
+			for i := range nodes {
+				c.start(fmt.Sprintf("node-%d", i+1), nodes)
+			}
+			done := false
+			c.injectGradientFault(c.process("node-1"), "a gradient", func(a *step.Attempt, _ int, grads []float32) {
+				if a.Step == 0 && !done {
+					grads[0], done = 1e20, true
+				}
+			})
+			c.await(time.Minute, "a wrong gradient", func() bool { return done })
+		})
+		if count(r.Trace, report) == 0 {
+			t.Errorf("%d nodes: no report %q", nodes, report)
+		}
 	}
 }
 

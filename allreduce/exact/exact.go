@@ -47,8 +47,8 @@ import (
 
 // Exponents are of the form max exponent field − 126, so that |g| < 2^exponent.
 const (
-	// MinExponent is the smallest exponent of a grid, and the one that a run
-	// starts with: the first step finds the right ones by a retry.
+	// MinExponent is the smallest exponent of a grid, and that of a sum
+	// whose size is still unknown.
 	MinExponent = -126
 	// NonFinite is the exponent seen in a tensor with a NaN or an Inf.
 	NonFinite = 255 - 126

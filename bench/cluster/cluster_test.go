@@ -28,10 +28,6 @@ func journalOf(c cost, s schedule, steps uint64, world func(step uint64) int) (r
 		if at%s.epochSteps == 0 {
 			add(step.Evaluate, at, c.evaluation)
 		}
-		if at == s.epochSteps { // the first evaluation has two attempts
-			now = now.Add(c.evaluation)
-			records[len(records)-1].Time, records[len(records)-1].Repeat = now, 1
-		}
 	}
 	return records
 }
@@ -66,7 +62,7 @@ func TestAWindowGivesTheTimeOfTheWholeRun(t *testing.T) {
 
 	whole := timelineOf(journalOf(truth, roundsFrom(200), 700, two)...)
 	steps, wantTraining, wantEvaluating := until(whole.spans(), 500)
-	if steps != 500 || wantTraining != (1000+1000+65*11)*ms || wantEvaluating != 180*ms {
+	if steps != 500 || wantTraining != (1000+1000+65*11)*ms || wantEvaluating != 150*ms {
 		t.Errorf("measured %d steps in %v and %v", steps, wantTraining, wantEvaluating)
 	}
 	if (training-wantTraining).Abs() > time.Microsecond || evaluating != wantEvaluating {

@@ -17,7 +17,7 @@ type change struct {
 	world int
 	end   time.Time
 	own   time.Duration // of the last attempt, without the pause before it
-	again bool          // there were several attempts, as in the first update and the first evaluation of each run
+	again bool          // there were several attempts
 }
 
 // timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
@@ -162,9 +162,6 @@ type schedule struct {
 // run returns how long a run takes until it has done so many steps, in updates and in evaluations.
 func (c cost) run(s schedule, steps uint64) (training, evaluating time.Duration) {
 	training = c.start
-	if steps >= s.epochSteps {
-		evaluating = c.evaluation // the first one is computed twice
-	}
 	for at := uint64(0); at < steps; {
 		n := s.updateSteps(at)
 		training += c.overhead + time.Duration(n)*c.step

@@ -11,7 +11,7 @@ on data without repetitions. The time of a run is the sum of:
     start        decoding the data, loading the model and copying both; on machines of one core, since this is partly serial
     training     extrapolated from a warm-up and a full round or step; one machine stops at the loss of eight. The slower
                  link adds to each round what it adds to a round on tiny samples
-    validation   the time per sample in a window, times the samples; the first pass is computed twice
+    validation   the time per sample in a window, times the samples
     checkpoints  one for the samples of 100 steps of the cluster, each as a pause as long as a real write; a cluster also spends one step
                  on the audit
 
@@ -141,7 +141,7 @@ def rows_of(name: str, args: argparse.Namespace) -> list[str]:
         parts = [
             compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"][side] / 1e9,
             trained / batch * (run["Training"][side] / 1e9 / run["Steps"] + delay / local_steps) + EXTRA_ROUNDS * delay,
-            (math.ceil(epochs * share) + 1) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
+            math.ceil(epochs * share) * samples * split / job.validation * window["Evaluation"][side] / 1e9,
             math.ceil(trained / batch / CHECKPOINT_STEPS) * (checkpoint + audit),
         ]
         totals.append(sum(parts))

@@ -118,7 +118,7 @@ func (n *net) turn(batch, threads, micro int, seconds float64) turn {
 	t := turn{Net: n.name, Batch: batch, Threads: threads, Micro: micro, WarmUp: 5, Seconds: seconds, Windows: 10, Pauses: true}
 	t.Samples = n.samples / batch * batch // the loops of the peers drop an incomplete batch
 	if n.slow {
-		t.WarmUp, t.Windows = 4, 6 // dlnode computes an early step twice, to find the grids of its sums
+		t.WarmUp, t.Windows = 4, 6 // dlnode may compute an early step twice, to find the grids of its sums
 	}
 	if n.length != nil {
 		t.Windows, t.Steps = 3, t.Samples/batch

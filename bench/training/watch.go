@@ -51,7 +51,7 @@ func (w *watch) done(steps uint64) error {
 	now := time.Now()
 	switch {
 	case len(w.report.Rates) == w.turn.Windows: // steps that begin before training stops
-	case steps == 2: // the first step reads its samples twice: its first attempt finds the grids of the sums
+	case steps == 1:
 		w.report.First = float64(now.UnixNano()) / 1e9
 	case steps == uint64(w.turn.WarmUp):
 		if err := pprof.StartCPUProfile(&w.profile); err != nil {

@@ -21,18 +21,20 @@ type Attempt struct {
 	NonfiniteRetries int     `json:"Rotation"` // retries because a result was not finite; the ranks' shares rotate with each
 	FaultRetries     int     `json:"Doubts"`   // retries because of a suspected hardware fault
 
-	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents are larger than the state's
+	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
-	round *roundStart // set if the attempt is a round of local steps; valid as long as the state is unchanged
+	// These are valid as long as the state is unchanged.
+	round     *roundStart // set if the attempt is a round of local steps
+	unguessed exponents   // of the state, if the first attempt may have others: see guess.go
 }
 
-// Overflow records why an attempt has larger exponents than the state: the previous attempt saw values that did not fit. They are a
+// Overflow records why an attempt has other exponents than the first: the previous attempt saw values that did not fit. They are a
 // function of state and step, so the retry must see the same ones; otherwise one of the two attempts was computed incorrectly.
 type Overflow struct {
-	GradExps   []int16 `json:"Grad"` // of the state
+	GradExps   []int16 `json:"Grad"` // of the first attempt
 	ScalarExps []int16 `json:"Scalar"`
 	GradSeen   []int16 // in the previous attempt
 	ScalarSeen []int16
@@ -75,12 +77,12 @@ func NextAttempt(t *Task, s *State) *Attempt {
 	a := &Attempt{Transition: s.Transition, Kind: s.Next, Step: s.Step}
 	switch s.Next {
 	case Update:
-		a.GradExps, a.ScalarExps = append(a.GradExps, s.GradExps...), append(a.ScalarExps, s.TrainExps...)
 		if r, ok := t.scheme.(*rounds); ok {
 			a.round = r.start(t, s)
 		}
+		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
 	case Evaluate:
-		a.ScalarExps = append(a.ScalarExps, s.EvalExps...)
+		a.setExponents(t, exponents{scalar: s.EvalExps})
 	case Done:
 		a.Kind = Farewell
 	}
@@ -94,7 +96,7 @@ func (a *Attempt) again() *Attempt {
 	return &next
 }
 
-// retry returns the next attempt, with the exponents of the state.
+// retry returns the next attempt, with the exponents of the first.
 func (a *Attempt) retry() *Attempt {
 	next := a.again()
 	next.Dispute = nil
@@ -104,11 +106,13 @@ func (a *Attempt) retry() *Attempt {
 	return next
 }
 
-// retryLarger returns the next attempt, with exponents that fit what a has seen.
+// retryLarger returns the next attempt, with the exponents of the state raised to fit what a has seen.
 func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
 	next := a.retry()
 	next.Overflow = &Overflow{next.GradExps, next.ScalarExps, slices.Clone(vd.grad), slices.Clone(vd.scalar)}
 	next.GradExps, next.ScalarExps = slices.Clone(next.GradExps), slices.Clone(next.ScalarExps)
+	copy(next.GradExps, a.unguessed.grad)
+	copy(next.ScalarExps, a.unguessed.scalar)
 	if a.Kind == Update {
 		exact.Raise(next.GradExps, vd.grad)
 	}

@@ -64,7 +64,8 @@ func (p *Pool) Validate(ctx context.Context, params []float32, progress func(don
 	p.busy.Store(true)
 	defer p.busy.Store(false)
 	// Usual losses fit the grid of counts, so the samples are read once.
-	return p.evaluate(ctx, params, slices.Repeat([]int16{exact.CountExponent}, len(p.engine.task.metrics)), progress)
+	t := p.engine.task
+	return p.evaluate(ctx, params, slices.Repeat([]int16{t.countExponent()}, len(t.metrics)), progress)
 }
 
 // evaluate evaluates the validation set of the pool's task. It raises exps until they fit.

@@ -313,6 +313,8 @@ func (j *judge) checkExponents() {
 	case a.Kind == Update && exact.Overflow(a.GradExps, vd.grad), exact.Overflow(a.ScalarExps, vd.scalar):
 		vd.Retry = a.retryLarger(vd)
 		vd.Retry.Dispute = a.worstOverflow(t, hs)
+	case a.guessedTooLarge(t, vd):
+		vd.Retry = a.retryLarger(vd)
 	}
 }
 

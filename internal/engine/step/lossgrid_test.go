@@ -69,7 +69,7 @@ func TestSumsOfRawSquaredErrorsAreExact(t *testing.T) {
 // Squared errors can have any size, so the losses have a grid of their own. The model starts with
 // zeros, so the first loss is the mean square of the targets.
 func TestSumsOfRawSquaredErrorsFindTheirGrid(t *testing.T) {
-	for _, size := range []float32{1e-12, 1, 1e6, 1e15} {
+	for size, retries := range map[float32]uint64{1e-12: 1, 1e-4: 1, 1: 0, 1e6: 1, 1e15: 1} {
 		s := finalState(t, rawTargets(t, size))
 		var want float64
 		for i := range rawSamples {
@@ -79,8 +79,8 @@ func TestSumsOfRawSquaredErrorsFindTheirGrid(t *testing.T) {
 		if got := float64(s.History[0].Train[0]); !(math.Abs(got-want) <= 1e-6*want) {
 			t.Errorf("targets of %g: the first mean loss is %g, the mean square of the targets %g", size, got, want)
 		}
-		if n := s.Repeats; n < 1 || n > 2 {
-			t.Errorf("targets of %g: %d retries to find the exponents, want 1 or 2", size, n)
+		if s.Repeats != retries {
+			t.Errorf("targets of %g: %d retries to find the exponents, want %d", size, s.Repeats, retries)
 		}
 	}
 }

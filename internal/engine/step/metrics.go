@@ -2,6 +2,7 @@ package step
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -74,16 +75,24 @@ func (t *Task) newScalars(k Kind, terms int) *exact.Scalars {
 	return exact.NewScalars(widths, terms)
 }
 
-// startExponents returns the initial exponents for metricsOf(k). Those of means and errors adapt in the first steps; a count is 1 for most samples.
+// startExponents returns the initial exponents for metricsOf(k). Those of means and errors adapt in the first steps.
 func (t *Task) startExponents(k Kind) []int16 {
 	all := t.metricsOf(k)
 	exps := exact.StartExponents(len(all))
 	for i, m := range all {
 		if !m.metric.Mean && !m.metric.Unbounded {
-			exps[i] = exact.CountExponent
+			exps[i] = t.countExponent()
 		}
 	}
 	return exps
+}
+
+// countExponent returns the initial exponent of a count, to which a sample may add something for each of its labels.
+func (t *Task) countExponent() int16 {
+	if !GuessesExponents(t) {
+		return exact.CountExponent
+	}
+	return exact.CountExponent + int16(bits.Len(uint(t.Trained.TargetLen()/2)))
 }
 
 // sums returns the metric's sums. totals holds those of all metrics in fixed point; e is the exponent of this metric's grid.

@@ -176,7 +176,7 @@ func TestSampleWeightsChangeTheLossOnly(t *testing.T) {
 func TestCountsFitTheirFirstGrid(t *testing.T) {
 	task := countsTask(t)
 	e := NewEngine(task, 1)
-	for _, a := range []*Attempt{NextAttempt(task, task.Start()), {Kind: Evaluate, ScalarExps: task.startExponents(Evaluate)}} {
+	for _, a := range []*Attempt{{Kind: Update, GradExps: task.Start().GradExps, ScalarExps: task.startExponents(Update)}, {Kind: Evaluate, ScalarExps: task.startExponents(Evaluate)}} {
 		c := must(e.Compute(context.Background(), a, shard.Range{Hi: Microbatches(task, a)}, task.Start().params, nil))(t)
 		for i, m := range task.metricsOf(a.Kind) {
 			if fits := c.Scalars.Seen()[i] <= a.ScalarExps[i]; fits == m.metric.Mean {

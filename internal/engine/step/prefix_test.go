@@ -14,7 +14,7 @@ import (
 
 // Package sim tests the same job on several nodes.
 func TestSharedPrefixesGiveOneStateOnAnyKernelsThreadsAndMemory(t *testing.T) {
-	const recorded = "ce32552266837de814c52d686a9fadf2f49182efb2abb3afb42dfbe6e6792759"
+	const recorded = "9c8758e96f167f1835e701a8b4e0b51dba4c4058e01fbeb4c90b3e52b01cf192"
 	j, data, err := testjobs.Prompted("numerics: 6")
 	task := must(NewTask(must(j, err)(t), data, nil))(t)
 	if got := everywhere(t, task, true); got != recorded {

@@ -93,10 +93,11 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	return r
 }
 
-// computedTwice reports whether the next state change of a kind is the first of the run, whose first attempt only finds the scales of the
+// computedTwice reports whether the next state change of a kind is the first of a run that spends an attempt on finding the scales of the
 // fixed-point sums. With a backbone the second attempt is left out, since it finds its features in the cache.
 func computedTwice(t *step.Task, s *step.State, k step.Kind) bool {
-	return t.Backbone == nil && (k == step.Update && s.Step == 0 || k == step.Evaluate && len(step.CompleteEpochs(s)) == 0)
+	first := k == step.Update && s.Step == 0 || k == step.Evaluate && len(step.CompleteEpochs(s)) == 0
+	return first && t.Backbone == nil && !step.GuessesExponents(t)
 }
 
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.

@@ -41,6 +41,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "AForkInherits", "ForkRestartsSteps"},
 	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnsharedCheckpoints"},
 	{"internal/engine/step", "HeadersAreSparse", "DenseHeaders"},
+	{"internal/engine/step", "RepeatsNothing", "UnguessedRanges"},
 	{"internal/engine/step", "EpochMeans", "MeansCountSkipped"},
 	{"internal/engine/step", "AboutEqualTokens", "UndealtShards"},
 	{"internal/engine/step", "ReadsMostSamplesOnce", "DefaultEvalRanges"},

@@ -1,0 +1,78 @@
+package step
+
+import (
+	"slices"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+)
+
+// The grid of a sum follows the values of earlier steps. A sum that has had only zeros, as all have at the start and LoRA's A has until B
+// has moved, still has exact.MinExponent in the state, which any value overflows. An attempt replaces that by a guess. A term has far more
+// bits than a float32, so one guess suits values of very different sizes. If it is too small or far too large, the retry takes the exponents
+// that the attempt has seen. Guesses never enter the state. The constants are part of the numerics version.
+const (
+	guessedExponent = 10 // of gradients, changes of weights, losses and metrics
+	guessedMoment   = 0  // of second moments, which are squares of small numbers
+	fewestBits      = 20 // that a guess must leave of the largest value
+
+	// Second moments start at zero, and can outgrow the usual headroom from one round to the next.
+	earlySteps    = rampSteps * shortestRound
+	earlyHeadroom = 8
+)
+
+// GuessesExponents reports whether the first update and the first validation usually need only one attempt.
+func GuessesExponents(t *Task) bool { return !numerics.UnguessedRanges.In(t.Job.Numerics) }
+
+// exponents are those of the grids of an attempt. An evaluation has none of gradients.
+type exponents struct{ grad, scalar []int16 }
+
+// setExponents sets the exponents of a first attempt, given those of the state.
+func (a *Attempt) setExponents(t *Task, state exponents) {
+	a.GradExps, a.ScalarExps = append(a.GradExps, state.grad...), append(a.ScalarExps, state.scalar...)
+	if !GuessesExponents(t) {
+		return
+	}
+	a.unguessed = state
+	for i, e := range state.grad {
+		switch {
+		case e == exact.MinExponent && i < len(t.Trained.Tensors()):
+			a.GradExps[i] = guessedExponent
+		case e == exact.MinExponent:
+			a.GradExps[i] = guessedMoment
+		case a.round != nil && a.Step < earlySteps:
+			a.GradExps[i] = min(e+earlyHeadroom, exact.NonFinite)
+		}
+	}
+	for i, e := range state.scalar {
+		if e == exact.MinExponent {
+			a.ScalarExps[i] = guessedExponent
+		}
+	}
+}
+
+// guessedTooLarge reports whether a guess has cost too much precision. Gradients are judged by the largest of all tensors, because that of
+// some, such as the bias of attention's keys, is only rounding noise.
+func (a *Attempt) guessedTooLarge(t *Task, vd *Verdict) bool {
+	if a.Overflow != nil { // a retry has no guesses
+		return false
+	}
+	coarse := func(seen int16, terms int) bool {
+		return seen != exact.None && exact.Bits(terms)-guessedExponent+int(seen) < fewestBits
+	}
+	samples := t.maxUpdateSamples()
+	if a.Kind == Evaluate {
+		samples = max(1, t.EvalPlan.N)
+	}
+	for i, e := range a.unguessed.scalar {
+		if e == exact.MinExponent && coarse(vd.scalar[i], samples) {
+			return true
+		}
+	}
+	for i, e := range a.unguessed.grad {
+		if e == exact.MinExponent && vd.grad[i] != exact.None {
+			return coarse(slices.Max(vd.grad), UpdateUnits(t, 0))
+		}
+	}
+	return false
+}
