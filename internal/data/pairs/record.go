@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/pyliteral"
 )
 
 // Columns names the columns of the records.
@@ -88,7 +89,7 @@ func (r *Reader) readField(record *Record, i int, field []byte) error {
 	return err
 }
 
-// printedList matches a list of strings as Python or NumPy prints it.
+// printedList matches a list of strings in JSON, or as Python prints it.
 var printedList = regexp.MustCompile(`(?s)^\[['"].*['"]\]$`)
 
 // textsOf returns the texts in a JSON value: a text, a passage with the keys text and optionally title, or a list of those. The list may
@@ -126,7 +127,10 @@ func textsOf(field []byte) (texts []string, err error) {
 	case json.Valid([]byte(s)):
 		return textsOf([]byte(s))
 	}
-	return nil, fmt.Errorf("%q is a Python list (write a JSON array, or save the table as JSON Lines or Parquet)", diag.Short(s))
+	if list := pyliteral.ToJSON(s); json.Valid(list) {
+		return textsOf(list)
+	}
+	return []string{s}, nil
 }
 
 // scoreOf reads a number or a Boolean. Scores are small, so a single comma is the decimal separator.

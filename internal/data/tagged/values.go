@@ -2,12 +2,11 @@ package tagged
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/pyliteral"
 )
 
 // This file decodes the fields of a table. A value is nil, a string, a json.Number, a bool, a []any or a map[string]any.
@@ -33,40 +32,10 @@ func structured(value any) any {
 	if inner := decode([]byte(s)); inner != nil {
 		return inner
 	}
-	if inner := decode(pythonToJSON(s)); inner != nil {
+	if inner := decode(pyliteral.ToJSON(s)); inner != nil {
 		return inner
 	}
 	return value
-}
-
-var (
-	pythonToken  = regexp.MustCompile(`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|[\w.-]+|[^\s,]`)
-	pythonTokens = map[string]string{"(": "[", ")": "]", "None": "null", "True": "true", "False": "false"}
-)
-
-// pythonToJSON translates a literal. It sets the commas itself, since NumPy prints none.
-func pythonToJSON(literal string) (out []byte) {
-	for _, token := range pythonToken.FindAllString(literal, -1) {
-		token = cmp.Or(pythonTokens[token], token)
-		if len(out) > 0 && !strings.Contains("[{:", string(out[len(out)-1:])) && !strings.Contains("]}:", token) {
-			out = append(out, ',')
-		}
-		if len(token) < 2 || token[0] != '\'' && token[0] != '"' {
-			out = append(out, token...)
-			continue
-		}
-		var letters []rune
-		for rest := token[1 : len(token)-1]; rest != ""; {
-			r, _, tail, err := strconv.UnquoteChar(rest, token[0])
-			if err != nil {
-				return nil
-			}
-			letters, rest = append(letters, r), tail
-		}
-		quoted, _ := json.Marshal(string(letters)) // can't fail for a string
-		out = append(out, quoted...)
-	}
-	return out
 }
 
 // scalar returns the text of a value, without surrounding whitespace.
