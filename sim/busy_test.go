@@ -78,23 +78,47 @@ func TestABusyNodeThatTrainsAloneIsRelieved(t *testing.T) {
 	})
 }
 
-// These are the schedules of TestSeeds, in which nodes also become busy and idle. Some stay busy to the end.
 func TestBusyNodesAmongFaults(t *testing.T) {
-	forSeeds(t, *seeds/2, func(t *testing.T, seed uint64) {
-		o := Draw(uint64(*from)+seed, workloads(t))
-		if o.Flip || o.OnlyUnreachable {
-			t.Skip("the checks of this schedule need all nodes to train")
-		}
-		o.NoFailures = false // a busy node abandons its step
+	forSeeds(t, *seeds/2, func(t *testing.T, seed uint64) { runBusy(t, uint64(*from)+seed) })
+}
+
+func TestABusyNodeThatMissedTheStartOfItsViewIsNotAwaited(t *testing.T) {
+	forSeeds(t, 8, func(t *testing.T, seed uint64) {
+		o := quietOptions(seed, standbyWorkload(t), 4)
+		o.Compute = 5 * time.Second // so that gossip knows the version of each node
 		mustRun(t, o, func(c *Cluster) {
-			c.startNodes()
-			c.drawFaults()
-			for range 2 * o.Nodes {
-				c.run(o.Faults.Last / time.Duration(2*o.Nodes))
-				if p := c.victim(); p != nil {
-					p.setBusy(c.chance(0.7), p.slowdown)
+			c.begin(0)
+			c.run(time.Second)
+			first, busy := c.process("node-1"), c.process("node-3")
+			c.hook = func(p *process, e any) {
+				if m, ok := e.(sentMessage); ok && p == first && m.Start != nil && m.addr == busy.addr {
+					p.kill(killed)
+					c.after(0, func() { busy.setBusy(true, 1) })
+					c.after(0, func() { busy.handle(func() { busy.host.Down(first.fact, false) }) })
 				}
 			}
+			c.process("node-4").kill(killed)
+			c.awaitTrainers(5*time.Second, 1)
+			c.opt.Compute = time.Millisecond
 		})
+	})
+}
+
+// runBusy runs a schedule of TestSeeds in which nodes also become busy and idle. Some stay busy to the end.
+func runBusy(t *testing.T, seed uint64) {
+	o := Draw(seed, workloads(t))
+	if o.Flip || o.OnlyUnreachable {
+		t.Skip("the checks of this schedule need all nodes to train")
+	}
+	o.NoFailures = false // a busy node abandons its step
+	mustRun(t, o, func(c *Cluster) {
+		c.startNodes()
+		c.drawFaults()
+		for range 2 * o.Nodes {
+			c.run(o.Faults.Last / time.Duration(2*o.Nodes))
+			if p := c.victim(); p != nil {
+				p.setBusy(c.chance(0.7), p.slowdown)
+			}
+		}
 	})
 }

@@ -36,9 +36,9 @@ func (s *standby) stayFor(d time.Duration) {
 }
 
 // stepAside puts a busy node on standby if another node can continue the run, and reports whether it did. It does not complete the
-// running step, which might take very long.
+// running step, which might take very long. A member waits until notBefore.
 func (s *standby) stepAside(notBefore time.Time) bool {
-	if !s.busy || s.final || s.now.Before(notBefore) || s.now.Before(s.stayUntil) {
+	if !s.busy || s.final || s.last != nil && s.now.Before(notBefore) || s.now.Before(s.stayUntil) {
 		return false
 	}
 	if s.peers.facts(s.canContinue) == nil {
@@ -48,9 +48,15 @@ func (s *standby) stepAside(notBefore time.Time) bool {
 	reason := fmt.Sprintf("standby for %s: other programs need its CPUs", s.self.ID)
 	s.emit(Note{"standby", s.me, reason})
 	s.aside, s.self.Standby, s.self.Following = true, true, false
+	s.self.Generation = s.member.promised // others may have installed that view, and would take an older fact for outdated
 	s.peers.reelect()
 	s.announce()
-	s.peers.tell(s.peers.coordinator(), Msg{Hello: &Hello{}})
+	for w := range s.peers.of(s.last) { // sooner than gossip, so that they don't count it as lost
+		s.send(w.Node(), w.Addr, Msg{Hello: &Hello{}})
+	}
+	if s.last == nil {
+		s.peers.tell(s.peers.coordinator(), Msg{Hello: &Hello{}})
+	}
 	if s.phase != idle {
 		s.halt(Cause{By: s.me, Reason: reason})
 	}

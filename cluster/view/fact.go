@@ -27,7 +27,7 @@ type Fact struct {
 	Incarnation uint64
 	Addr        string   // host:port of its gRPC server
 	Trajectory  [32]byte // its run fingerprint
-	Generation  uint64   // of the last view that it installed, 0 if none
+	Generation  uint64   // of the last view that it installed, or had accepted when it became busy; 0 if none
 	Entry       uint64   // generation in which this process became a member, 0 if never
 	Transition  uint64   // version of its state
 	Speed       float32  // samples per second, 0 if unknown

@@ -14,6 +14,7 @@ type member struct {
 	state StateVersion // valid while idle; it does not change between an acknowledgement and the start of that view
 
 	accepted *View     // acknowledged, or held until the group has ended; nil again when that view starts or is dropped
+	promised uint64    // generation of the last view that was accepted; never decreases
 	ackSent  time.Time // when accepted was last acknowledged
 	abandon  string    // why the running group does not finish a long step before accepted starts; "" if it does
 
@@ -241,6 +242,7 @@ func (m *member) rejoin(generation uint64) {
 // accept binds this node to v until that view starts or is dropped, or a newer one comes.
 func (m *member) accept(v *View) {
 	m.generation, m.generationName, m.accepted = v.Generation, v.Name(), v
+	m.promised = v.Generation
 	m.restartWait()
 	m.abandon = ""
 	switch p := m.peers.byNode[v.Proposer]; {
