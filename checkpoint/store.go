@@ -44,10 +44,17 @@ type Store struct {
 
 // Open returns the store in dir. It writes nothing; Save creates the directory if needed.
 func Open(fsys FS, dir string) (*Store, error) {
-	if _, err := fsys.ReadDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	_, err := fsys.ReadDir(dir)
+	if files.IgnoreMissing(err) != nil || errors.Is(err, syscall.ENOTDIR) && isFile(fsys, dir) {
 		return nil, fmt.Errorf("checkpoint: open %s: %w", dir, err)
 	}
 	return &Store{fs: fsys, dir: clean(dir), readers: map[string]int{}, rooted: map[string]bool{}}, nil
+}
+
+// isFile reports whether path is a regular file. On Windows, ENOTDIR may also mean that a parent is missing.
+func isFile(fsys FS, path string) bool {
+	r, _, err := fsys.Open(path)
+	return err == nil && r.Close() == nil
 }
 
 // Dir returns the store's directory.

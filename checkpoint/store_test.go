@@ -76,7 +76,7 @@ func TestAnEmptyStoreHasNoLatest(t *testing.T) {
 		t.Errorf("skipped %v, error %v", skipped, err)
 	}
 	_, _, err = open(t, diskWith(t, 1).Process()).Latest(fingerprint('X'))
-	if !errors.Is(err, checkpoint.ErrNone) || !strings.Contains(err.Error(), dir+"/5800010203040506") {
+	if !errors.Is(err, checkpoint.ErrNone) || !strings.Contains(err.Error(), filepath.Join(dir, "5800010203040506")) {
 		t.Errorf("another run: %v", err)
 	}
 }
@@ -395,7 +395,7 @@ func TestListReturnsAllCheckpoints(t *testing.T) {
 	if good.Err != nil || good.Path != pathOf(snapshot(2)) || good.Manifest.Digest() != checkpoint.Digest(snapshot(2)) {
 		t.Errorf("%+v", good)
 	}
-	if bad.Err == nil || bad.Transition != 11 || !strings.Contains(bad.Err.Error(), "000000000011/manifest.json: malformed") {
+	if bad.Err == nil || bad.Transition != 11 || !strings.Contains(bad.Err.Error(), filepath.FromSlash("000000000011/manifest.json: malformed")) {
 		t.Errorf("%+v", bad)
 	}
 }
