@@ -306,7 +306,7 @@ func (o *Other) openTexts(ctx context.Context, env Env, t *TextCSV) (train, test
 	}
 	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, g *source.Records) error {
 		if _, err := match.Columns(g.Header, false, t.Text, t.Label); err != nil {
-			return fmt.Errorf("%w: specify the text and label columns with --on 'text_csv: {path: FILE, text: NAME, label: NAME}'", err)
+			return fmt.Errorf("%w: specify the text and label columns with --on \"text_csv: {path: FILE, text: NAME, label: NAME}\"", err)
 		}
 		return o.fillTable(ctx, env, w, g, options)
 	})

@@ -39,7 +39,7 @@ func newGenerateCommand(m *Main) *cobra.Command {
 			"--prompt continues a text. --chat prints the answer to a message, which is formatted with the model's chat template.\n" +
 			"For a pretrained model, its generation_config.json sets the defaults of the sampling flags.\n" +
 			"The same flags give the same text on every machine.\n\n" + modelHelp,
-		Example: "  dlnode generate runs/shakespeare --prompt 'ROMEO:' --temperature 0.8\n  dlnode generate runs/support --chat 'Where is my parcel?'",
+		Example: "  dlnode generate runs/shakespeare --prompt \"ROMEO:\" --temperature 0.8\n  dlnode generate runs/support --chat \"Where is my parcel?\"",
 		RunE:    does(cmd.run),
 	}
 	fl := c.Flags()

@@ -185,6 +185,6 @@ func importPublished(ctx context.Context, m *Main, model, dir string) error {
 	if err := writeNew(r.File, []byte(text)); err != nil {
 		return err
 	}
-	m.stdout.printf("%s: %s\nSet the job's data field to your dataset, then start training:\n  dlnode train %[1]s\n", r.File, summary)
+	m.stdout.printf("%s: %s\nSet the job's data field to your dataset, then start training:\n  dlnode train %s\n", r.File, summary, shellText([]string{r.File}))
 	return nil
 }

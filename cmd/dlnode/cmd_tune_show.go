@@ -160,7 +160,7 @@ func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error
 	if best.Model != "" {
 		m.stdout.printf("model SHA-256   %s\n", best.Model)
 	}
-	m.stdout.printf("its job file:\n  dlnode tune best %s > best.yaml\n", dir)
+	m.stdout.printf("its job file:\n  dlnode tune best %s > best.yaml\n", shellText([]string{dir}))
 	noteBetterEpoch(m, s, best)
 	return nil
 }

@@ -47,5 +47,5 @@ func promptFor(info dataset.Info) string {
 	if p := info.Preprocess; p != nil && p.Windows != nil && p.Windows.Read(prompt) != prompt {
 		return ""
 	}
-	return " --prompt '" + prompt + "'"
+	return ` --prompt "` + prompt + `"`
 }

@@ -14,7 +14,7 @@ type chat struct{ corpus }
 
 func (chat) String() string { return "a chat model" }
 
-func (chat) Usage() Usage { return Usage{"chat with it", "generate %s --chat 'Hello'"} }
+func (chat) Usage() Usage { return Usage{"chat with it", `generate %s --chat "Hello"`} }
 
 func (k chat) is(o Output) bool { return k.corpus.is(o) && o.padded }
 

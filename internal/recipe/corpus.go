@@ -36,7 +36,7 @@ func (corpus) suits(d Data, _ *Base) bool { return is[*dataset.Corpus](d.Spec) }
 
 func (k corpus) plan(d Data, b *Base) (Plan, error) {
 	if b != nil {
-		return languageTuning(k, d, "generate %s --prompt 'The'"), nil
+		return languageTuning(k, d, `generate %s --prompt "The"`), nil
 	}
 	p := Plan{Kind: k, Summary: fmt.Sprintf("a character-level language model with a vocabulary of %d characters.", d.Info.Classes)}
 	p.Loss, p.Metrics = k.Objective()

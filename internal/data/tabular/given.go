@@ -103,7 +103,7 @@ func (r *Fitted) adaptGiven(ctx context.Context) (err error) {
 	}
 	remedy := "set decimal: point or decimal: comma"
 	if r.Given.Evaluation {
-		remedy = "specify it with --on 'csv: {path: FILE, target: NAME, decimal: comma}', or decimal: point"
+		remedy = "specify it with --on \"csv: {path: FILE, target: NAME, decimal: comma}\", or decimal: point"
 	}
 	r.adapted, err = r.AdaptDecimals(ctx, r.Train, columns, r.Decimal, remedy)
 	if err == nil && r.DateOrder == "auto" && !numerics.InheritedDateOrder.In(r.Numerics) {

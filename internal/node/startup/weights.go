@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -67,7 +68,7 @@ func WeightsFile(path string) (string, error) {
 		}
 		if _, err := os.Stat(filepath.Join(e.Path, trainedFile)); err == nil {
 			return "", fmt.Errorf("the checkpoint %s shares its frozen tensors with the start of its run; use a complete copy, "+
-				"which this command makes in the current directory:\n  dlnode checkpoint tar '%[1]s' | tar x", e.Path)
+				"which this command makes in the current directory:\n  dlnode checkpoint tar %s | tar xf -", e.Path, shell.Local().Join([]string{e.Path}))
 		}
 		return filepath.Join(e.Path, modelFile), nil
 	}
