@@ -238,7 +238,7 @@ func readEvents(path string, f func(e event, message []byte) error) error {
 
 func removeAll(paths []string) (err error) {
 	for _, f := range paths {
-		err = errors.Join(err, files.Remove(f))
+		err = errors.Join(err, files.IgnoreBusy(files.Remove(f))) // TensorBoard may be reading it; current tries again
 	}
 	return err
 }
