@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -45,23 +46,31 @@ func (cmd *runCommand) shares(usual string) bool {
 		return true
 	}
 	namedAfterHost := !cmd.solo && !cmd.named && cmd.dir == ""
-	return t.InJob && t.ArrayIndex == "" && (rendezvous.Exists(cmp.Or(cmd.dir, usual)) || t.Requeued && namedAfterHost)
+	wasShared := rendezvous.Exists(cmp.Or(cmd.dir, usual+cmd.arraySuffix())) && (t.ArrayIndex == "" || cmd.dir == "")
+	return t.InJob && wasShared || t.Requeued && namedAfterHost
 }
 
-// openShared opens the directory of --dir, or else the first of usual, usual-2, ... that no other job has taken.
+// arraySuffix returns what keeps the default directories of an array's jobs apart, unless they are meant to share one.
+func (cmd *runCommand) arraySuffix() string {
+	if cmd.slurm.ArrayIndex == "" || cmd.shared {
+		return ""
+	}
+	return "_" + cmd.slurm.ArrayIndex
+}
+
+// openShared opens the directory of --dir, or the one in which a single node has begun the job, or else the first of usual, usual-2, ...
+// that no other job has taken.
 func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error) {
 	if cmd.dir != "" {
 		return rendezvous.Open(cmd.dir, jobFile, newSecret())
 	}
-	if index := cmd.slurm.ArrayIndex; index != "" && !cmd.sharedSet {
-		usual += "_" + index
-	}
-	path, next := usual, 2
-	if !cmd.solo && !rendezvous.Exists(usual) {
+	first := usual + cmd.arraySuffix()
+	path, next := first, 2
+	if !cmd.solo && !rendezvous.Exists(first) && (first == usual || cmd.slurm.Requeued) {
 		if own, others := runsOfHosts(usual, jobFile); own != "" {
 			return rendezvous.Open(own, jobFile, newSecret())
-		} else if others { // their journals would count as this run's
-			path, next = startup.Numbered(usual, 2), 3
+		} else if others && first == usual { // their journals would count as this run's
+			path, next = startup.Numbered(first, 2), 3
 		}
 	}
 	for ; ; next++ {
@@ -69,23 +78,28 @@ func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error)
 		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // a missing file was renamed
 			return d, err
 		}
-		path = startup.Numbered(usual, next)
+		path = startup.Numbered(first, next)
 	}
 }
 
-// runsOfHosts returns the directory runs/JOB/HOST in which dlnode run has begun a job, or else whether other jobs have such directories.
-// parent is runs/JOB.
+// runsOfHosts returns the directory runs/JOB/HOST in which dlnode run has got furthest with a job, and whether other jobs have such
+// directories. parent is runs/JOB.
 func runsOfHosts(parent, jobFile string) (own string, others bool) {
+	var furthest uint64
 	hosts, _ := os.ReadDir(parent) // it need not exist
 	for _, host := range hosts {
 		dir := filepath.Join(parent, host.Name())
 		file, err := os.ReadFile(filepath.Join(dir, locate.JobPointerName))
-		if err == nil && sameJob(string(bytes.TrimSpace(file)), jobFile) {
-			return dir, false
+		if err != nil || !sameJob(string(bytes.TrimSpace(file)), jobFile) {
+			others = others || err == nil
+			continue
 		}
-		others = others || err == nil
+		own = cmp.Or(own, dir)
+		if run, _ := startup.NewestRun(fleet.Layout(dir).Checkpoints()); run != nil && run.Newest.Transition > furthest {
+			own, furthest = dir, run.Newest.Transition
+		}
 	}
-	return "", others
+	return own, others
 }
 
 // sameJob reports whether two job files have the same path or the same text.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/train"
@@ -25,6 +26,7 @@ import (
 type sharedRun struct {
 	*rendezvous.Member
 	name    string
+	lock    *rundir.Lock
 	process *Main // prints even if the node does not lead
 }
 
@@ -41,15 +43,18 @@ func (cmd *runCommand) share(ctx context.Context, usual, jobFile string) error {
 		}
 	}
 	g := &sharedRun{process: cmd.Main}
-	if g.Member, err = dir.Enter(ctx, g.warn); err != nil {
+	if g.lock, err = rundir.Share(dir.Path, "one of the nodes with --shared"); err != nil {
 		return err
+	}
+	if g.Member, err = dir.Enter(ctx, g.warn); err != nil {
+		return errors.Join(err, g.lock.Release())
 	}
 	if !cmd.named {
 		cmd.name = fmt.Sprintf("%.50s-%d", cmd.name, g.Number)
 	}
 	g.name = cmd.name
 	cmd.group, cmd.dir, cmd.Main = g, dir.Path, g.leaderOutput(cmd.events)
-	cmd.label, cmd.expect = cmp.Or(cmd.label, dir.Label), cmp.Or(cmd.expect, cmd.slurm.Tasks)
+	cmd.label = cmp.Or(cmd.label, dir.Label)
 	if cmd.bind == "" {
 		cmd.bind = net.JoinHostPort(hostAddress(ctx), "0")
 	}
@@ -59,8 +64,14 @@ func (cmd *runCommand) share(ctx context.Context, usual, jobFile string) error {
 	if !g.Await(ctx, rendezvous.Prepared) {
 		return errInterrupted
 	}
+	if cmd.expect == 0 && cmd.slurm.Tasks > 1 { // those that don't enter have other jobs
+		cmd.expect, cmd.expectFor = g.Gather(ctx, cmd.slurm.Tasks), cmp.Or(cmd.expectFor, loadingTime)
+	}
 	return nil
 }
+
+// loadingTime is how long the first step waits for tasks that are known to be loading the model.
+const loadingTime = time.Minute
 
 // hostAddress returns the address that this machine's name resolves to, which on a cluster lies in the network between the hosts. If
 // that is unknown, it returns "" for all interfaces.
@@ -151,7 +162,7 @@ func (g *sharedRun) leave(err error) {
 	} else if codeOf(err) > codeFailed { // the others are likely to fail in the same way, and need not do so in turn
 		g.warn(g.Complete(rendezvous.Prepared))
 	}
-	g.warn(g.Close())
+	g.warn(errors.Join(g.Close(), g.lock.Release()))
 }
 
 func (g *sharedRun) warn(err error) {

@@ -130,6 +130,9 @@ func (cmd *trainCommand) reuseJob(ctx context.Context, text string) error {
 		cmd.stderr.messagef("using %s, which this command wrote earlier\n", in.output)
 		return nil
 	}
+	if !cmd.node.group.leads() {
+		return cmd.otherJob("is the job of another node, with different settings; give each job its own --output")
+	}
 	cmd.stderr.messagef("using %s, changed to %s\n", in.output, shellText(settingArgs(changed)))
 	if changed[draft.Base] == "" { // the job needs the new place of its base in any case
 		cmd.jobBefore = []byte(text)

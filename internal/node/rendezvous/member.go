@@ -116,7 +116,7 @@ func (m *Member) beat(ctx context.Context) error {
 	m.beats++
 	unwritten := m.write(0)
 	numbers, unlisted := m.entries()
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && unlisted == nil {
 		m.leads.Store(m.isFirst(numbers) && m.released(Ended) < m.Number)
 	}
 	return errors.Join(unwritten, unlisted, m.release(numbers))
@@ -166,6 +166,18 @@ func (m *Member) Await(ctx context.Context, s Stage) bool {
 		}
 	}
 	return ctx.Err() == nil
+}
+
+// Gather returns how many of the wanted nodes have entered. The leader first gives the missing ones some time.
+func (m *Member) Gather(ctx context.Context, want int) int {
+	ctx, cancel := context.WithTimeout(ctx, patience*heartbeat)
+	defer cancel()
+	for {
+		numbers, _ := m.entries() // the heartbeat reports an error
+		if len(numbers) >= want || !m.Leads() || !notify.Wait(ctx, nil, poll) {
+			return min(len(numbers), want)
+		}
+	}
 }
 
 // Complete records that this node has completed a stage. That ends Await for the others, as soon and as long as this node leads.

@@ -103,6 +103,9 @@ func TestALateNodeReliesOnlyOnALiveLeader(t *testing.T) {
 		if waits(b, Prepared, 3) || b.Leads() {
 			t.Fatal("the leader has not released the second node")
 		}
+		if n := a.Gather(t.Context(), 3); n != 2 {
+			t.Errorf("%d nodes have gathered, want 2", n)
+		}
 		kill(a)
 		check(t, b.Close())
 		check(t, os.Remove(b.NodeDir()))

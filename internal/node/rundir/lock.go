@@ -60,6 +60,22 @@ func Acquire(dir, what string) (*Lock, error) {
 	return l, nil
 }
 
+// Share locks an existing directory for processes that use it together. Where locks work, they and a caller of Acquire exclude each other.
+func Share(dir, what string) (*Lock, error) {
+	path := filepath.Join(dir, lockName)
+	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return nil, fmt.Errorf("run directory: %w", err)
+	}
+	_ = f.Close() // nothing was written
+	file, err := files.LockShared(path)
+	if errors.Is(err, files.ErrLocked) {
+		return nil, &InUseError{dir, readHolder(path)}
+	}
+	_ = writeHolder(path, what) // only for messages; SMB rejects writes to a locked file
+	return &Lock{file}, nil
+}
+
 // Release releases the lock. A second call does nothing.
 func (l *Lock) Release() error { return l.file.Close() }
 
