@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -250,7 +251,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Settings: cmd.settings, Env: cmd.dataEnv(),
 		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task},
-		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor},
+		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
 		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },

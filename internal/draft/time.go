@@ -17,6 +17,7 @@ import (
 type Timer struct {
 	Threads int
 	Trial   time.Duration // how long it trains to measure a step
+	Passive bool          // the time affects only comments, since the job must not depend on this machine
 }
 
 const (
@@ -125,7 +126,7 @@ func (m Timer) fitPhotos(ctx context.Context, g *dataset.Guess) error {
 	case *dataset.CSV: // whose other columns take no time worth mentioning
 		size, color = s.Size, s.Color
 	}
-	if g.Photos == 0 {
+	if g.Photos == 0 || m.Passive {
 		return nil
 	}
 	largest := size[0]
