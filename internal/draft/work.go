@@ -20,6 +20,7 @@ const (
 	// A larger microbatch shares a prefix among more samples, but needs more memory and leaves work for fewer threads and nodes.
 	maxSharingMicrobatch = 32
 	worthSharing         = 1.25 // the speedup for which it grows
+	minSharingSteps      = 100  // that a run keeps, if the batch for several machines grows with it
 )
 
 // measuredForMachines returns the text of a job for files, with the batch and sync sections that suit its samples and the machines. It
@@ -71,13 +72,14 @@ func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work
 
 // sharingMicrobatch returns the smallest microbatch, from that of the job on, that computes not many more tokens than the best one.
 func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task) (int, error) {
-	b, fewest := t.Job.Batch, 1
-	if r.Settings[BatchSize] != "" { // the batch can't grow with the machines
-		fewest = r.Machines
+	b := t.Job.Batch
+	largest := b.Global // batch, with a microbatch for each machine
+	if r.Settings[BatchSize] == "" {
+		largest = max(largest, t.Train.Len()*t.Job.Epochs/minSharingSteps)
 	}
 	sizes := []int{b.Microbatch}
-	for parts := b.Microbatches() / 2; parts >= fewest; parts /= 2 {
-		if size := (b.Global + parts - 1) / parts; size <= maxSharingMicrobatch {
+	for parts := b.Microbatches() / 2; parts > 0; parts /= 2 {
+		if size := (b.Global + parts - 1) / parts; size <= min(maxSharingMicrobatch, largest/r.Machines) {
 			sizes = append(sizes, size)
 		}
 	}

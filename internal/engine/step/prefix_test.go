@@ -34,10 +34,10 @@ func TestSharedPrefixesGiveOneStateOnAnyKernelsThreadsAndMemory(t *testing.T) {
 func TestMemoryAndCostsCountASharedPrefixOnce(t *testing.T) {
 	t.Parallel()
 	const micro = 8
-	for _, prompts := range []int{1, 3} {
+	for _, c := range []struct{ prompts, endings int }{{1, 1}, {3, 1}, {1, 64}} {
 		var lines string
 		for i := range 64 {
-			system := strings.Repeat(string(rune('a'+i%prompts)), 150)
+			system := strings.Repeat(string(rune('a'+i%c.prompts)), 150) + fmt.Sprintf("%c%c", 'a'+i%c.endings%8, 'a'+i%c.endings/8)
 			lines += fmt.Sprintf(`{"prompt": [{"role": "system", "content": %q}, {"role": "user", "content": "%c%c"}], "completion": "a"}`+"\n", system, 'a'+i%8, 'a'+i/8)
 		}
 		task := taskOfChats(t, lines, 256, fmt.Sprintf("batch: {global: 48, microbatch: %d}", micro))
@@ -45,8 +45,8 @@ func TestMemoryAndCostsCountASharedPrefixOnce(t *testing.T) {
 		for mb := range task.Plan.Microbatches(0) {
 			most = max(most, must(w.countTokens(0, shard.Range{Lo: mb, Hi: mb + 1}))(t))
 		}
-		if planned := micro * task.longest(); most > planned || 10*planned > 11*most || most > (prompts+1)*task.Train.Info().Longest {
-			t.Errorf("%d prompts: a microbatch has up to %d tokens, and memory for %d", prompts, most, planned)
+		if planned := micro * task.longest(); most > planned || 10*planned > 11*most || most > (c.prompts+1)*task.Train.Info().Longest {
+			t.Errorf("%+v: a microbatch has up to %d tokens, and memory for %d", c, most, planned)
 		}
 	}
 }
