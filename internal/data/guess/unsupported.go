@@ -49,6 +49,8 @@ var unsupported = []struct {
 		"convert it to a table with the columns text and label, and join several labels with semicolons"},
 	{"tagged tokens in a CoNLL format", contains(`(?m)^[^\s,;]+([ \t]\S+)*[ \t]B-[\w-]+\r?\n(\S+([ \t]\S+)*[ \t](O|[BIES]-[\w-]+)\r?\n)+\r?\n|^\d+\t[^\t\n]+\t[^\t\n]+\t(NOUN|VERB|PUNCT)(\t[^\t\n]+){6}$`),
 		"for entities, use tags such as B-PER and --from with a text encoder; otherwise save the token IDs and the tag IDs as arrays x and y of shape [sentences, tokens], and " + perStep},
+	{"pairs of a text and its entities for spaCy", contains(`\A\W*\[\s*\[\s*"([^"\\]|\\.)*"\s*,\s*\{\s*"entities"`),
+		`save each pair as an object, as in {"text": "to Paris", "entities": [[3, 8, "LOC"]]}`},
 	{"a class for each step of a sequence", func(c *clues) bool { return c.targetOfStep }, perStep},
 	{"audio", mostly(audioFile), "convert each recording to a spectrogram, and save the spectrograms as images with one folder per class"},
 	{"video", mostly(regexp.MustCompile(`(?i)\.(mp4|avi|mov|mkv|webm|mpe?g)$`)), "save frames as images with one folder per class"},
