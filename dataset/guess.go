@@ -51,7 +51,8 @@ type Hints struct {
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
 	g, notes := guessTagged(ctx, path, known, env)
 	if g != nil && known.Input == "" {
-		return nil, fmt.Errorf("dataset: %s has texts with entities, which need a published encoder (add --from, with a model such as sentence-transformers/all-MiniLM-L6-v2)", path)
+		return nil, fmt.Errorf("dataset: %s has texts with entities, which need a published encoder (add --from, with a model such as sentence-transformers/all-MiniLM-L6-v2, "+
+			"or name another column with --target)", path)
 	}
 	if g == nil {
 		var err error

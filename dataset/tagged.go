@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -61,7 +62,7 @@ const entitiesTask = "entities"
 // be read count as other data, whose reader reports them.
 func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Guess, notes []string) {
 	asked := known.Task == entitiesTask
-	if !asked && (known.Task != "" || known.Input == languageInput || known.Input == "image") {
+	if !asked && (known.Task != "" || known.Input == languageInput && filepath.Ext(path) != ".conll" || known.Input == "image") {
 		return nil, nil
 	}
 	spec := newTagged()
@@ -78,7 +79,7 @@ func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Gue
 		return nil, []string{fmt.Sprintf("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)}
 	default:
 		spec.Text, spec.Tags = found.Text, found.Tags
-		notes = []string{fmt.Sprintf("The texts are in column %s, and their entities in column %s", found.Text, found.Tags)}
+		notes = []string{fmt.Sprintf("The texts are in column %s, and their entities in column %s; --target selects another column to learn", found.Text, found.Tags)}
 	}
 	return &Guess{Spec: spec, Notes: notes}, nil
 }

@@ -104,6 +104,11 @@ func TestMistakesInTaggedFilesAreReported(t *testing.T) {
 		`{"tokens": ["bad", "film"], "ner_tags": [0, 1]}`:                   "the tags in column ner_tags are numbers",
 		"bad O\nfilm B-X\nsoup B-x\n":                                       `"X" and "x" are learned as different types`,
 		"sentence,tags\nthe bad film,O O B-X\n\nthe good film,O B-X O\n":    "X (2)",
+		"bad O\nfilm B-X\n\nxyz O\n":                                        "unknown tokens: 1, such as a.txt:4",
+		`{"tokens": ["bad", "film"], "labels": [0, 1, 0]}`:                  "other data",
+		`{"text": "bad", "entities": [[0, 3, "X"]], "topic": "a"}`:          "other data",
+		"doc_id,word,tag\n1,bad,O\n\n1,film,B-X\n":                          "texts: 2,",
+		"the O\n\n#Paris LOC\nbad O\n":                                      "LOC (1)",
 		"text,group\ngood,O\nbad,B\nfine,O\nsoup,B-\n":                      "other data",
 		"text,tags,intent\nbad film,O B-X,rate\n":                           "other data",
 	} {

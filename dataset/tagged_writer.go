@@ -29,6 +29,8 @@ type taggedWriter struct {
 	types, unknown map[string]int // the number of entities of each type, and of those that the model lacks
 	cut            []string       // the spans that cut a word, with their origins
 	texts, long    int            // long ones have several windows
+	plain          int            // texts without entities
+	unread         []string       // the origins of the texts that largely become unknown tokens
 }
 
 // taggedText is a tokenized record.
@@ -36,6 +38,7 @@ type taggedText struct {
 	*tagged.Tokens
 	entities []tagged.Span // of words
 	cut      []string
+	unread   bool
 }
 
 // each passes the tokenized records to use in order. invalid gets the errors of the others.
@@ -50,6 +53,11 @@ func (t *taggedWriter) each(ctx context.Context, r *source.Records, rows []int, 
 		if len(one.Words) == 0 {
 			return one, errors.New("the text is empty")
 		}
+		var ids []int32
+		for _, word := range one.Words {
+			ids = append(ids, word.IDs...)
+		}
+		one.unread = t.tokenizer.Subwords.LargelyUnknown(parsed.Text, ids)
 		var cut []tagged.Span
 		one.entities, cut, err = one.Align(parsed.Entities)
 		for _, e := range cut {
@@ -90,8 +98,14 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 // survey finds the invalid records, and the types of the entities in all splits.
 func (t *taggedWriter) survey(ctx context.Context, r *source.Records) error {
 	t.types, t.unknown = map[string]int{}, map[string]int{}
-	err := t.each(ctx, r, source.InFileOrder(slices.Concat(r.Train, r.Test)), r.Failures.Add, func(_ int, one taggedText) error {
+	err := t.each(ctx, r, source.InFileOrder(slices.Concat(r.Train, r.Test)), r.Failures.Add, func(row int, one taggedText) error {
 		t.texts++
+		if one.entities == nil {
+			t.plain++
+		}
+		if one.unread {
+			t.unread = append(t.unread, r.Origin(row))
+		}
 		t.cut = append(t.cut, one.cut...)
 		for _, e := range one.entities {
 			t.types[e.Type]++
@@ -162,6 +176,12 @@ func (t *taggedWriter) report(log *diag.Log) error {
 		return diag.List(mapped(slices.Sorted(maps.Keys(counts)), func(kind string) string { return fmt.Sprintf("%s (%d)", kind, counts[kind]) }))
 	}
 	log.Note("texts: %d, with the entities %s", t.texts, list(t.types))
+	if t.plain > 0 {
+		log.Note("texts without entities: %d; they count as annotated", t.plain)
+	}
+	if t.unread != nil {
+		log.Warn("texts that largely become unknown tokens: %d, such as %s (use a model for their language)", len(t.unread), t.unread[0])
+	}
 	if t.long > 0 {
 		log.Note("texts with more than %d tokens (maxlen): %d; each of their windows counts as a sample", t.tokenizer.MaxLen, t.long)
 	}
@@ -174,14 +194,14 @@ func (t *taggedWriter) report(log *diag.Log) error {
 		spellings[key] = kind
 	}
 	if t.cut != nil {
-		log.Warn("spans that cut a word or a token, and are widened to include it: %d: %s", len(t.cut), field.FirstFew(t.cut))
+		log.Warn("spans that cut a word or a token, and are widened to include it: %d: %s (offsets must count code points, not UTF-16 units)", len(t.cut), field.FirstFew(t.cut))
 	}
 	switch {
 	case len(t.unknown) == 0:
 	case t.part == "" || len(t.unknown) == len(t.types):
 		return fmt.Errorf("the data has the entities %s, but the model has the tags %s", list(t.unknown), diag.List(t.tags))
 	default:
-		log.Warn("entities that are not scored, because the model has no tags for them: %s", list(t.unknown))
+		log.Warn("entities that are not scored, and so don't lower the recall, because the model has no tags for them: %s", list(t.unknown))
 	}
 	return nil
 }

@@ -47,8 +47,8 @@ func (k entities) plan(d Data, b *Base) (Plan, error) {
 		Fields: "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.002",
 		Rate:   "0.00005", Batch: 32, Micro: 16, Epochs: 4, Validation: 0.1, Int8: true,
 	}
-	const narrow = 512 // such encoders need, and tolerate, a higher rate
-	if b.Width <= narrow {
+	const smallWidth = 384 // such encoders need, and tolerate, a higher rate
+	if b.Width <= smallWidth {
 		m.Rate = "0.0003"
 	}
 	if !d.Held && d.Samples < enoughToValidate {
@@ -107,6 +107,7 @@ func (entities) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) 
 	err := s.Predict(ctx, func(x, label, values []float32) {
 		t := o.Tagging(x, label, values)
 		mark := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(sheet.Marks), t)))
+		mark.Expected, mark.Given = cmp.Or(mark.Expected, "none"), cmp.Or(mark.Given, "none")
 		mark.Input = strings.Join(t.Words, " ")
 		sheet.Marks = append(sheet.Marks, mark)
 	})
@@ -153,7 +154,8 @@ func (l entityList) statistics() []Statistic {
 	}
 	if len(byType) > 1 {
 		for _, kind := range slices.Sorted(maps.Keys(byType)) {
-			all = append(all, of(byType[kind], "_"+kind, kind+":")...)
+			expected := slices.DeleteFunc(slices.Clone(byType[kind]), func(e entity) bool { return !e.expected })
+			all = append(all, of(byType[kind], "_"+kind, fmt.Sprintf("%s (%d):", kind, len(expected)))...)
 		}
 	}
 	return all

@@ -41,7 +41,7 @@ func (c *conll) lines(yield func(int, []string) bool) {
 		switch {
 		case strings.TrimSpace(line) == "" || fields[0] == "-DOCSTART-":
 			fields = nil
-		case between && line[0] == '#' && (strings.Contains(line, " = ") || !slices.ContainsFunc(fields, isTag)):
+		case between && line[0] == '#' && (strings.Contains(line, " = ") || fields[0] == "#" && !slices.ContainsFunc(fields, isTag) || len(fields) == 1):
 			continue
 		case len(fields) == 1 && fields[0] == Outside: // the word is whitespace
 			continue
@@ -95,6 +95,9 @@ func (o Options) asCoNLL(content []byte) *conll {
 		case !tags && c.word < 0 && 2*numbers[i] <= column.all:
 			c.word = i
 		}
+	}
+	if named, err := strconv.Atoi(o.Tags); err == nil && c.tag < 0 && c.sentences > 1 && named > 1 && named <= len(c.columns) {
+		c.tag = named - 1 // most words are in entities, and the tags have no prefix
 	}
 	delete(widths, 0)
 	if c.tag < 0 || c.word < 0 || 2*slices.Max(slices.Collect(maps.Values(widths))) <= c.columns[0].all { // the lines may be sentences

@@ -156,7 +156,7 @@ func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 	if err != nil || !c.clear {
 		return nil
 	}
-	return &Found{Text: t.Columns()[c.text], Tags: t.Columns()[c.tags], Label: c.label()}
+	return &Found{Text: t.Columns()[c.text], Tags: t.Columns()[c.tags], Label: c.label}
 }
 
 // A census counts the values of a column, to tell whether they are tags.
@@ -185,7 +185,7 @@ func (c *census) clear() bool { return c.likely() && c.outside > 0 && c.typed }
 // check returns an error unless a value is a tag. Types without a prefix are allowed only if that is the rule in the column.
 func (c *census) check(tag string) error {
 	if isNumber(tag) && !c.likely() {
-		return fmt.Errorf("the tag %s has no name in tag_names", tag)
+		return fmt.Errorf("the tag %s has no name (use names such as B-PER; for a table, tag_names can list them)", tag)
 	}
 	if tag == "" || tag != Outside && !hasPrefix(tag) && 2*c.prefixed >= c.all-c.outside {
 		return fmt.Errorf("%q is not a tag (want O, or a type with a prefix, such as B-PER)", diag.Short(tag))

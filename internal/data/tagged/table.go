@@ -21,8 +21,8 @@ var (
 	wordColumns    = strings.Fields("tokens words token word form text sentence")
 	textColumns    = strings.Fields("text data sentence content")
 	entityColumns  = strings.Fields("ner_tags ner_tag ner annotations entities spans tags tag labels label")
-	classColumns   = strings.Fields("label target class category intent sentiment")
-	sentenceColumn = regexp.MustCompile(`(?i)^(sent(ence)?|doc(ument)?)[\W_]*(id|idx|index|no|nr|num|number)?$|^text.?id$`)
+	classColumns   = strings.Fields("label labels target y class category categories cats topic intent sentiment rating score relation")
+	sentenceColumn = regexp.MustCompile(`(?i)^(sent(ence)?|doc(ument)?)[\W_]*(id|idx|index|no|nr|num|number)?$|^(text.?|s)id$`)
 )
 
 // findColumn returns the index of the first of some names that a header has, or -1.
@@ -38,8 +38,9 @@ func findColumn(header, names []string) int {
 // columns is a table whose rows are texts with spans, sentences with lists of tags, or words with a tag.
 type columns struct {
 	*table.Table
-	text, tags int // indices of the columns
-	survey         // of tags
+	text, tags int    // indices of the columns
+	survey            // of tags
+	label      string // as in Found
 }
 
 // A survey describes the first values of a column.
@@ -129,8 +130,19 @@ func (o Options) columnsOf(t *table.Table) (c *columns, err error) {
 			longest = i
 		}
 	}
-	c.text, err = o.choose(header, "words or texts", o.Text, usual, longest)
-	return c, err
+	if c.text, err = o.choose(header, "words or texts", o.Text, usual, longest); err != nil {
+		return nil, err
+	}
+	if c.numbers { // they may also be the IDs of several labels of a text
+		length := func(column int) int { return len(listOf(structured(decode(rows[0][column])), unicode.IsSpace)) }
+		c.clear = c.clear && length(c.text) == length(c.tags)
+	}
+	for i, name := range header {
+		if candidates[i] == "" && (c.spans || c.lists) && surveys[i].census.all > 0 && findColumn(header[i:i+1], classColumns) == 0 {
+			c.label = name
+		}
+	}
+	return c, nil
 }
 
 func isSet(name string) bool { return name != "" }
@@ -150,19 +162,10 @@ func (o Options) choose(header []string, content, name string, detected ...int) 
 	return 0, fmt.Errorf("no column has %s (found %s; expected a CoNLL file, words with tags such as B-PER and O, or texts with spans)", content, diag.List(header))
 }
 
-// label returns the name of another column that seems to hold a class for each text, or "".
-func (c *columns) label() string {
-	others := slices.Delete(slices.Clone(c.Columns()), c.tags, c.tags+1)
-	if i := findColumn(others, classColumns); i >= 0 && (c.spans || c.lists) {
-		return others[i]
-	}
-	return ""
-}
-
 func (c *columns) records(ctx context.Context) (all []record, err error) {
 	if c.numbers {
-		return nil, fmt.Errorf("the tags in column %s are numbers, and the file does not name them (replace them by names such as B-PER, "+
-			"save the dataset with to_parquet, or list the names in the job's tag_names)", c.Columns()[c.tags])
+		return nil, fmt.Errorf("the tags in column %s are numbers, and the file does not name them; replace them by names such as B-PER, "+
+			"save the dataset with to_parquet, or list the names in tag_names, as in the job in docs/guides/entities.md", c.Columns()[c.tags])
 	}
 	broken, n := c.Broken()
 	if n > len(broken) || n > 0 && !c.spans && !c.lists { // a sentence would lose a word
@@ -197,8 +200,8 @@ func (c *columns) records(ctx context.Context) (all []record, err error) {
 		}
 	}
 	const longSentence = 200
-	if all == nil && !c.lists && len(s.words) > longSentence {
-		return nil, errors.New("the rows are words, but nothing divides them into sentences (add a column sentence_id, or an empty row after each sentence)")
+	if c.Len() > longSentence*(len(all)+1) && !slices.ContainsFunc(c.Columns(), sentenceColumn.MatchString) {
+		return nil, errors.New("the rows are words, but their sentences are unclear (name the column that numbers them sentence_id, or add an empty row after each sentence)")
 	}
 	return s.end(all), ctx.Err()
 }
@@ -214,17 +217,19 @@ func (c *columns) addWords(s *sentence, line int, words, tags []string) {
 }
 
 // sentenceStarts returns a function that tells for each row in turn whether it begins a sentence. A word does so if it has a new value in
-// a column that numbers sentences or documents. Without such a column, it does so after an empty line.
+// a column that numbers sentences or documents. It also does so after an empty line, unless a column numbers the sentences.
 func (c *columns) sentenceStarts() func(line int, fields [][]byte) bool {
 	var numbering []int
+	byLines := true
 	for i, name := range c.Columns() {
 		if i != c.text && sentenceColumn.MatchString(name) {
 			numbering = append(numbering, i)
+			byLines = byLines && !strings.EqualFold(name[:1], "s")
 		}
 	}
 	current, previous := map[int]string{}, -1
 	return func(line int, fields [][]byte) bool {
-		begins := c.spans || c.lists || numbering == nil && line > previous+1
+		begins := c.spans || c.lists || byLines && line > previous+1
 		previous = line
 		for _, i := range numbering {
 			if value := scalar(decode(fields[i])); value != "" && value != current[i] {

@@ -60,7 +60,7 @@ func (t Text) Tokenize(tokenizer *text.Tokenizer) *Tokens {
 }
 
 // addRun adds adjacent words. The tokenizer reports no offsets, and needs none: a token ends with a word if the text up to there has the
-// first tokens of the whole run. That holds for any normalizer and model. Words that share a token become one.
+// first tokens of the whole run. Words that share a token become one.
 func (k *Tokens) addRun(space string, start int, ends []int) {
 	upTo := func(end int) []int32 { return k.tokenizer.Subwords.Encode(nil, space+k.text[start:end], false) }
 	all, from, used := upTo(ends[len(ends)-1]), start, 0

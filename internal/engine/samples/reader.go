@@ -204,6 +204,9 @@ func (r *Reader) file(ctx context.Context, path string) error {
 	if r.Kind == "" && kind == source.Text && isLanguage(r.Preprocessing) {
 		kind = linesKind
 	}
+	if r.Kind == "" && isTagger(r.Preprocessing) && strings.EqualFold(filepath.Ext(path), ".conll") {
+		return r.skipf(path, "the model predicts on raw text, without tags (to compare it with the tags, use dlnode eval --on)")
+	}
 	texts, _ := r.Job.Data.(*dataset.TextCSV)
 	if r.Kind == "" && !stdin && texts != nil && (kind == source.Text || kind == "") && texts.IsIn(ctx, path, r.Job.Numerics) {
 		kind = source.CSV
