@@ -25,14 +25,14 @@ func guessPairsOrLabeled(ctx context.Context, rows Table, known Hints, env Env) 
 	known.Task = pairs.Retrieval
 	g, survey, noPairs := guessPairs(ctx, rows, known, env)
 	if noPairs != nil {
-		if err != nil && survey != nil && known.Embeds && !errors.Is(err, guess.ErrUnsupported) {
+		if survey != nil && known.Embeds && errors.Is(err, guess.ErrNoTarget) {
 			err = fmt.Errorf("%w\nFor retrieval: %w", err, noPairs)
 		}
 		return other, err
 	}
 	columns := g.Spec.(*Pairs).columns()
 	switch {
-	case known.Prompt != "", err != nil && (columns.HaveUsualNames() || known.Embeds && !errors.Is(err, guess.ErrUnsupported)):
+	case known.Prompt != "", err != nil && (columns.HaveUsualNames() || known.Embeds && errors.Is(err, guess.ErrNoTarget)):
 		return g, nil
 	case err != nil || !known.Embeds:
 	case survey.IsSearch(columns, targetOf(other.Spec)):
@@ -42,7 +42,7 @@ func guessPairsOrLabeled(ctx context.Context, rows Table, known Hints, env Env) 
 		}
 		g.Notes = append(g.Notes, fmt.Sprintf("To predict column %s instead, use --task %s", targetOf(other.Spec), task))
 		return g, nil
-	case columns.HaveUsualNames():
+	case columns.HaveUsualNames() || survey.HasLongDocuments(columns):
 		other.Notes = append(other.Notes, fmt.Sprintf("To train embeddings with which each %s finds its %s, use --task retrieval", columns.Query, columns.Document))
 	}
 	return other, err

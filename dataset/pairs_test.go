@@ -30,6 +30,8 @@ func TestTablesThatAreTakenForPairs(t *testing.T) {
 		{"anchor,positive,negative_1,negative_2\n", both + ",not here,nor there", "", "{anchor positive [negative_1 negative_2] }"},
 		{"question,answer\n", both, "classification", "text_csv"},
 		{"question,answer\n", question + ",depot$2", "", "text_csv"},
+		{"narrative,issue\n", "parcel $n of my order is late," + answer, "", "text_csv"},
+		{"premise,hypothesis,label\n", both + ",kind$2", "retrieval", "column label seems to mark pairs that do not match"},
 		{"text,label\n", both, "", "text_csv"},
 		{"query,passage,label\n", both + ",$2", "", "csv"},
 		{"query,passage,label\n", both + ",$2", "similarity", "{query passage [] label}"},

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,6 +101,9 @@ func (cmd *embedCommand) run(ctx context.Context, args []string) error {
 	var warnings warningSummary
 	defer warnings.print(cmd.notef)
 	for _, file := range files {
+		if slices.Contains([]string{".csv", ".tsv", ".jsonl"}, strings.ToLower(filepath.Ext(file))) {
+			cmd.notef("warning: %s is not read as a table: each whole line is one text (save the column to embed in a text file)", file)
+		}
 		err := cmd.eachLine(file, func(line int, text string) error {
 			at := place{file, line}
 			if text == "" {

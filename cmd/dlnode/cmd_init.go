@@ -88,7 +88,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
-	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines")
+	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines; for retrieval, on each")
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")
 }
 

@@ -105,4 +105,8 @@ func TestMachinesTakeNoNegativesAway(t *testing.T) {
 			t.Errorf("%d samples: got %+v, want %d in microbatches of 32", samples, j.Batch, global)
 		}
 	}
+	larger, err := Settings{BatchSize: "64"}.Apply(set(text, global, "128"))
+	if got := batchOf(larger); got != (job.Batch{Global: 256, Microbatch: 64}) {
+		t.Errorf("--batch-size 64 for four machines: got %+v and the error %v", got, err)
+	}
 }

@@ -25,6 +25,7 @@ const (
 	MaxLength    = "max-length"
 	Base         = "from"
 
+	global     = "global"
 	microbatch = "microbatch"
 	workers    = "virtual-workers"
 	loss       = "loss"
@@ -38,6 +39,7 @@ var settingFields = map[string]*regexp.Regexp{
 	MaxLength:    regexp.MustCompile(`^\.(data|model)\..*\.(sequence_length|maxlen)$`),
 	Base:         regexp.MustCompile(`^\.pretrained(\.from)?$`),
 	loss:         regexp.MustCompile(`^\.loss$`),
+	global:       regexp.MustCompile(`^\.batch\.global$`),
 	microbatch:   regexp.MustCompile(`^\.batch\.microbatch$`),
 	workers:      regexp.MustCompile(`^\.sync\.virtual_workers$`),
 }
@@ -62,12 +64,12 @@ func (s Settings) maxLength() int {
 // Apply writes the settings into the text of a job, and keeps its other fields and its comments. The error is a SettingError.
 func (s Settings) Apply(text string) (string, error) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
-		before := Setting(text, name)
+		before := batchOf(text)
 		if text = set(text, name, s[name]); Setting(text, name) != s[name] {
 			return "", SettingError{fmt.Errorf("--%s does not apply: the job for this data does not set such a field", name)}
 		}
 		if name == BatchSize {
-			text = fitMicrobatch(text, before)
+			text = fitBatch(text, before)
 		}
 		if _, err := job.Parse("the job", []byte(text)); err != nil {
 			return "", SettingError{fmt.Errorf("--%s %s: %v", name, s[name], err)} // not wrapped: no file has that line
@@ -78,18 +80,30 @@ func (s Settings) Apply(text string) (string, error) {
 
 var nodesComment = regexp.MustCompile(`# enough microbatches for \w+ nodes`)
 
-// fitMicrobatch adapts the microbatch and its comment to a new batch size. before is the old one.
-func fitMicrobatch(text, before string) string {
-	var b job.Batch
-	if _, err := fmt.Sscan(Setting(text, BatchSize)+" "+Setting(text, microbatch), &b.Global, &b.Microbatch); err != nil {
+// batchOf returns the batch section of a job, or the zero value unless it has both numbers.
+func batchOf(text string) (b job.Batch) {
+	if _, err := fmt.Sscan(Setting(text, global)+" "+Setting(text, microbatch), &b.Global, &b.Microbatch); err != nil {
+		return job.Batch{}
+	}
+	return b
+}
+
+// sizesMicrobatch reports whether BatchSize stands for the microbatch of a job, since that holds the negatives.
+func sizesMicrobatch(text string) bool {
+	return recipe.NeedsMicrobatch(recipe.OfLoss(Setting(text, loss)))
+}
+
+// fitBatch adapts the other number of the batch section, and its comment, to a new batch size.
+func fitBatch(text string, before job.Batch) string {
+	b := batchOf(text)
+	if before.Microbatch < 1 {
 		return text // the default fits any batch
 	}
-	b.Microbatch = max(1, min(b.Microbatch, b.Global))
-	whole := recipe.NeedsMicrobatch(recipe.OfLoss(Setting(text, loss)))
-	if whole && Setting(text, microbatch) == before {
-		b.Microbatch = b.Global
+	if sizesMicrobatch(text) {
+		return set(text, global, strconv.Itoa(before.Microbatches()*b.Microbatch))
 	}
-	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 && !whole {
+	b.Microbatch = max(1, min(b.Microbatch, b.Global))
+	if n, err := strconv.Atoi(Setting(text, workers)); err == nil && n > 0 {
 		for b.Microbatch > 1 && b.Global%(n*b.Microbatch) != 0 { // each gets the same number of whole microbatches
 			b.Microbatch--
 		}
@@ -122,6 +136,9 @@ func set(text, name, value string) string {
 
 // scalars returns the values of a setting in the order of the text. Invalid YAML has none.
 func scalars(text, name string) (found []*yaml.Node) {
+	if name == BatchSize && sizesMicrobatch(text) {
+		name = microbatch
+	}
 	var walk func(path string, n *yaml.Node)
 	walk = func(path string, n *yaml.Node) {
 		if n.Kind == yaml.ScalarNode && settingFields[name].MatchString(path) {

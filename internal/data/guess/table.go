@@ -145,7 +145,7 @@ func (l *evidence) findTargets(target string) (all []int, err error) {
 	if target == "" {
 		at := l.probableTarget()
 		if at < 0 {
-			return nil, fmt.Errorf("cannot guess the target column (specify one of %s)", diag.List(l.Header))
+			return nil, fmt.Errorf("%w (specify one of %s)", ErrNoTarget, diag.List(l.Header))
 		}
 		l.note("Column %s is assumed to be the target", l.Header[at])
 		return []int{at}, nil
@@ -480,6 +480,9 @@ func Table(ctx context.Context, t *source.Records, path string, header bool, tar
 	}
 	return &l.Task, l.guess(ctx, path, target)
 }
+
+// ErrNoTarget is matched by the error for a table in which no column looks like a target.
+var ErrNoTarget = errors.New("cannot guess the target column")
 
 // errHeader is returned if the first row was read as a header but is a sample, or the reverse.
 var errHeader = errors.New("the first row is a sample, not a header (set header: false)")

@@ -29,7 +29,7 @@ var (
 		`(sentence|sent|text|question)[2b]|hypothesis`, `completion|output`}
 	negativeNames = names{`(hard)?neg(atives?)?(passages?|ctxs|texts?|documents?)?\d*`}
 	scoreNames    = names{`(similarity|relatedness|relevance)(score)?|score|sim`, `labels?|target|class|grade|(is)?(duplicate|relevant|selected)`}
-	topicNames    = names{`category|topic|section|source|lang(uage)?|url|link|title|tags?|intent|index`, `product|department|author|(note|comment|remark)s?`}
+	topicNames    = names{`category|topic|section|source|lang(uage)?|url|link|title|tags?|index`, `product|department|author|(note|comment|remark)s?`}
 )
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "", ".", "")
@@ -55,6 +55,7 @@ type Survey struct {
 
 type contents struct {
 	texts, numbers int
+	questions      int     // texts with a question mark
 	words          float64 // in all texts
 	low, high      float64 // of the numbers
 }
@@ -86,6 +87,9 @@ func (c *contents) add(field []byte) {
 		}
 		c.texts++
 		c.words += words(text)
+		if strings.ContainsAny(text, "?？؟") {
+			c.questions++
+		}
 	}
 }
 
@@ -141,11 +145,8 @@ func (s *Survey) describe() string {
 func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	texts, numbers := s.kinds()
 	scores := scoreNames.among(numbers...)
+	chosen := c.Document != ""
 	if task == Retrieval {
-		if scores != nil && s.columns[scores[0]].low <= 0 && c.Document == "" {
-			return c, fmt.Errorf("column %s seems to mark pairs that do not match, but retrieval takes every pair for a match "+
-				"(remove those rows, or use --task %s; to ignore that column, name the documents with --target)", scores[0], Similarity)
-		}
 		c.Negatives = negativeNames.among(texts...)
 	}
 	choose := func(role *string, candidates []string) {
@@ -171,6 +172,10 @@ func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	case !found:
 		return c, fmt.Errorf("cannot find a query and its document among the columns %s (name them query and document, or select them with "+
 			"--prompt and --target of dlnode train)", s.describe())
+	}
+	if labels := c.Unused(scoreNames.among(slices.Concat(numbers, texts)...)); task == Retrieval && len(labels) > 0 && !chosen {
+		return c, fmt.Errorf("column %s seems to mark pairs that do not match, but retrieval takes every pair for a match "+
+			"(use --task %s; if all rows are matches, add --target %s)", labels[0], Similarity, c.Document)
 	}
 	_, err := c.In(s.header)
 	return c, err
@@ -205,16 +210,23 @@ func (s *Survey) MaxScore(c Columns) float64 {
 	return math.Ceil(largest)
 }
 
+// HasLongDocuments reports whether the documents are longer than the names of classes usually are.
+func (s *Survey) HasLongDocuments(c Columns) bool {
+	documents := s.columns[c.Document]
+	return documents != nil && documents.words >= float64(sentence*documents.texts)
+}
+
 // IsSearch reports whether a table holds queries with their documents, although a classifier could predict the column target: that column
 // holds queries, negatives or long documents which repeat, or it only sorts such documents by topic.
 func (s *Survey) IsSearch(c Columns, target string) bool {
-	documents := s.columns[c.Document]
-	long := documents != nil && documents.words >= float64(sentence*documents.texts)
+	long := s.HasLongDocuments(c)
 	switch {
 	case c.Negatives != nil, target == c.Query:
 		return c.HaveUsualNames()
 	case target == c.Document:
-		return long && slices.Concat(scoreNames, topicNames).among(target) == nil
+		queries := s.columns[c.Query]
+		asks := queryNames.among(c.Query) != nil || documentNames.among(target) != nil || queries != nil && 2*queries.questions > queries.texts
+		return long && asks && slices.Concat(scoreNames, topicNames).among(target) == nil
 	}
 	return long && c.HaveUsualNames() && topicNames.among(target) != nil
 }

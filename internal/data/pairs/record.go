@@ -39,9 +39,10 @@ type Record struct {
 	Score                float64
 }
 
-// Texts returns the query and the first documents, up to a limit. The positives come first.
+// Texts returns the query and the first documents, up to a limit. The positives come first, and leave the negatives up to half of the room.
 func (r Record) Texts(documents int) []string {
-	all := slices.Concat([]string{r.Query}, r.Positives, r.Negatives)
+	positives := min(len(r.Positives), documents-min(len(r.Negatives), documents/2))
+	all := slices.Concat([]string{r.Query}, r.Positives[:positives], r.Negatives)
 	return all[:min(len(all), 1+documents)]
 }
 
