@@ -78,15 +78,15 @@ func (cmd *benchStepCommand) run(ctx context.Context, args []string) (err error)
 	if err := cmd.check(j); err != nil {
 		return err
 	}
-	if _, err := (&launchCommand{Main: cmd.Main}).prepareData(ctx, j); err != nil {
-		return err
-	}
-	endless(j)
 	dir, err := os.MkdirTemp("", "dlnode-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if _, err := (&launchCommand{Main: cmd.Main, dir: dir}).prepareData(ctx, j); err != nil {
+		return err
+	}
+	endless(j)
 	path := filepath.Join(dir, "job.yaml")
 	if err := writeJob(j, path); err != nil {
 		return err
