@@ -62,6 +62,9 @@ func TestOneNodeTrainsIfAllAreBusy(t *testing.T) {
 		last := c.trainers()[0]
 		had := last.version
 		last.leave()
+		if !last.host.Node().Saving() {
+			c.failf("%s does not save before the handover", last.name())
+		}
 		c.await(30*time.Second, "the handover", func() bool { return !last.alive && c.inOneView() })
 		if got := c.trainers()[0].version; got < had {
 			c.failf("training continues from version %d, not %d", got, had)

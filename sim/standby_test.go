@@ -421,6 +421,7 @@ func TestTheLastMemberHandsItsStateOverBeforeItLeaves(t *testing.T) {
 			if !c.anyRunning(func(o *process) bool { return o.version >= had }) {
 				c.failf("version %d has left with %s", had, p.name())
 			}
+			c.opt.Compute = standbyCompute // the node rejoins after two steps, and two slow ones may exceed the time limit
 			c.run(3 * time.Second)
 			if count(c.trace.lines, "lost: ") > 0 {
 				c.failf("a node that has left is reported as lost")

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,8 @@ func (m *Main) withBackground(c *cobra.Command) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if m.background {
-			defer m.lowerPriority()()
+			m.restorePriority = sync.OnceFunc(m.lowerPriority())
+			defer m.restorePriority()
 		}
 		return run(c, args)
 	}
@@ -41,13 +43,37 @@ func (m *Main) lowerPriority() (restore func()) {
 	}
 	return func() {
 		if err := undo(); err != nil {
-			m.notef("warning: cannot restore the priority of this terminal: %v", err)
+			m.notef("warning: cannot restore the priority: %v", err)
 		}
 	}
 }
 
 // awakeAfter spares short runs the helper processes that prevent sleep.
 const awakeAfter = 5 * time.Second
+
+// stayAwake prevents idle sleep until ctx ends.
+func stayAwake(ctx context.Context, log *slog.Logger) {
+	if !notify.Wait(ctx, nil, awakeAfter) {
+		return
+	}
+	if err := desktop.StayAwake(ctx); err != nil { // usual on servers and in containers, which don't sleep
+		log.Debug("a request to prevent sleep has failed", "error", err)
+	}
+}
+
+// awakeThroughout also prevents sleep before and after the node of a command runs, as during a download.
+func awakeThroughout(c *cobra.Command) *cobra.Command {
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(c.Context())
+		defer cancel()
+		running.Go(func() { stayAwake(ctx, slog.New(slog.DiscardHandler)) }) // the node logs the same failure
+		return run(c, args)
+	}
+	return c
+}
 
 // shareComputer keeps the computer awake until the run is finished or stopped and, with --background, tells the node when it is busy.
 func (n *node) shareComputer() (stop func()) {
@@ -58,14 +84,7 @@ func (n *node) shareComputer() (stop func()) {
 			cancel()
 		}
 	}})
-	running.Go(func() {
-		if !notify.Wait(ctx, nil, awakeAfter) {
-			return
-		}
-		if err := desktop.StayAwake(ctx); err != nil { // usual on servers and in containers, which don't sleep
-			n.out.log.Debug("a request to prevent sleep has failed", "error", err)
-		}
-	})
+	running.Go(func() { stayAwake(ctx, n.out.log) })
 	if n.background {
 		var busy atomic.Bool
 		bridge.Of(&n.cfg).Add(func(c *startup.Config) error { c.Busy = busy.Load; return nil })

@@ -56,10 +56,11 @@ type Main struct {
 	meter          *progressMeter // on stderr
 	env            []string       // "KEY=value", as os.Environ gives it
 
-	args       []string   // the command line, without the program's name
-	background bool       // see withBackground
-	brake      brake.File // of the node that this process runs; only tests have one
-	noCurves   bool       // set by tests, whose runs take less time than drawing their curves
+	args            []string   // the command line, without the program's name
+	background      bool       // see withBackground
+	restorePriority func()     // nil unless it was lowered; may be called again
+	brake           brake.File // of the node that this process runs; only tests have one
+	noCurves        bool       // set by tests, whose runs take less time than drawing their curves
 }
 
 // NewMain returns the program with the given streams and environment.

@@ -64,7 +64,7 @@ func (p *printer) write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, err := p.w.Write(b)
-	if err != nil && p.onError != nil && p.onError(err) == nil {
+	if err != nil && p.onError != nil && (p.interactive() || p.onError(err) == nil) {
 		return len(b), nil
 	}
 	p.record(err)
@@ -72,6 +72,7 @@ func (p *printer) write(b []byte) (int, error) {
 }
 
 // handleErrors passes each error of writing to f, which must not print. If f returns nil, the output is dropped without an error.
+// So is the output to a terminal that has closed, which may fail before its signal arrives.
 func (p *printer) handleErrors(f func(error) error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

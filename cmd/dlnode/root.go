@@ -53,9 +53,9 @@ func newRootCommand(m *Main) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	section("Get started", m.withBackground(newTrainCommand(m)), newDemoCommand(m), newInitCommand(m), newImportCommand(m))
+	section("Get started", m.withBackground(awakeThroughout(newTrainCommand(m))), newDemoCommand(m), newInitCommand(m), newImportCommand(m))
 	section("Prepare data and jobs", newDataCommand(m), newJobCommand(m), newTokenizerCommand(m), newWeightsCommand(m))
-	section("Train with several nodes", newLaunchCommand(m), newRunCommand(m), newJoinCommand(m), newStopCommand(m), newTuneCommand(m))
+	section("Train with several nodes", newLaunchCommand(m), m.withBackground(newRunCommand(m)), newJoinCommand(m), newStopCommand(m), newTuneCommand(m))
 	section("Monitor runs", newStatusCommand(m), newViewCommand(m), newPlotCommand(m), newHistoryCommand(m), newExplainCommand(m))
 	section("Evaluate and run inference",
 		newEvalCommand(m), newPredictCommand(m), newGenerateCommand(m), newEmbedCommand(m), newExportCommand(m))
@@ -184,6 +184,9 @@ func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Conte
 	m.stdout.handleErrors(onError)
 	m.stderr.handleErrors(onError)
 	interrupt.SurviveBrokenPipes()
+	if m.restorePriority != nil {
+		context.AfterFunc(ctx, m.restorePriority) // at a logoff, the CPUs are busy and time is short
+	}
 	if !supervised {
 		return ctx, stop
 	}

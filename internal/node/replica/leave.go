@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
 // A node that is asked to leave loses no completed step, and exits within seconds however long a step takes:
@@ -35,10 +36,27 @@ func (n *Node) Leave(now time.Time) {
 	}
 	if n.isLastMember() && len(n.views.Standbys()) > 0 {
 		n.handover.began = now
+		n.saveBeforeHandover()
 	} else {
 		n.announceLeave(now)
 	}
 	n.drain(now)
+}
+
+// saveBeforeHandover writes a checkpoint of a node that trains alone. A busy successor is slow, and the system may not wait that long.
+func (n *Node) saveBeforeHandover() {
+	g := n.gen
+	if g == nil || g.view.World() > 1 || g.closing || g.faults != nil || g.rollback || n.state.Transition == 0 || n.state.Next == step.Done {
+		return
+	}
+	n.planLastSave()
+	n.trySave()
+}
+
+// planLastSave makes a checkpoint of the present state due, without an audit.
+func (n *Node) planLastSave() {
+	n.assumeSound()
+	n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
 }
 
 func (n *Node) announceLeave(now time.Time) {
@@ -74,8 +92,7 @@ func (n *Node) abandonStep(now time.Time) {
 	n.closeGroup(now, view.Cause{By: n.views.Self(), Reason: n.views.Self().ID + " is leaving, and does not wait for the end of the step"})
 	unsuspected := g == nil || g.faults == nil && !g.rollback
 	if n.state.Transition > 0 && (audited || n.isLastMember()) && unsuspected {
-		n.assumeSound()
-		n.snapshots.due = n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Stopping: true})
+		n.planLastSave()
 	}
 }
 
@@ -106,7 +123,8 @@ func (n *Node) handOver(now time.Time) {
 		n.trySave()
 	case !n.views.Joining() && !now.Before(h.nextCall):
 		h.nextCall = now.Add(callAgain)
-		n.views.CallAtOnce(standbys[0], "the last training node is about to leave")
+		ready := slices.IndexFunc(standbys, func(f view.Fact) bool { return f.Reserve.Ready }) // a busy node is not
+		n.views.CallAtOnce(standbys[max(ready, 0)], "the last training node is about to leave")
 	}
 }
 

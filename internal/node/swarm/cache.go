@@ -59,6 +59,7 @@ func (c Cache) shrink(size int64) error {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
 	}
+	_ = os.Chmod(c.Dir, 0o700) // earlier releases let everyone read it; some file systems have no permissions
 	entries, err := os.ReadDir(c.Dir)
 	var files []fs.FileInfo
 	for _, e := range entries {

@@ -34,6 +34,8 @@ func (d *demand) observe(interval time.Duration, free float64) bool {
 		d.debt += idlePerStarved * interval
 	case free > idleAbove || !d.busy:
 		d.debt = max(d.debt-interval, 0)
+	default: // a load at which it would not have become busy must not keep it so forever
+		d.debt = max(d.debt-interval/idlePerStarved, 0)
 	}
 	switch {
 	case d.busy && d.debt > 0:

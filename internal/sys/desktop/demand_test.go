@@ -20,7 +20,7 @@ func TestWhenAComputerIsBusy(t *testing.T) {
 		"rare bursts":              {slices.Repeat(load{{1, 0}, {10, 1}}, 100), nil},
 		"frequent bursts":          {slices.Repeat(load{{1, 0}, {3, 1}}, 100), []int{9}},
 		"a burst during the rest":  {load{{2, 0}, {10, 1}, {1, 0}, {60, 1}}, []int{2, 27}},
-		"between the thresholds":   {load{{100, 0.75}, {2, 0}, {100, 0.75}}, []int{102}},
+		"between the thresholds":   {load{{100, 0.75}, {2, 0}, {200, 0.75}}, []int{102, 238}},
 		"a build every minute":     {slices.Repeat(load{{10, 0}, {50, 1}}, 100), []int{2, 25, 62, 100, 122}},
 		"the backoff is forgotten": {load{{2, 0}, {18, 1}, {2, 0}, {178, 1}, {2, 0}, {60, 1}}, []int{2, 17, 22, 52, 202, 217}},
 	} {

@@ -72,10 +72,10 @@ func lowerSession() (restore func() error, err error) {
 	return func() error { return set(before) }, set(lowest)
 }
 
-// ownsSession reports whether the session is that of this process or of its terminal. Any other one may hold the whole desktop.
+// ownsSession reports whether this process leads its session or runs in the foreground of a terminal. Otherwise somebody may work there.
 func ownsSession() bool {
-	if terminal, err := os.Open("/dev/tty"); err == nil {
-		return terminal.Close() == nil
+	if foreground, err := unix.IoctlGetUint32(unix.Stdin, unix.TIOCGPGRP); err == nil {
+		return int(foreground) == unix.Getpgrp()
 	}
 	leader, err := unix.Getsid(0)
 	return err == nil && leader == os.Getpid()

@@ -35,11 +35,12 @@ func setExecutionState(flags uintptr) error {
 	return nil
 }
 
-// LowerPriority gives this process the lowest priority for good. restore undoes what would outlast the process.
+// LowerPriority gives this process the lowest priority, until restore is called.
 //
 // It avoids the background mode of Windows, which also trims the working set.
 func LowerPriority() (restore func() error, err error) {
-	return func() error { return nil }, windows.SetPriorityClass(windows.CurrentProcess(), windows.IDLE_PRIORITY_CLASS)
+	set := func(class uint32) error { return windows.SetPriorityClass(windows.CurrentProcess(), class) }
+	return func() error { return set(windows.NORMAL_PRIORITY_CLASS) }, set(windows.IDLE_PRIORITY_CLASS)
 }
 
 // idleTime returns the total idle time of the CPUs.
