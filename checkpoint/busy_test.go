@@ -64,3 +64,13 @@ func TestSweepLeavesAnOpenLeftoverForLater(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyCheckpointsThatPileUpAreReported(t *testing.T) {
+	d := diskWith(t, 1, 2, 3, 4, 5, 6)
+	for version := range uint64(5) {
+		defer scan(t, d, pathOf(snapshot(version+1))).Close()
+	}
+	if removed, err := open(t, d.Process()).Prune(fingerprint('T'), 6, 1); err == nil {
+		t.Errorf("no error, and removed %v", removed)
+	}
+}

@@ -209,9 +209,9 @@ func (s *Store) write(parent, label string, fill func(dir string) (string, error
 	if err := hold.Close(); err != nil {
 		return false, err
 	}
-	for range attempts {
+	for range files.PublishAttempts {
 		err = s.fs.Rename(temp, target)
-		if errors.Is(err, files.ErrBusy) { // a virus scanner takes its time over large files
+		if errors.Is(err, files.ErrBusy) {
 			continue
 		}
 		if !errors.Is(err, fs.ErrExist) {
@@ -269,9 +269,13 @@ func (s *Store) Prune(fingerprint [32]byte, saved uint64, keep int) ([]string, e
 	}
 	var removed, aside []string
 	var failed []error // one failure does not stop the other removals
-	for _, v := range (Policy{Keep: keep}).Victims(versions, saved) {
+	victims := Policy{Keep: keep}.Victims(versions, saved)
+	for _, v := range victims {
 		path := join(dir, versionName(v))
 		moved, err := s.setAsideUnread(path)
+		if errors.Is(err, files.ErrBusy) && len(victims) < attempts { // if they pile up, the cause is not a reader
+			continue
+		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", versionName(v), err))
 		} else if moved != "" {
@@ -365,11 +369,7 @@ func (s *Store) setAsideUnread(path string) (aside string, err error) {
 	if s.readers[path] > 0 {
 		return "", nil
 	}
-	aside, err = s.setAside(path)
-	if errors.Is(err, files.ErrBusy) {
-		return "", nil
-	}
-	return aside, err
+	return s.setAside(path)
 }
 
 // removeAside removes directories that were set aside in dir. It makes their new names durable first: otherwise a power failure could

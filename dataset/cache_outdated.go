@@ -51,5 +51,5 @@ func removeUnused(dir string) error {
 	if unproven == nil {
 		err = files.IgnoreMissing(files.RenameLocked(lock, dir, trash))
 	}
-	return errors.Join(err, lock.Close(), remove())
+	return errors.Join(files.IgnoreBusy(err), lock.Close(), remove())
 }

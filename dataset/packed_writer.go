@@ -160,7 +160,7 @@ func writeSet(spec Spec, dir, doing string, env Env, fill func(*setWriter) error
 	if err != nil {
 		return err
 	}
-	if err := files.Rename(tmp, dir); err != nil {
+	if err := files.Publish(tmp, dir); err != nil {
 		return err
 	}
 	return files.SyncDir(above)

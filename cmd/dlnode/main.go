@@ -129,7 +129,7 @@ func (m *Main) prepare() error {
 // definition counts, as in the environment of a process.
 func (m *Main) getenv(key string) string {
 	for _, pair := range slices.Backward(m.env) {
-		if value, ok := strings.CutPrefix(pair, key+"="); ok {
+		if name, value, _ := strings.Cut(pair, "="); shell.Local().SameVariable(name, key) {
 			return value
 		}
 	}

@@ -71,7 +71,7 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	in.override = shellText(slices.Concat([]string{"dlnode", "init", cmd.data}, in.flags(), in.fieldFlags(), []string{"--output", in.output})) +
-		" && " + shellText([]string{"dlnode", "train", in.output})
+		"\n  " + shellText([]string{"dlnode", "train", in.output})
 	text, err := in.job(ctx, cmd.data)
 	if ctx.Err() != nil {
 		return errInterrupted

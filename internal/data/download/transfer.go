@@ -87,7 +87,7 @@ func (t *Transfer) Run(ctx context.Context) error {
 	size, _ := part.Seek(0, io.SeekEnd) // 0 after an error
 	switch err = errors.Join(err, part.Close()); {
 	case err == nil:
-		err = files.Rename(t.Part, t.Path)
+		err = files.Publish(t.Part, t.Path)
 		if files.Exists(t.Path) {
 			return files.IgnoreMissing(err) // another transfer has renamed it
 		}

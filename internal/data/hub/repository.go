@@ -205,5 +205,5 @@ func linkTo(blob, link string) error {
 	if err := os.Symlink(target, link); err == nil || errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	return files.Rename(blob, link)
+	return files.Publish(blob, link)
 }

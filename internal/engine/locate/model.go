@@ -179,7 +179,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 	if err := write(temp); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o666), files.Rename(temp, m.Dir)); !files.Exists(m.Dir) {
+	if err := cmp.Or(os.WriteFile(filepath.Join(temp, family.MergedFile), []byte(m.Name+"\n"), 0o666), files.Publish(temp, m.Dir)); !files.Exists(m.Dir) {
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil

@@ -1,4 +1,4 @@
-// Package errno names the errors of sockets. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns
+// Package errno names the errors of sockets and pipes. On Windows, package syscall has constants such as ECONNREFUSED too, but no call returns
 // them: Winsock has its own numbers and messages.
 package errno
 

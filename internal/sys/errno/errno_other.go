@@ -2,7 +2,10 @@
 
 package errno
 
-import "syscall"
+import (
+	"errors"
+	"syscall"
+)
 
 // Errors of sockets, for errors.Is.
 const (
@@ -13,3 +16,6 @@ const (
 	connReset        = syscall.ECONNRESET
 	brokenPipe       = syscall.EPIPE
 )
+
+// IsClosedPipe reports whether a write failed because the pipe has no reader.
+func IsClosedPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }

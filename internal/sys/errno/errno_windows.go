@@ -1,6 +1,10 @@
 package errno
 
-import "golang.org/x/sys/windows"
+import (
+	"errors"
+
+	"golang.org/x/sys/windows"
+)
 
 // Errors of sockets, for errors.Is.
 const (
@@ -11,3 +15,8 @@ const (
 	connReset        = windows.WSAECONNRESET
 	brokenPipe       = windows.WSAECONNABORTED
 )
+
+// IsClosedPipe reports whether a write failed because the pipe has no reader.
+func IsClosedPipe(err error) bool {
+	return errors.Is(err, windows.ERROR_NO_DATA) || errors.Is(err, windows.ERROR_BROKEN_PIPE)
+}

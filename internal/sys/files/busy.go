@@ -54,6 +54,20 @@ func Rename(from, to string) error {
 	})
 }
 
+// PublishAttempts is how often a rename is tried before finished work is given up, for about a minute: a virus scanner takes its time over
+// a large new file.
+const PublishAttempts = 30
+
+// Publish is Rename for finished work. It waits longer, unless to exists: a person may have that open, and should be told soon.
+func Publish(from, to string) (err error) {
+	for range PublishAttempts {
+		if err = Rename(from, to); !errors.Is(err, ErrBusy) || Exists(to) {
+			break
+		}
+	}
+	return err
+}
+
 // RenameLocked renames a directory whose users are kept out by the lock on a file in it. Where open files prevent a rename, it closes the
 // lock first: a user who gets in then prevents the rename too.
 func RenameLocked(lock io.Closer, from, to string) error {

@@ -57,7 +57,7 @@ func replace(path string, mode fs.FileMode, fill func(*os.File) error) (err erro
 	if err = errors.Join(fill(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return Rename(temp, path)
+	return Publish(temp, path)
 }
 
 // Exists reports whether a file or directory can be found at a path.

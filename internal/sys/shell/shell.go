@@ -23,6 +23,11 @@ func Local() Shell {
 	return POSIX
 }
 
+// SameVariable reports whether two names refer to the same environment variable.
+func (s Shell) SameVariable(a, b string) bool {
+	return a == b || s == Windows && strings.EqualFold(a, b)
+}
+
 // Join joins words into a command, quoting them where necessary.
 func (s Shell) Join(words []string) string {
 	quoted := make([]string, len(words))
@@ -43,6 +48,7 @@ var (
 )
 
 // quote quotes one word. The two shells of Windows have no common way to protect the name of a variable, such as %PATH% or $HOME.
+// Nor have they one for a double quote, which no path contains; it is escaped for the program that splits the command line.
 func (s Shell) quote(word string) string {
 	switch {
 	case plainWord[s].MatchString(word):
