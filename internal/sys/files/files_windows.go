@@ -10,7 +10,13 @@ import (
 const openFilesAreBusy = true
 
 func isBusy(err error) bool {
-	return errors.Is(err, windows.ERROR_SHARING_VIOLATION) || errors.Is(err, windows.ERROR_ACCESS_DENIED)
+	switch code, _ := errors.AsType[windows.Errno](err); code {
+	case windows.ERROR_SHARING_VIOLATION, windows.ERROR_ACCESS_DENIED:
+		return true
+	case windows.ERROR_DELETE_PENDING, windows.ERROR_DIR_NOT_EMPTY: // a removed file may keep its name until its last handle is closed
+		return true
+	}
+	return false
 }
 
 // isInvalidName reports whether a name was rejected for a character such as * or ?.
