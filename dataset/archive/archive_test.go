@@ -120,10 +120,12 @@ func list(t testing.TB, path string) (*Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() { files.Close() })
-	if left, err := os.ReadDir(tmp); err != nil || len(left) != 0 {
-		t.Errorf("%d files are left in the directory for temporary ones, %v", len(left), err)
-	}
+	t.Cleanup(func() {
+		files.Close()
+		if left, err := os.ReadDir(tmp); err != nil || len(left) != 0 {
+			t.Errorf("%d files are left in the directory for temporary ones, %v", len(left), err)
+		}
+	})
 	return files, nil
 }
 
