@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -69,12 +70,14 @@ func fill(pointer any) {
 	}
 }
 
-// compare checks that each exported field of got is in want too, with the same value. Reopen and Accepted are no settings: package startup
-// derives them from the job.
+// internalFields are no settings of the API: package startup derives the first two from the job, and the command sets the others.
+var internalFields = []string{"Reopen", "Accepted", "Busy", "Sweeps"}
+
+// compare checks that each exported field of got is in want too, with the same value.
 func compare(t *testing.T, got, want any) {
 	for f, v := range reflect.ValueOf(got).Fields() {
 		w := reflect.ValueOf(want).FieldByName(f.Name)
-		if f.IsExported() && f.Name != "Reopen" && f.Name != "Accepted" && !(w.IsValid() && (v.IsZero() && w.IsZero() || reflect.DeepEqual(v.Interface(), w.Interface()))) {
+		if f.IsExported() && !slices.Contains(internalFields, f.Name) && !(w.IsValid() && (v.IsZero() && w.IsZero() || reflect.DeepEqual(v.Interface(), w.Interface()))) {
 			t.Errorf("%T.%s is %v, want %v", got, f.Name, v, w)
 		}
 	}

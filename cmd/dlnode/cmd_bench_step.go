@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -82,7 +83,7 @@ func (cmd *benchStepCommand) run(ctx context.Context, args []string) (err error)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, files.RemoveAll(dir)) }()
 	if _, err := (&launchCommand{Main: cmd.Main, dir: dir}).prepareData(ctx, j); err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func startService(ctx context.Context, m *Main, path string, flags *pflag.FlagSe
 	}
 	return installService(ctx, m, name, flags, func() error {
 		if name == joinService {
-			if err := os.Remove(joinOverride); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := files.Remove(joinOverride); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

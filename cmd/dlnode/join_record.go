@@ -2,7 +2,6 @@ package main
 
 import (
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -57,5 +56,5 @@ func (r joinRecord) write(run *joinedRun) error {
 }
 
 func (r joinRecord) remove() error {
-	return files.IgnoreMissing(os.Remove(string(r))) // another node of this machine may have removed it
+	return files.IgnoreMissing(files.Remove(string(r))) // another node of this machine may have removed it
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
@@ -260,7 +260,7 @@ func (n *node) observer() train.Observer {
 				}
 			case l.Result != nil && n.group.leads():
 				unrecorded = nil
-				_ = os.Remove(filepath.Join(n.runDir, fleet.RosterName)) // a killed node leaves it behind too
+				_ = files.Remove(filepath.Join(n.runDir, fleet.RosterName)) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
 				if n.cfg.Stay && !n.supervised && n.group.leads() { // otherwise report draws them

@@ -123,7 +123,7 @@ func createUserSecret(secret []byte) (file string, err error) {
 	}
 	_, err = f.Write(secret)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(file))
+		return "", errors.Join(err, files.Remove(file))
 	}
 	return file, nil
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/httprange"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // source is a place that may have the files.
@@ -68,7 +69,7 @@ func (m *moduleSource) download(ctx context.Context) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
+	defer func() { err = errors.Join(err, files.RemoveAll(work)) }()
 	ctx, cancel := context.WithTimeoutCause(ctx, m.limit, fmt.Errorf("go mod download took more than %v", m.limit))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, goTool, "mod", "download", "-json", m.module.Path+"@"+m.module.Version)

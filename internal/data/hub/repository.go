@@ -199,7 +199,7 @@ func linkTo(blob, link string) error {
 	if err != nil {
 		return err
 	}
-	if err := files.IgnoreMissing(os.Remove(link)); err != nil {
+	if err := files.IgnoreMissing(files.Remove(link)); err != nil {
 		return err
 	}
 	if err := os.Symlink(target, link); err == nil || errors.Is(err, fs.ErrExist) {

@@ -165,7 +165,7 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 	others, _ := filepath.Glob(filepath.Join(cache, "merged", "*")) // the pattern is valid
 	for _, dir := range others {
 		if info, err := os.Stat(dir); err == nil && now.Sub(info.ModTime()) > keepMerged {
-			_ = os.RemoveAll(dir) // the next merge tries again
+			_ = files.RemoveAll(dir) // the next merge tries again
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(m.Dir), 0o777); err != nil {

@@ -69,7 +69,7 @@ func create(run, jobFile string, secret []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	defer func() { err = errors.Join(err, files.RemoveAll(temp)) }()
 	if err := files.ReplaceAs(filepath.Join(temp, secretName), secret, 0o600, -1); err != nil {
 		return err
 	}

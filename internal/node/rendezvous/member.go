@@ -91,7 +91,7 @@ func (m *Member) claim() error {
 		return err
 	}
 	if err := os.Mkdir(m.NodeDir(), 0o777); err != nil {
-		return errors.Join(err, os.Remove(m.entry(m.Number)))
+		return errors.Join(err, files.Remove(m.entry(m.Number)))
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (m *Member) isFirst(numbers []int) bool {
 		case m.beats-last.beat < patience:
 			first = false
 		default:
-			_ = os.Remove(m.entry(number)) // if it stays, it only delays the next node
+			_ = files.Remove(m.entry(number)) // if it stays, it only delays the next node
 		}
 	}
 	return first
@@ -203,5 +203,5 @@ func (m *Member) Publish(addr string) error {
 func (m *Member) Close() error {
 	m.stop()
 	m.beating.Wait()
-	return files.IgnoreMissing(os.Remove(m.entry(m.Number)))
+	return files.IgnoreMissing(files.Remove(m.entry(m.Number)))
 }

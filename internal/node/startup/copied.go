@@ -54,7 +54,7 @@ func RemoveCopiedData(run string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(filepath.Join(run, copyDir)), lock.Release())
+	return errors.Join(files.RemoveAll(filepath.Join(run, copyDir)), lock.Release())
 }
 
 // removeSamples deletes the cached samples, but not their index, with which the node can open its finished run when no peer is left.
@@ -62,7 +62,7 @@ func removeSamples(run string) error {
 	dir := filepath.Join(run, copyDir)
 	names, err := fs.Glob(os.DirFS(dir), "*/blocks")
 	for _, name := range names {
-		err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+		err = errors.Join(err, files.Remove(filepath.Join(dir, name)))
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -62,7 +63,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		_ = dataset.Close(n.opened...) // they were only read
 		var left error
 		if n.Joined != nil && result.Finished || n.DataFromPeers && isFinal(err) {
-			left = os.RemoveAll(filepath.Join(n.Dir, copyDir))
+			left = files.RemoveAll(filepath.Join(n.Dir, copyDir))
 		} else if n.DataFromPeers && result.Finished {
 			left = removeSamples(n.Dir)
 		}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Cache is a directory that keeps pieces for later runs, each in a file that is named after its SHA-256. A file is verified when it is
@@ -61,16 +63,16 @@ func (c Cache) shrink(size int64) error {
 	}
 	_ = os.Chmod(c.Dir, 0o700) // earlier releases let everyone read it; some file systems have no permissions
 	entries, err := os.ReadDir(c.Dir)
-	var files []fs.FileInfo
+	var cached []fs.FileInfo
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil { // otherwise another node has just deleted it
-			files = append(files, info)
+			cached = append(cached, info)
 		}
 	}
-	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for _, f := range files {
+	slices.SortFunc(cached, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for _, f := range cached {
 		if size -= f.Size(); size < 0 {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(c.Dir, f.Name())))
+			err = errors.Join(err, files.RemoveAll(filepath.Join(c.Dir, f.Name())))
 		}
 	}
 	return err

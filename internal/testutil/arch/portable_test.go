@@ -56,7 +56,9 @@ func systemProblems(s source) (bad []string) {
 		}
 	})
 	for pkg, differs := range map[string]func(name string) bool{
-		"os":      func(name string) bool { return name == "Rename" || name == "CreateTemp" },
+		"os": func(name string) bool {
+			return name == "Rename" || name == "CreateTemp" || strings.HasPrefix(name, "Remove")
+		},
 		"runtime": func(name string) bool { return name == "GOOS" && s.path != "cmd/dlnode/cmd_version.go" }, // which only prints it
 		"syscall": func(name string) bool { return !slices.Contains(portableErrors, name) },
 	} {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // Ready is the line of JSON that a worker prints once it listens.
@@ -36,7 +37,7 @@ func Local(ctx context.Context, cfg LocalConfig, f func(context.Context, *Conduc
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, files.RemoveAll(dir)) }()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // WorkerConfig configures a worker.
@@ -124,7 +125,7 @@ func listenRing(network, host string) (l net.Listener, remove func(), err error)
 	if err != nil {
 		return nil, nil, err
 	}
-	remove = func() { os.RemoveAll(dir) } // an empty directory
+	remove = func() { files.RemoveAll(dir) } // an empty directory
 	if l, err = net.Listen("unix", filepath.Join(dir, "ring")); err != nil {
 		remove()
 	}
