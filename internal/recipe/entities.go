@@ -44,8 +44,9 @@ func (entities) suits(d Data, b *Base) bool { return b != nil && b.Tags }
 func (k entities) plan(d Data, b *Base) (Plan, error) {
 	m := Method{
 		Name: "full fine-tuning for named entities", Command: predictUsage.Command,
-		Fields: "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.002",
-		Rate:   "0.00005", Batch: 32, Micro: 16, Epochs: 4, Validation: 0.1, Int8: true,
+		Pretrained: "\n  dropout: 0.1",
+		Fields:     "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.002\nclip_norm: 1",
+		Rate:       "0.00005", Batch: 32, Micro: 16, Epochs: 4, Validation: 0.1, Int8: true,
 	}
 	const smallWidth = 384 // such encoders need, and tolerate, a higher rate
 	if b.Width <= smallWidth {
