@@ -47,7 +47,7 @@ func newEmbedCommand(m *Main) *cobra.Command {
 func (cmd *embedCommand) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
 	dir, err := predict.Encoder(ctx, model, cmd.dataEnv())
 	if errors.Is(err, predict.ErrRun) {
-		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: dlnode predict %s FILE...", err, model)
+		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: dlnode predict %s FILE", err, model)
 	}
 	if err != nil {
 		return nil, err
