@@ -34,6 +34,8 @@ func guessPairsOrLabeled(ctx context.Context, rows Table, known Hints, env Env) 
 	switch {
 	case known.Prompt != "", err != nil && (columns.HaveUsualNames() || known.Embeds && errors.Is(err, guess.ErrNoTarget)):
 		return g, nil
+	case err == nil && columns.HaveUsualNames() && !hasHeader(other.Spec): // the other guess takes those names for a record
+		return g, nil
 	case err != nil || !known.Embeds:
 	case survey.IsSearch(columns, targetOf(other.Spec)):
 		task := "classification"
@@ -54,6 +56,14 @@ func targetOf(table Spec) string {
 		return texts.Label
 	}
 	return table.(*CSV).Target
+}
+
+// hasHeader reports whether the first row of a guessed table names its columns.
+func hasHeader(table Spec) bool {
+	if texts, ok := table.(*TextCSV); ok {
+		return texts.Header
+	}
+	return table.(*CSV).Header
 }
 
 // guessPairs returns the guess for the task in the hints. survey is nil if the table cannot be read.

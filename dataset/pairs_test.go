@@ -27,6 +27,7 @@ func TestTablesThatAreTakenForPairs(t *testing.T) {
 		{"Frage,Antwort\n", both, "", "{Frage Antwort [] }"},
 		{"", both, "", "{1 2 [] }"},
 		{"question,answer,category\n", both + ",kind$2", "", "{question answer [] }"},
+		{"question,answer,state\n", both + ",checked", "", "{question answer [] }"},
 		{"anchor,positive,negative_1,negative_2\n", both + ",not here,nor there", "", "{anchor positive [negative_1 negative_2] }"},
 		{"question,answer\n", both, "classification", "text_csv"},
 		{"question,answer\n", question + ",depot$2", "", "text_csv"},
