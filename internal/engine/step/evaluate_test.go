@@ -85,11 +85,19 @@ func TestEvaluationReadsMostSamplesOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	once, twice := &watched{Dataset: data}, &watched{Dataset: data}
-	got := must(task.Evaluate(t.Context(), task.Start().params, once))(t).Scalars
-	want := must(must(task.WithNumerics(4))(t).Evaluate(t.Context(), task.Start().params, twice))(t).Scalars
-	if a, b := once.reads.Load(), twice.reads.Load(); a != 340 || b != 640 {
-		t.Errorf("read %d samples, and %d with numerics version 4; want 340 and 640", a, b)
+	// The number of reads would depend on scheduling: workers prefetch samples, and keep those that they have.
+	evaluate := func(task *Task) (scalars []float64, passes int) {
+		result := must(task.EvaluateWithProgress(t.Context(), task.Start().params, data, func(done, total int) {
+			if done == total {
+				passes++
+			}
+		}))(t)
+		return result.Scalars, passes
+	}
+	got, once := evaluate(task)
+	want, twice := evaluate(must(task.WithNumerics(4))(t))
+	if once != 1 || twice != 2 {
+		t.Errorf("%d passes over all samples, and %d with numerics version 4; want 1 and 2", once, twice)
 	}
 	if math.Abs(got[0]-want[0]) > 1e-10 || got[1] != want[1] {
 		t.Errorf("loss and accuracy are %v, want %v", got, want)
