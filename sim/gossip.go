@@ -50,8 +50,10 @@ func (p *process) gossip(f view.Fact) {
 	if !p.alive {
 		return
 	}
-	p.fact = f
-	p.facts++
+	if f != p.fact { // a repeated fact is no news to those who have it
+		p.fact = f
+		p.facts++
+	}
 	seq := p.facts
 	c := p.c
 	for _, o := range p.others() {

@@ -50,6 +50,7 @@ type testNode struct {
 	free  time.Duration // when it can send again
 	sent  int           // bytes
 	state uint64        // version
+	said  Fact          // as last announced
 	group *group
 	rank  int
 }
@@ -252,6 +253,10 @@ func (c *testCluster) perform(n *testNode, e Effect) {
 	case Ping:
 		c.ping(n, e)
 	case Announce:
+		if e.Fact == n.said { // gossip spreads only changes
+			return
+		}
+		n.said = e.Fact
 		for _, o := range c.nodes {
 			if o != n && o.alive {
 				c.spread(n.id, o.id, false, 200*time.Millisecond, 2*time.Second)

@@ -107,6 +107,8 @@ func (c *coordinator) considerProposing() {
 	c.waitFor(reason)
 	if reason == "" {
 		c.propose(c.peers.candidates())
+	} else if c.since(c.waitingSince) >= c.cfg.PingAfter {
+		c.peers.knockAtLost()
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func (ps *peers) onUp(f Fact) {
 	p := ps.byNode[f.Node()]
 	if p != nil {
-		p.down = false
+		p.down, p.unlisted = false, false
 	}
 	if p != nil && p.pinging {
 		ps.hearGeneration(f.Generation)
@@ -31,7 +31,7 @@ func (ps *peers) onDown(f Fact, left, bound bool) bool {
 	if p == nil {
 		return false
 	}
-	p.left = f.Leaving
+	p.left, p.unlisted = f.Leaving, true
 	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
 	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
 	watches := ps.count(electable) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
@@ -174,6 +174,18 @@ func (ps *peers) callUnreached() {
 			ps.learn(p.fact)
 			ps.suspect(n)
 		}
+	}
+}
+
+// knockAtLost asks the lost nodes that gossip still finds for a sign of life, from time to time. Two waiting nodes that have lost
+// each other would otherwise never meet again: neither calls the other, and gossip has no news, since their facts don't change.
+func (ps *peers) knockAtLost() {
+	if ps.since(ps.knocked) < 10*ps.pace(len(ps.dead)) {
+		return
+	}
+	ps.knocked = ps.now
+	for _, f := range ps.facts(func(p *peer) bool { return p.gone && !p.unlisted }) {
+		ps.send(f.Node(), f.Addr, Msg{Knock: &Knock{}})
 	}
 }
 

@@ -79,6 +79,31 @@ func TestBelowMinNodesNothingIsProposed(t *testing.T) {
 	}
 }
 
+func TestWaitingNodesThatHaveLostEachOtherMeetAgain(t *testing.T) {
+	c := newCluster(1, 2)
+	for _, n := range c.nodes {
+		n.m.cfg.MinNodes = 3
+	}
+	c.run(5*time.Second, nil)
+	for i, n := range c.nodes {
+		other := c.nodes[1-i].m.Self()
+		c.happen(n, func(m *Machine, now time.Time) {
+			m.Suspect(now, other)
+			m.Take() // the ping is lost
+			m.PingFailed(now, Ping{To: other, Sent: m.now}, false, "no answer")
+		})
+		if len(n.m.Peers()) != 0 {
+			t.Fatalf("%s has not lost %s", n.m.Self(), other)
+		}
+	}
+	c.run(c.now+5*time.Second, nil)
+	for _, n := range c.nodes {
+		if len(n.m.Peers()) != 1 {
+			t.Errorf("%s is still alone", n.m.Self())
+		}
+	}
+}
+
 func TestOldAndForeignProposalsAreRejected(t *testing.T) {
 	c := newCluster(1, 2)
 	c.settle(t, time.Minute)

@@ -28,6 +28,7 @@ type peers struct {
 	strained   []*peer    // those with longer timeouts than the usual ones
 	relaxed    time.Time  // when these timeouts were last shortened
 	pingedAll  time.Time  // when all members were last pinged at once
+	knocked    time.Time  // when knockAtLost last sent messages
 
 	unreached  map[Node]string // addresses of nodes that gossip finds and calls don't reach; grows only with Config.Await, before the first view
 	expulsions map[string]int  // how often a node was expelled, by ID; never decreases
@@ -41,6 +42,8 @@ type peer struct {
 	gone  bool // left, or found dead; any later sign of life clears it
 	left  bool // gossip delivered its announcement to leave only together with its exit
 	down  bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
+
+	unlisted bool // gossip has reported it dead or left, and will report its return
 
 	pinging     bool // suspected: the answer to a ping is awaited
 	reporter    Node // the node that reported a broken link to it, while pinging; zero if none did
