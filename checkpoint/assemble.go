@@ -3,8 +3,10 @@ package checkpoint
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"slices"
 	"strings"
@@ -24,6 +26,8 @@ type assembled struct {
 	files  [2]*tensorFile  // with the frozen tensors, and with the trained ones
 	base   Entry           // the shared base; zero for version 0
 	frozen map[string]bool // the tensors that trainedFile lacks
+
+	trainedSum hash.Hash // of what has been read from trainedFile
 }
 
 // assemble opens the modelFile of the checkpoint in dir. The error wraps fs.ErrNotExist only if that has no trainedFile.
@@ -32,7 +36,8 @@ func (s *Store) assemble(dir string) (*assembled, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &assembled{files: [2]*tensorFile{{ReadCloser: io.NopCloser(nil)}, {ReadCloser: trained, size: size}}, frozen: map[string]bool{}}
+	a := &assembled{frozen: map[string]bool{}, trainedSum: sha256.New()}
+	a.files = [2]*tensorFile{{Closer: io.NopCloser(nil)}, {Reader: io.TeeReader(trained, a.trainedSum), Closer: trained, size: size}}
 	if err := a.open(s.fs, dir); err != nil {
 		_ = a.Close() // read-only
 		return nil, &Damage{Path: dir, File: trainedFile, Reason: "cannot be combined with the frozen tensors: " + err.Error()}
@@ -56,14 +61,16 @@ func (a *assembled) open(fsys FS, dir string) error {
 			return fmt.Errorf("invalid base %q", base)
 		}
 		a.base = Entry{Path: join(parentOf(parentOf(dir)), match[1]), Manifest: Manifest{Files: []FileSum{{Name: baseFile}}}}
-		_ = a.base.Manifest.Files[0].SHA256.UnmarshalText([]byte(match[1][len(basePrefix):])) // it has matched
+		if !isIndexed(a.base) {
+			_ = a.base.Manifest.Files[0].SHA256.UnmarshalText([]byte(match[1][len(basePrefix):])) // it has matched
+		}
 		from = join(a.base.Path, baseFile)
 	}
 	r, size, err := fsys.Open(from)
 	if err != nil {
 		return fmt.Errorf("%w (to copy a single checkpoint, use 'dlnode checkpoint tar')", err)
 	}
-	frozen.ReadCloser, frozen.size = r, size
+	frozen.Reader, frozen.Closer, frozen.size = r, r, size
 	if a.base.Path != "" {
 		a.base.Manifest.Files[0].Size = size
 	}
@@ -95,7 +102,8 @@ func (a *assembled) Close() error { return errors.Join(a.files[0].Close(), a.fil
 
 // tensorFile is an open safetensors file.
 type tensorFile struct {
-	io.ReadCloser
+	io.Reader
+	io.Closer
 	size    int64
 	header  bytes.Buffer // the bytes before the data
 	tensors []*storedTensor

@@ -84,6 +84,9 @@ func readBlobHead(r *io.LimitedReader) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, fmt.Errorf("%s: %w", manifestFile, err)
 	}
+	if !m.IsWhole() {
+		return Manifest{}, fmt.Errorf("%s: it does not list %s", manifestFile, modelFile)
+	}
 	return m, nil
 }
 

@@ -15,8 +15,9 @@ const (
 	manifestFormat = "dlnode checkpoint"
 
 	// The manifest version determines which files it lists.
-	versionPlain = 1 // job, meta, model, state
-	versionData  = 2 // job, data, meta, model, state
+	versionPlain        = 1 // job, meta, model, state
+	versionData         = 2 // job, data, meta, model, state
+	versionIntermediate = 3 // job, data if there is any, meta, trained, state
 
 	maxManifest = 64 << 10 // bytes; a manifest has about 900
 )
@@ -58,6 +59,8 @@ type Manifest struct {
 
 	// Seal is the SHA-256 of this manifest, encoded with a zero Seal. It protects the other fields.
 	Seal Hash `json:"seal"`
+
+	whole func() (Manifest, error) // see Whole; set by the Store that has read the manifest of an intermediate checkpoint
 }
 
 // Describe returns the manifest of a snapshot. It reads the tensors once and panics as Digest does.
@@ -72,22 +75,49 @@ func newManifest(s *Snapshot, files []FileSum) Manifest {
 		Trajectory: s.Trajectory, Transition: s.Transition, Step: s.Step, Epoch: s.Epoch,
 		Files: files,
 	}
-	if len(s.Data) > 0 {
+	if m.find(trainedFile) >= 0 {
+		m.Version = versionIntermediate
+	} else if m.find(dataFile) >= 0 {
 		m.Version = versionData
 	}
 	m.Seal = m.seal()
 	return m
 }
 
-// Digest returns the digest of the state that the manifest describes.
-func (m Manifest) Digest() [32]byte { return sha256.Sum256(m.Encode()) }
+// find returns the index of a file in Files, or -1.
+func (m Manifest) find(name string) int {
+	return slices.IndexFunc(m.Files, func(f FileSum) bool { return f.Name == name })
+}
 
-// ModelDigest returns the SHA-256 of the file model.safetensors.
+// IsWhole reports whether the manifest lists model.safetensors. That of a [Snapshot.Intermediate] lists only the trained tensors.
+func (m Manifest) IsWhole() bool { return m.Version != versionIntermediate }
+
+// Whole returns the manifest that [Describe] returns for the same state. Unless that is m, the first call verifies the checkpoint in the
+// Store that m came from, and hashes its model. The error then wraps a *Damage if the checkpoint is corrupt.
+func (m Manifest) Whole() (Manifest, error) {
+	switch {
+	case m.IsWhole():
+		return m, nil
+	case m.whole == nil:
+		return Manifest{}, errors.New("checkpoint: the manifest of an intermediate checkpoint was not read by a Store")
+	}
+	return m.whole()
+}
+
+// Digest returns the digest of the state that the manifest describes. It calls [Manifest.Whole], and returns zero if that fails.
+func (m Manifest) Digest() [32]byte {
+	whole, err := m.Whole()
+	if err != nil {
+		return [32]byte{}
+	}
+	return sha256.Sum256(whole.Encode())
+}
+
+// ModelDigest returns the SHA-256 of the file model.safetensors. It calls [Manifest.Whole], and returns zero if that fails.
 func (m Manifest) ModelDigest() [32]byte {
-	for _, f := range m.Files {
-		if f.Name == modelFile {
-			return f.SHA256
-		}
+	whole, err := m.Whole()
+	if i := whole.find(modelFile); err == nil && i >= 0 {
+		return whole.Files[i].SHA256
 	}
 	return [32]byte{}
 }
@@ -126,9 +156,9 @@ func parseManifest(b []byte) (Manifest, error) {
 	if err := json.Unmarshal(b, &m); err != nil {
 		return Manifest{}, fmt.Errorf("malformed: %w", err)
 	}
-	if m.Format != manifestFormat || m.Version < versionPlain || m.Version > versionData {
+	if m.Format != manifestFormat || m.Version < versionPlain || m.Version > versionIntermediate {
 		return Manifest{}, fmt.Errorf("unsupported format %q version %d; this program reads %q versions %d to %d",
-			m.Format, m.Version, manifestFormat, versionPlain, versionData)
+			m.Format, m.Version, manifestFormat, versionPlain, versionIntermediate)
 	}
 	if seal := m.seal(); seal != m.Seal {
 		return Manifest{}, fmt.Errorf("digest mismatch: the manifest records %s, but its fields hash to %s", m.Seal, seal)
@@ -142,7 +172,10 @@ func parseManifest(b []byte) (Manifest, error) {
 // checkFiles checks that a manifest lists the files of its version in order, with plausible sizes.
 func (m Manifest) checkFiles() error {
 	names := []string{jobFile, metaFile, modelFile, stateFile}
-	if m.Version == versionData {
+	if !m.IsWhole() {
+		names = []string{jobFile, metaFile, trainedFile, stateFile}
+	}
+	if m.Version == versionData || !m.IsWhole() && m.find(dataFile) >= 0 {
 		names = slices.Insert(names, 1, dataFile)
 	}
 	if len(m.Files) != len(names) || m.Epoch < 0 {

@@ -9,6 +9,9 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sync"
+
+	"github.com/dlnode/dlnode/internal/format/pieces"
 )
 
 // ErrNone is wrapped by the error from Latest if a run has no valid checkpoint.
@@ -143,18 +146,29 @@ func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error)
 	}
 	snap := m.blank()
 	for _, f := range m.Files {
-		r, err := s.openSized(path, f)
-		if err != nil {
-			return nil, err
-		}
-		if a, ok := r.(*assembled); ok && a.base.Path != "" {
-			snap.Frozen, snap.SharedBase = a.frozen, true
-		}
-		if err := s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) }); err != nil {
+		if err := s.loadFile(snap, path, f); err != nil {
 			return nil, err
 		}
 	}
 	return snap, nil
+}
+
+// loadFile reads a file of a checkpoint into the snapshot, and verifies it.
+func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
+	if f.Name == trainedFile {
+		return s.loadIntermediate(snap, path, f)
+	}
+	r, err := s.openSized(path, f)
+	if err != nil {
+		return err
+	}
+	if a, ok := r.(*assembled); ok && a.base.Path != "" {
+		snap.Frozen, snap.SharedBase = a.frozen, true
+		if isIndexed(a.base) {
+			snap.BaseIndex = pieces.Index{}
+		}
+	}
+	return s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) })
 }
 
 // Verify compares the sizes and digests of a checkpoint's files with its manifest. The error wraps a *Damage if they differ.
@@ -167,16 +181,30 @@ func (s *Store) Verify(path string) error {
 
 func (s *Store) verify(path string) (Manifest, error) {
 	defer s.Hold(path)()
+	m, err := s.verifyListed(path)
+	if err == nil && !m.IsWhole() {
+		err = s.verifyBaseOf(path)
+	}
+	return m, err
+}
+
+// verifyListed verifies the files that the manifest lists.
+func (s *Store) verifyListed(path string) (Manifest, error) {
+	defer s.Hold(path)()
 	m, err := s.readManifest(path)
 	if err != nil {
 		return m, err
 	}
 	for _, f := range m.Files {
-		if err := s.readFile(path, f, func(io.Reader) error { return nil }); err != nil {
+		if err := s.verifyFile(path, f); err != nil {
 			return m, err
 		}
 	}
 	return m, nil
+}
+
+func (s *Store) verifyFile(path string, f FileSum) error {
+	return s.readFile(path, f, func(io.Reader) error { return nil })
 }
 
 func (s *Store) readManifest(path string) (Manifest, error) {
@@ -187,6 +215,9 @@ func (s *Store) readManifest(path string) (Manifest, error) {
 	m, err := parseManifest(b)
 	if err != nil {
 		return Manifest{}, &Damage{Path: path, File: manifestFile, Reason: err.Error()}
+	}
+	if !m.IsWhole() {
+		m.whole = sync.OnceValues(func() (Manifest, error) { return s.wholeManifest(path) })
 	}
 	return m, nil
 }
@@ -229,8 +260,7 @@ func (s *Store) readChecked(r io.ReadCloser, path string, f FileSum, use func(io
 	}
 	if got := Hash(h.Sum(nil)); got != f.SHA256 {
 		if a, ok := r.(*assembled); ok && a.base.Path != "" { // one of its two files is corrupt
-			baseErr := s.readFile(a.base.Path, a.base.Manifest.Files[0], func(io.Reader) error { return nil })
-			return cmp.Or[error](baseErr, &Damage{Path: path, File: trainedFile, Reason: "with its base, " + wrongDigest(got, f.SHA256)})
+			return cmp.Or[error](s.verifyBase(a.base), &Damage{Path: path, File: trainedFile, Reason: "with its base, " + wrongDigest(got, f.SHA256)})
 		}
 		return &Damage{Path: path, File: f.Name, Reason: wrongDigest(got, f.SHA256)}
 	}

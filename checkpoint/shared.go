@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -20,6 +19,8 @@ import (
 //
 //   - a shared base, if the metadata of trainedFile name one: baseFile, in a directory of the store that is named after its SHA-256;
 //   - otherwise the modelFile of version 0 of the run.
+//
+// An indexed base differs in its name, and in the manifests of its intermediate checkpoints: see indexed.go.
 const (
 	trainedFile = "trained.safetensors"
 	baseFile    = "frozen.safetensors"
@@ -35,19 +36,13 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 		return s.writeFile(dir, p)
 	}
 	sum := sync.OnceValues(func() (FileSum, error) { return writePart(discard{s.fs}, p) })
-	var metadata map[string]string
 	if snap.SharedBase {
 		go sum()    // while the files are written
 		defer sum() // the caller may modify the snapshot afterwards
-		name, err := s.keepBase(snap)
-		if err != nil {
-			return FileSum{}, err
-		}
-		metadata = map[string]string{format.BaseKey: basePath(name)}
 	}
-	trained, err := safetensors.NewEncoderWithMetadata(snap.only(false), metadata)
+	trained, err := s.trainedPart(snap)
 	if err == nil {
-		_, err = s.writeFile(dir, part{trainedFile, trained.Size(), trained})
+		_, err = s.writeFile(dir, trained)
 	}
 	if err != nil {
 		return FileSum{}, err
@@ -61,6 +56,23 @@ func (s *Store) writeModel(dir string, snap *Snapshot, p part) (FileSum, error) 
 	return s.writeFile(dir, p)
 }
 
+// trainedPart returns the trainedFile of a snapshot. If that names a shared base, it makes sure that the store has it.
+func (s *Store) trainedPart(snap *Snapshot) (part, error) {
+	var metadata map[string]string
+	if snap.SharedBase {
+		name, err := s.keepBase(snap)
+		if err != nil {
+			return part{}, err
+		}
+		metadata = map[string]string{format.BaseKey: basePath(name)}
+	}
+	trained, err := safetensors.NewEncoderWithMetadata(snap.only(false), metadata)
+	if err != nil {
+		return part{}, err
+	}
+	return part{trainedFile, trained.Size(), trained}, nil
+}
+
 // only returns either the frozen or the other tensors of the model.
 func (s *Snapshot) only(frozen bool) []Tensor {
 	return slices.DeleteFunc(slices.Clone(s.Model), func(t Tensor) bool { return s.Frozen[t.Name] != frozen })
@@ -69,7 +81,7 @@ func (s *Snapshot) only(frozen bool) []Tensor {
 // baseStamp identifies a base that was found intact, without reading it again.
 type baseStamp struct {
 	name           string
-	content        uint32 // CRC of the tensors in memory
+	content        uint32 // CRC of the tensors in memory; 0 for an indexed base, whose name identifies them
 	size, modified int64  // of the file; zero if the FS doesn't report both
 }
 
@@ -91,12 +103,21 @@ func (s *Store) stamp(name string, content uint32) baseStamp {
 	return b
 }
 
+// isUnchanged reports whether a base is the last one that was found intact, and has the same stamp as then.
+func (s *Store) isUnchanged(name string, content uint32) bool {
+	last := s.base.Load()
+	return last != nil && last.size > 0 && *last == s.stamp(name, content)
+}
+
 // keepBase returns the name of the directory that has the base of a snapshot. It looks at the stored tensors only if they or those in
 // memory have changed since its last call.
 func (s *Store) keepBase(snap *Snapshot) (name string, err error) {
+	if snap.hasIndexedBase() {
+		return s.keepIndexedBase(snap)
+	}
 	frozen, crc := safetensors.NewNarrowEncoder(snap.only(true)), crc32.NewIEEE()
 	_, _ = frozen.WriteTo(io.MultiWriter(crc, discard{s.fs})) // neither fails
-	if last := s.base.Load(); last != nil && last.size > 0 && *last == s.stamp(last.name, crc.Sum32()) {
+	if last := s.base.Load(); last != nil && s.isUnchanged(last.name, crc.Sum32()) {
 		return last.name, nil
 	}
 	if name, err = s.writeBase(part{baseFile, frozen.Size(), frozen}); err == nil {
@@ -122,16 +143,30 @@ func (s *Store) writeBase(p part) (name string, err error) {
 		name = basePrefix + sum.SHA256.String()
 		return join(s.dir, name), err
 	}
+	if err := s.publishBase(p, fill); err != nil {
+		return "", err
+	}
+	return name, s.fs.SyncDir(s.dir)
+}
+
+// publishBase creates the directory of a base with Store.write, in place of one whose file differs from p.
+func (s *Store) publishBase(p part, fill func(dir string) (string, error)) error {
 	keep := func(target string) (bool, error) {
 		if s.has(target, p) {
 			return true, nil
 		}
 		return false, s.remove(target)
 	}
-	if _, err := s.write(s.dir, basePrefix, fill, keep); err != nil {
-		return "", err
+	_, err := s.write(s.dir, basePrefix, fill, keep)
+	return err
+}
+
+// verifyBase compares a shared base with the digest in its name.
+func (s *Store) verifyBase(base Entry) error {
+	if isIndexed(base) {
+		return s.verifyIndexedBase(base, io.Discard)
 	}
-	return name, s.fs.SyncDir(s.dir)
+	return s.verifyFile(base.Path, base.Manifest.Files[0])
 }
 
 // has reports whether a file in dir can be read and equals p.
@@ -188,11 +223,19 @@ func (s *Store) Stored(e Entry) (own, base Entry, err error) {
 	if !ok || a.base.Path == "" {
 		return e, base, nil
 	}
-	trained, h := a.files[1], sha256.New()
-	if _, err := io.Copy(h, io.MultiReader(&trained.header, trained)); err != nil {
+	if isIndexed(a.base) {
+		if a.base.Manifest.Files[0].SHA256, err = s.sumIndexedBase(a.base); err != nil {
+			return e, base, err
+		}
+	}
+	if !e.Manifest.IsWhole() {
+		return e, a.base, nil
+	}
+	trained := a.files[1]
+	if _, err := io.Copy(io.Discard, trained); err != nil {
 		return e, base, fmt.Errorf("%s: %w", join(e.Path, trainedFile), err)
 	}
 	e.Manifest.Files = slices.Clone(e.Manifest.Files)
-	e.Manifest.Files[slices.IndexFunc(e.Manifest.Files, func(f FileSum) bool { return f.Name == modelFile })] = FileSum{trainedFile, trained.size, Hash(h.Sum(nil))}
+	e.Manifest.Files[e.Manifest.find(modelFile)] = FileSum{trainedFile, trained.size, Hash(a.trainedSum.Sum(nil))}
 	return e, a.base, nil
 }

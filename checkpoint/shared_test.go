@@ -130,10 +130,16 @@ func TestABaseIsReadAgainOnlyIfItHasChanged(t *testing.T) {
 }
 
 func TestACorruptBaseIsNamedAndKeepStartRepairsIt(t *testing.T) {
+	checkRepair(t, withBase)
+	checkRepair(t, indexed)
+	checkRepair(t, final)
+}
+
+func checkRepair(t *testing.T, state func(uint64) *checkpoint.Snapshot) {
 	d := newDisk()
 	store := open(t, d.Process())
-	save(t, store, withBase(0))
-	path := save(t, store, withBase(7)).Path
+	save(t, store, state(0))
+	path := save(t, store, state(7)).Path
 	for _, file := range []string{bases(d)[0], filepath.Join(path, "trained.safetensors")} {
 		if err := errors.Join(store.Verify(path), d.FlipBit(file, 8*10_000)); err != nil {
 			t.Fatal(err)
@@ -141,7 +147,10 @@ func TestACorruptBaseIsNamedAndKeepStartRepairsIt(t *testing.T) {
 		if _, err := store.Load(path); err == nil || !strings.Contains(err.Error(), file+": ") {
 			t.Errorf("%s is corrupt: %v", file, err)
 		}
-		if err := store.KeepStart(withBase(0)); err != nil {
+		if err := store.Verify(path); err == nil || !strings.Contains(err.Error(), file+": ") {
+			t.Errorf("%s is corrupt: %v", file, err)
+		}
+		if err := store.KeepStart(state(0)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -271,6 +280,7 @@ func TestDamageToSharedTensorsIsFound(t *testing.T) {
 func TestASharedCheckpointIsAtomic(t *testing.T) {
 	checkAtomic(t, partlyFrozen(7))
 	checkAtomic(t, withBase(7))
+	checkAtomic(t, indexed(7))
 }
 
 func checkAtomic(t *testing.T, snap *checkpoint.Snapshot) {

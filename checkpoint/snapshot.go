@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 )
 
 // Tensor is a named array of float32, row-major.
@@ -34,6 +35,12 @@ type Snapshot struct {
 	// digest. A snapshot that was read has them only if its checkpoint has a shared base.
 	Frozen     map[string]bool
 	SharedBase bool
+
+	// BaseIndex has the hashes of the frozen tensors, or is empty until they are needed. Unless it is nil, a shared base is named after
+	// them. A snapshot that is also Intermediate is stored without the SHA-256 of its model (see [Manifest.Whole]), so a [Writer] needs no
+	// time for the frozen tensors. Set BaseIndex to nil if you modify those. Neither field affects a digest.
+	BaseIndex    pieces.Index
+	Intermediate bool
 }
 
 // Widened returns the snapshot with the elements of all tensors in Data. It copies only those that are in Half. s may be nil.
@@ -42,7 +49,7 @@ func (s *Snapshot) Widened() *Snapshot {
 		return s
 	}
 	wide := *s
-	wide.Model = nil
+	wide.Model, wide.BaseIndex = nil, nil
 	for _, t := range s.Model {
 		wide.Model = append(wide.Model, t.Widened())
 	}
@@ -120,9 +127,9 @@ func (p plain) WriteTo(w io.Writer) (int64, error) {
 func (p plain) Pieces() [][]byte { return [][]byte{p} }
 
 // writeAll calls write for each file of a snapshot, the manifest last, and returns the manifest.
-func writeAll(s *Snapshot, write func(part) (FileSum, error)) (Manifest, error) {
+func writeAll(s *Snapshot, ps []part, write func(part) (FileSum, error)) (Manifest, error) {
 	var sums []FileSum
-	for _, p := range parts(s) {
+	for _, p := range ps {
 		sum, err := write(p)
 		if err != nil {
 			return Manifest{}, err

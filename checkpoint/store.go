@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -37,6 +39,9 @@ type Store struct {
 	dir  string
 	base atomic.Pointer[baseStamp] // the shared base that was last written or verified
 
+	index    atomic.Pointer[pieces.Index] // of the last such base that is indexed
+	baseSums sync.Map                     // see sumIndexedBase: a Hash by path
+
 	mu      sync.Mutex
 	readers map[string]int  // number of readers by checkpoint; Prune keeps checkpoints that are being read
 	rooted  map[string]bool // directories that are durable, including all their ancestors
@@ -60,7 +65,7 @@ func isFile(fsys FS, path string) bool {
 // Dir returns the store's directory.
 func (s *Store) Dir() string { return s.dir }
 
-// Saved is the result of Save.
+// Saved is the result of Save. A [Writer] leaves the digests zero unless the manifest [Manifest.IsWhole].
 type Saved struct {
 	Path        string   // the checkpoint's directory
 	Digest      [32]byte // Digest(snapshot)
@@ -75,6 +80,25 @@ type Saved struct {
 //
 // After an error, no partial checkpoint remains.
 func (s *Store) Save(snap *Snapshot) (Saved, error) {
+	if snap.hasIndexedBase() { // the caller may have modified a snapshot that it has loaded
+		snap = new(*snap)
+		snap.BaseIndex = snap.indexBase(snap.BaseIndex)
+	}
+	saved, err := s.put(snap)
+	if err == nil && saved.Digest == [32]byte{} {
+		m := s.describe(snap, parts(snap))
+		saved.Digest, saved.ModelDigest = m.Digest(), m.ModelDigest()
+	}
+	return saved, err
+}
+
+// describe returns the manifest of a snapshot with the given files.
+func (s *Store) describe(snap *Snapshot, ps []part) Manifest {
+	return newManifest(snap, sumParts(discard{s.fs}, ps))
+}
+
+// put is like Save, but trusts Snapshot.BaseIndex, and returns only the digests that the manifest has.
+func (s *Store) put(snap *Snapshot) (Saved, error) {
 	target := join(s.runDir(snap.Trajectory), versionName(snap.Transition))
 	var m Manifest
 	var kept bool
@@ -96,20 +120,25 @@ func (s *Store) save(snap *Snapshot, target string) (m Manifest, kept bool, err 
 	if err := s.makeDirs(parent); err != nil {
 		return m, false, err
 	}
+	ps, err := s.storedParts(snap)
+	if err != nil {
+		return m, false, err
+	}
+	keep := func(target string) (bool, error) { return s.checkExisting(target, snap, m) }
 	if there, err := s.exists(target); err != nil {
 		return m, false, err
 	} else if there {
-		m = newManifest(snap, sumParts(discard{s.fs}, parts(snap)))
-		if kept, err = s.checkExisting(target, m); err != nil {
+		m = s.describe(snap, ps)
+		if kept, err = keep(target); err != nil {
 			return m, false, err
 		}
 	}
 	if !kept {
 		fill := func(dir string) (_ string, err error) {
-			m, err = s.writeFiles(dir, snap)
+			m, err = s.writeFiles(dir, snap, ps)
 			return target, err
 		}
-		if kept, err = s.write(parent, filepath.Base(target)+"-", fill, func(string) (bool, error) { return s.checkExisting(target, m) }); err != nil {
+		if kept, err = s.write(parent, filepath.Base(target)+"-", fill, keep); err != nil {
 			return m, false, err
 		}
 	}
@@ -173,15 +202,19 @@ func (s *Store) exists(path string) (bool, error) {
 }
 
 // checkExisting reports whether an existing checkpoint equals the one to be written. It removes the existing one if it is corrupt.
-func (s *Store) checkExisting(target string, want Manifest) (kept bool, err error) {
-	got, err := s.verify(target)
+func (s *Store) checkExisting(target string, snap *Snapshot, want Manifest) (kept bool, err error) {
+	got, err := s.verifyListed(target)       // storedParts has checked the base that want refers to
+	if err == nil && got.Seal != want.Seal { // it may be the same state in the other format
+		want = s.describe(snap, parts(snap))
+		got, err = got.Whole()
+	}
 	var damage *Damage
 	switch {
 	case errors.As(err, &damage):
 		return false, s.remove(target)
 	case err != nil:
 		return false, err
-	case got.Digest() != want.Digest():
+	case got.Seal != want.Seal:
 		return false, fmt.Errorf("%w: the stored digest is %x, the new one is %x", ErrConflict, got.Digest(), want.Digest())
 	}
 	return true, nil
@@ -225,8 +258,8 @@ func (s *Store) write(parent, label string, fill func(dir string) (string, error
 }
 
 // writeFiles writes the files of a checkpoint.
-func (s *Store) writeFiles(dir string, snap *Snapshot) (Manifest, error) {
-	return writeAll(snap, func(p part) (FileSum, error) {
+func (s *Store) writeFiles(dir string, snap *Snapshot, ps []part) (Manifest, error) {
+	return writeAll(snap, ps, func(p part) (FileSum, error) {
 		if p.name == modelFile {
 			return s.writeModel(dir, snap, p)
 		}
@@ -234,16 +267,24 @@ func (s *Store) writeFiles(dir string, snap *Snapshot) (Manifest, error) {
 	})
 }
 
-func (s *Store) writeFile(dir string, p part) (FileSum, error) {
-	f, err := s.fs.Create(join(dir, p.name))
+func (s *Store) writeFile(dir string, p part) (sum FileSum, err error) {
+	err = s.create(dir, p.name, func(w io.Writer) (_ int64, err error) {
+		sum, err = writePart(w, p)
+		return sum.Size, err
+	})
+	return sum, err
+}
+
+// create writes a new file and syncs it.
+func (s *Store) create(dir, name string, writeTo func(io.Writer) (int64, error)) error {
+	f, err := s.fs.Create(join(dir, name))
 	if err != nil {
-		return FileSum{}, err
+		return err
 	}
-	sum, err := writePart(f, p)
-	if err == nil {
+	if _, err = writeTo(f); err == nil {
 		err = f.Sync()
 	}
-	return sum, errors.Join(err, f.Close())
+	return errors.Join(err, f.Close())
 }
 
 // KeepStart saves the initial state of a run unless it already exists. Prune never removes it, because it distinguishes the run from
@@ -251,7 +292,7 @@ func (s *Store) writeFile(dir string, p part) (FileSum, error) {
 func (s *Store) KeepStart(start *Snapshot) error {
 	there, err := s.exists(join(s.runDir(start.Trajectory), versionName(0)))
 	if err == nil && !there {
-		_, err = s.Save(start)
+		_, err = s.put(start)
 	} else if err == nil && start.SharedBase && len(start.Frozen) > 0 {
 		_, err = s.keepBase(start)
 	}

@@ -12,6 +12,9 @@ type WriterConfig struct {
 	Store *Store
 	Keep  int // as in Policy; 0 keeps all
 
+	// Prepare is optional. It is called on the writer's goroutine before any snapshot is written, and Close waits for it.
+	Prepare func()
+
 	// Done is called with the result for each snapshot that Submit accepted and did not return, in order, on the writer's goroutine.
 	// It should return quickly and must not call Close.
 	Done func(Result)
@@ -106,6 +109,9 @@ func (w *Writer) interrupt(cause error) error {
 func (w *Writer) run() {
 	defer close(w.gone)
 	swept := w.cfg.Store.Sweep()
+	if w.cfg.Prepare != nil {
+		w.cfg.Prepare()
+	}
 	for {
 		s, giveUp := w.next()
 		if s == nil {
@@ -145,7 +151,7 @@ func (w *Writer) write(s *Snapshot) Result {
 // WriteOne saves a snapshot and prunes older ones as a Writer does, but in the calling goroutine. Took is zero.
 func WriteOne(store *Store, keep int, s *Snapshot) Result {
 	r := Result{Snapshot: s}
-	r.Saved, r.Err = store.Save(s)
+	r.Saved, r.Err = store.put(s)
 	if r.Err == nil {
 		r.Pruned, r.PruneErr = store.Prune(s.Trajectory, s.Transition, keep)
 	}

@@ -112,11 +112,13 @@ func (m *Mirror) sendBase(ctx context.Context, o *offer, e, base checkpoint.Entr
 	if base.Path == "" {
 		return nil
 	}
-	switch err := o.store.Verify(e.Path); { // the manifest has no digest of the trained tensors alone
-	case errors.Is(err, fs.ErrNotExist):
-		return errSuperseded
-	case err != nil:
-		return err
+	if e.Manifest.IsWhole() { // it has no digest of the trained tensors alone
+		switch err := o.store.Verify(e.Path); {
+		case errors.Is(err, fs.ErrNotExist):
+			return errSuperseded
+		case err != nil:
+			return err
+		}
 	}
 	name, f := filepath.Base(base.Path), base.Manifest.Files[0]
 	if !again && m.hasSum(ctx, name, f) == nil {
@@ -219,7 +221,7 @@ func (m *Mirror) put(ctx context.Context, name string, text []byte) error {
 }
 
 // same reports whether the remote manifest is that of e. It returns ErrConflict if the manifest belongs to a different state, and
-// removes it if the remote checkpoint is corrupt.
+// removes it if the remote checkpoint is corrupt, or has the same state in another format.
 func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (bool, error) {
 	at := name + "/" + checkpoint.ManifestName
 	text, err := m.read(ctx, at)
@@ -235,8 +237,13 @@ func (m *Mirror) same(ctx context.Context, name string, e checkpoint.Entry) (boo
 		return false, err
 	}
 	damage := store.Verify(m.objects.String() + "/" + name)
+	remote := store.Find(e.Manifest.Trajectory, e.Transition).Manifest
+	otherFormat := damage == nil && remote.IsWhole() != e.Manifest.IsWhole() && remote.Digest() == e.Manifest.Digest()
 	if reader.err != nil {
 		return false, reader.err
+	}
+	if otherFormat {
+		return false, m.objects.Delete(ctx, at)
 	}
 	if damage == nil {
 		return false, fmt.Errorf("%s/%s: %w", m.objects, name, checkpoint.ErrConflict)

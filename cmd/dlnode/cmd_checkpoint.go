@@ -43,7 +43,7 @@ func newCheckpointLsCommand(m *Main) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&quick, "quick", false, "read only the manifests; corruption in other files is not detected")
+	c.Flags().BoolVar(&quick, "quick", false, "read only the manifests, if they have the model's SHA-256; corruption in other files is not detected")
 	c.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	return c
 }
@@ -67,11 +67,15 @@ func listCheckpoints(dir string, quick bool) (rows []checkpointRow, err error) {
 		return nil, err
 	}
 	for _, e := range found.Entries {
-		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick)}
+		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick || !e.Manifest.IsWhole())}
 		if e.Err == nil {
 			own, _, _ := found.Store.Stored(e) // without a shared base; e itself after an error, which verifying reports
 			r.Run, r.Step, r.Epoch, r.Bytes = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch, own.Manifest.Bytes()
-			r.StateSHA256, r.ModelSHA256 = fmt.Sprintf("%x", e.Manifest.Digest()), fmt.Sprintf("%x", e.Manifest.ModelDigest())
+			if whole, err := e.Manifest.Whole(); err != nil { // it verifies what it has to hash
+				r.Damage = locate.Corruption(e.Path, cmp.Or(found.Failed(), err))
+			} else {
+				r.StateSHA256, r.ModelSHA256 = fmt.Sprintf("%x", whole.Digest()), fmt.Sprintf("%x", whole.ModelDigest())
+			}
 		}
 		rows = append(rows, r)
 	}
@@ -99,7 +103,7 @@ func printCheckpoints(out *printer, rows []checkpointRow) {
 		if r.Run == "" { // the manifest is corrupt
 			t.add(filepath.Base(filepath.Dir(r.Path)), r.Version, "?", "?", "?", "?")
 		} else {
-			t.add(r.Run[:16], r.Version, r.Step, r.Epoch, byteCount(r.Bytes), r.ModelSHA256)
+			t.add(r.Run[:16], r.Version, r.Step, r.Epoch, byteCount(r.Bytes), cmp.Or(r.ModelSHA256, "?"))
 		}
 		if r.Damage != "" {
 			corrupt = append(corrupt, "corrupt: "+r.Damage)

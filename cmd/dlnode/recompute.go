@@ -176,10 +176,10 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 		return nil, nil, exit(codeData, err)
 	}
 	defer run.Close()
-	p := &runlog.Replay{Log: r.log, Run: run, Checkpoints: map[uint64][32]byte{}}
+	p := &runlog.Replay{Log: r.log, Run: run, Checkpoints: map[uint64]func() [32]byte{}}
 	for _, e := range r.found.Entries {
 		if e.Err == nil && e.Path != b.path {
-			p.Checkpoints[e.Transition] = e.Manifest.Digest()
+			p.Checkpoints[e.Transition] = e.Manifest.Digest // which may have to hash the model
 		}
 	}
 	if r.stderr.interactive() {

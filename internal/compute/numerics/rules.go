@@ -66,6 +66,7 @@ const (
 	UnidentifiedBase   Rule = 5 // A job records the name of its base, but not its content.
 	RepeatedPrefixes   Rule = 5 // A prefix that the chats of a microbatch share is computed for each of them.
 	UnguessedRanges    Rule = 5 // The ranges of fixed-point sums are not guessed, so the first update and the first validation are computed twice.
+	UnindexedBase      Rule = 5 // The run fingerprint and every checkpoint hash the frozen tensors again, as part of the float32 model.
 	PaddedChats        Rule = 5 // Chats are packed, and fingerprinted, with their padding.
 	ArtifactsAsData    Rule = 5 // Images and texts that dlnode has written into a folder of data are samples.
 	UnanimousSystem    Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.

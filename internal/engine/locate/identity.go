@@ -105,7 +105,11 @@ func (c *Checkpoints) identify(name string) (*hub.Model, error) {
 		if err != nil {
 			continue // LoadNewest reports a corrupt checkpoint
 		}
-		m := &hub.Model{Name: name, KnownDigest: checkpoint.Hash(e.Manifest.ModelDigest()).String()}
+		whole, err := e.Manifest.Whole()
+		if err != nil {
+			continue // likewise
+		}
+		m := &hub.Model{Name: name, KnownDigest: checkpoint.Hash(whole.ModelDigest()).String()}
 		if !finished {
 			m.Doubts = []string{fmt.Sprintf("the base %s is an unfinished run, at step %d", name, e.Manifest.Step)}
 		}

@@ -19,7 +19,7 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 	snap := &checkpoint.Snapshot{
 		Trajectory: t.Trajectory, Transition: s.Transition, Step: s.Step, Epoch: len(s.History),
 		Meta: b, Job: t.canonical, Data: t.preprocessing, State: t.stateTensors(s),
-		Frozen: t.sharedTensors(s), SharedBase: t.Job.Checkpoint.SharedBase,
+		Frozen: t.sharedTensors(s), SharedBase: t.Job.Checkpoint.SharedBase, BaseIndex: t.baseIndex, Intermediate: s.Next != Done,
 	}
 	if !t.LacksWeights() {
 		snap.Model = t.ModelTensors(s.params)
@@ -40,16 +40,22 @@ func (t *Task) sharedTensors(s *State) map[string]bool {
 	if !always && !withStart {
 		return nil
 	}
-	names, size := map[string]bool{}, int64(0)
+	names, size := t.frozenNames()
+	if !always && size < minSharedBytes {
+		return nil
+	}
+	return names
+}
+
+// frozenNames returns the names of the model's frozen tensors, and their bytes in float32.
+func (t *Task) frozenNames() (names map[string]bool, size int64) {
+	names = map[string]bool{}
 	for _, x := range t.Model.Tensors() {
 		if x.Use == nn.Frozen {
 			names[x.Name], size = true, size+4*int64(x.Len)
 		}
 	}
-	if !always && size < minSharedBytes {
-		return nil
-	}
-	return names
+	return names, size
 }
 
 func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {

@@ -1,10 +1,13 @@
 package step
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
@@ -27,6 +30,7 @@ func (t *Task) initStart(fill transfer) error {
 	}
 	from := *t.from // keeps no vector of the checkpoint alive that the task has a copy of
 	from.Model = t.ModelTensors(s.params)
+	t.indexBase(&from)
 	err := tensors.CopyToZeros(t.slotTensors(s), from.State)
 	if err != nil { // a different optimizer starts from zero
 		s.slots, from.State = NewState(t).slots, nil
@@ -40,6 +44,26 @@ func (t *Task) initStart(fill transfer) error {
 		}
 	}
 	return nil
+}
+
+// indexBase hashes the frozen tensors of the initial state, unless that has their hashes from its checkpoint or from another node.
+func (t *Task) indexBase(start *checkpoint.Snapshot) {
+	if names, _ := t.frozenNames(); len(names) > 0 && !numerics.UnindexedBase.In(t.Job.Numerics) {
+		frozen := slices.DeleteFunc(slices.Clone(start.Model), func(x checkpoint.Tensor) bool { return !names[x.Name] })
+		t.baseIndex = tensors.Index(frozen, start.BaseIndex)
+	}
+	start.BaseIndex = t.baseIndex
+}
+
+// digestStart returns the digest of the initial state, in which the index of the base stands for its tensors.
+func (t *Task) digestStart() [32]byte {
+	start := Snapshot(t, t.initial())
+	if t.baseIndex == nil {
+		return checkpoint.Digest(start)
+	}
+	frozen, _ := t.frozenNames()
+	start.Model = slices.DeleteFunc(start.Model, func(x checkpoint.Tensor) bool { return frozen[x.Name] })
+	return sha256.Sum256(fmt.Appendf(nil, "%x\n%x\n", checkpoint.Digest(start), t.baseIndex.Digest()))
 }
 
 // optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.

@@ -10,6 +10,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
@@ -58,6 +60,31 @@ func TestOnlyIntermediateCheckpointsOfAForkShareFrozenTensors(t *testing.T) {
 	s.Next = Done
 	if final := Snapshot(fork, s).Frozen; initial != nil || final != nil || unforked != nil {
 		t.Errorf("shared are %v at the start, %v at the end, and %v without a stored start", initial, final, unforked)
+	}
+}
+
+func TestFrozenTensorsAreHashedOnceSinceNumerics6(t *testing.T) {
+	const name = "dense_1/kernel"
+	random := parsedTask(t, "", "[{dense: {units: 4}}, {dense: {units: 4, F}}, {dense: {units: 2, activation: softmax}}]")
+	forkWith := func(value float32, dtype floats.Type, known pieces.Index) *Task {
+		start := Snapshot(random, random.Start())
+		i := slices.IndexFunc(start.Model, func(x checkpoint.Tensor) bool { return x.Name == name })
+		start.Model[i] = start.Model[i].With(floats.Values{Float32: slices.Repeat([]float32{value}, 16)}.As(dtype))
+		start.BaseIndex = known
+		return must(random.WithStart(start))(t)
+	}
+	fork := forkWith(1, floats.BF16, nil)
+	if again := must(fork.WithStart(fork.ForkStart()))(t); &again.baseIndex[name].Sums[0] != &fork.baseIndex[name].Sums[0] {
+		t.Error("the same memory is hashed again")
+	}
+	if forkWith(1, floats.F32, nil).Trajectory != fork.Trajectory || forkWith(2, floats.BF16, fork.baseIndex).Trajectory == fork.Trajectory {
+		t.Error("the fingerprint must depend on the frozen values, and not on their type")
+	}
+	older := must(fork.WithNumerics(numerics.V5))(t)
+	start := older.ForkStart()
+	start.Trajectory = [32]byte{}
+	if start.BaseIndex != nil || older.startDigest != checkpoint.Digest(start) {
+		t.Error("the fingerprint of an older run has changed")
 	}
 }
 

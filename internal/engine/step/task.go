@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -24,6 +25,7 @@ type Task struct {
 	start           *State               // the initial state, version 0; without vectors if redrawsStart
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
+	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
 	scheme          scheme               // how updates are computed
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
@@ -109,7 +111,7 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 // identify sets the run fingerprint. It covers the preprocessing through the initial state.
 func (t *Task) identify() {
 	t.Trajectory = [32]byte{}
-	t.startDigest = checkpoint.Digest(Snapshot(t, t.initial()))
+	t.startDigest = t.digestStart()
 	t.Trajectory = Identity{Numerics: numerics.Of(t.Job.Numerics), Job: t.canonical, Data: t.dataFingerprint, Start: t.startDigest}.Fingerprint()
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -25,6 +26,16 @@ func heldShapes(m *nn.Model) (all []checkpoint.Tensor) {
 		all = append(all, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
 	}
 	return all
+}
+
+// Index returns the hashes of the tensors' pieces. See [pieces.Index.Hash] for known.
+func Index(all []checkpoint.Tensor, known pieces.Index) pieces.Index {
+	x := pieces.Index{}
+	for _, t := range all {
+		x[t.Name] = pieces.Tensor{Shape: t.Shape, Values: t.Values()}
+	}
+	x.Hash(known)
+	return x
 }
 
 // Hold makes a model hold the tensors of the same names in src, whose memory it shares. It fails as Copy does.

@@ -28,8 +28,8 @@ const (
 )
 
 // BasePath matches the values of BaseKey, which lead from a checkpoint to a directory in its store. The group is the name of that
-// directory, which has the SHA-256 of the file.
-var BasePath = regexp.MustCompile(`^\.\./\.\./(base-[0-9a-f]{64})/frozen\.safetensors$`)
+// directory, which has the SHA-256 of the file, or the digest of its pieces.
+var BasePath = regexp.MustCompile(`^\.\./\.\./(base-(?:pieces-)?[0-9a-f]{64})/frozen\.safetensors$`)
 
 var dtypes = map[string]dtype.Type{
 	"F16": dtype.Float16, "BF16": dtype.BFloat16, "F32": dtype.Float32, "F64": dtype.Float64, "BOOL": dtype.Bool,

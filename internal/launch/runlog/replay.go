@@ -17,8 +17,8 @@ import (
 type Replay struct {
 	Log         *Log
 	Run         *step.Solo
-	Checkpoints map[uint64][32]byte // digests to compare with, by state version
-	Progress    func(step uint64)   // called after each update; may be nil
+	Checkpoints map[uint64]func() [32]byte // digests to compare with, by state version; zero for a corrupt checkpoint
+	Progress    func(step uint64)          // called after each update; may be nil
 
 	Compared   int               // state changes found in a journal
 	Unrecorded int               // state changes found in none
@@ -228,8 +228,8 @@ func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomp
 func (p *Replay) compareState(got step.Recomputed) *Difference {
 	version := p.Run.Transition()
 	d := &Difference{Step: firstStep(got)}
-	if want, ok := p.Checkpoints[version]; ok {
-		if digest := p.Run.Digest(); digest != want {
+	if stored, ok := p.Checkpoints[version]; ok && stored() != [32]byte{} {
+		if digest, want := p.Run.Digest(), stored(); digest != want {
 			d.add("the state after %s differs from its checkpoint: SHA-256 %x; recomputed %x", title(got), want, digest)
 			return d
 		}

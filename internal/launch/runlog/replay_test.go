@@ -139,13 +139,14 @@ func TestTheFirstDifferenceIsNamed(t *testing.T) {
 func TestCheckpointsAreCompared(t *testing.T) {
 	task := small(t)
 	r := recomputer(t, task)
-	known := map[uint64][32]byte{}
+	known := map[uint64]func() [32]byte{}
 	for range 2 {
 		if _, err := r.Compute(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		r.Commit()
-		known[r.Transition()] = r.Digest()
+		digest := r.Digest()
+		known[r.Transition()] = func() [32]byte { return digest }
 	}
 	p := &Replay{Log: recorded(t, task), Run: recomputer(t, task), Checkpoints: known}
 	if diff, err := p.To(context.Background(), 4); diff != nil || err != nil || !slices.Equal(p.Identical, []uint64{1, 2}) {
@@ -154,7 +155,7 @@ func TestCheckpointsAreCompared(t *testing.T) {
 	known[2] = known[1]
 	p = &Replay{Log: p.Log, Run: recomputer(t, task), Checkpoints: known}
 	diff, err := p.To(context.Background(), 4)
-	if err != nil || diff == nil || diff.Step != 2 || !strings.Contains(diff.Lines[0], fmt.Sprintf("differs from its checkpoint: SHA-256 %x", known[1])) {
+	if err != nil || diff == nil || diff.Step != 2 || !strings.Contains(diff.Lines[0], fmt.Sprintf("differs from its checkpoint: SHA-256 %x", known[1]())) {
 		t.Errorf("%+v, %v", diff, err)
 	}
 }

@@ -25,6 +25,7 @@ type saver struct {
 	journal *journal.Writer
 	mirror  *mirror.Mirror // nil if checkpoints are not copied elsewhere
 	log     *slog.Logger
+	prepare func() // see checkpoint.WriterConfig
 
 	done   func(checkpoint.Result) // for the snapshot that is being written
 	newest string                  // path of the newest checkpoint that this process wrote; "" if there is none
@@ -71,7 +72,7 @@ func (a *agent) restore(ctx context.Context) error {
 
 // start starts the writer's goroutine. keep is the number of checkpoints to retain.
 func (s *saver) start(keep int) {
-	s.writer = checkpoint.NewWriter(checkpoint.WriterConfig{Store: s.store, Keep: keep, Done: s.written})
+	s.writer = checkpoint.NewWriter(checkpoint.WriterConfig{Store: s.store, Keep: keep, Prepare: s.prepare, Done: s.written})
 }
 
 // save writes a snapshot after the journal records of its steps, so a checkpoint never has steps that are missing from the journal, even if

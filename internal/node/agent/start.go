@@ -65,7 +65,11 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if a.cfg.Accepted != nil {
 		a.cfg.Accepted(ctx, a.task)
 	}
-	a.keepStart()
+	if a.task.HeldBytes() > step.LargeState { // only the first checkpoint needs to wait for a large base
+		saver.prepare = a.keepStart
+	} else {
+		a.keepStart()
+	}
 	return state, nil
 }
 

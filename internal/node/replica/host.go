@@ -120,11 +120,11 @@ func (h *Host) Node() *Node { return h.node }
 // Exit returns how the node ended, or nil if it has not.
 func (h *Host) Exit() *Exit { return h.exit }
 
-// Digests returns the SHA-256 of the model and of the whole state. If the state is on disk, these are the digests of what was written, even
-// if the memory was corrupted since.
+// Digests returns the SHA-256 of the model and of the whole state. If a manifest on disk has them, these are the digests of what was
+// written, even if the memory was corrupted since.
 func (h *Host) Digests() (model, state [32]byte) {
 	s := h.node.State()
-	if s.Transition > 0 && h.savedVersion == s.Transition {
+	if s.Transition > 0 && h.savedVersion == s.Transition && h.saved.Digest != [32]byte{} {
 		return h.saved.ModelDigest, h.saved.Digest
 	}
 	m := checkpoint.Describe(step.Snapshot(h.task, s))

@@ -19,12 +19,14 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 )
 
 // PieceBytes is the maximum size of a piece.
-const PieceBytes = 2 << 20
+const PieceBytes = pieces.Bytes
 
 // IndexName is the name under which a node serves the index. The other names contain its hash, so that no two states are mixed.
 const IndexName = "index"
@@ -57,8 +59,8 @@ func (p piece) fill(b []byte) bool {
 }
 
 func piecesOf(v floats.Values, dtype floats.Type) (all []piece) {
-	for at, n := 0, PieceBytes/dtype.Size(); at < v.Len(); at += n {
-		all = append(all, piece{values: v.Slice(at, at+n), dtype: dtype})
+	for _, values := range pieces.Cut(v, dtype) {
+		all = append(all, piece{values: values, dtype: dtype})
 	}
 	return all
 }
@@ -73,16 +75,16 @@ type indexed struct {
 	Sums  []checkpoint.Hash // of its pieces; zero for a piece of zeros
 }
 
-// Of returns a complete state, which shares the memory of the snapshot. It reads all tensors once.
+// Of returns a complete state, which shares the memory of the snapshot. It hashes the tensors that the snapshot has no hashes of.
 func Of(snap *checkpoint.Snapshot) *State {
 	s := &State{snap: snap}
 	var index tensorIndex
-	for i, tensors := range [][]checkpoint.Tensor{snap.Model, snap.State} {
-		for _, t := range tensors {
-			x := indexed{Name: t.Name, Shape: t.Shape, DType: floats.Narrowest(t.Values())}
-			for _, p := range piecesOf(t.Values(), x.DType) {
-				if !p.values.IsZero() {
-					p.sum = sha256.Sum256(p.bytes())
+	for i, all := range [][]checkpoint.Tensor{snap.Model, snap.State} {
+		hashed := tensors.Index(all, snap.BaseIndex)
+		for _, t := range all {
+			x := indexed{Name: t.Name, Shape: t.Shape, DType: hashed[t.Name].DType}
+			for k, p := range piecesOf(t.Values(), x.DType) {
+				if p.sum = hashed[t.Name].Sums[k]; p.sum != (checkpoint.Hash{}) {
 					s.have.SetBit(&s.have, len(s.pieces), 1)
 					s.pieces = append(s.pieces, p)
 				}
@@ -111,7 +113,7 @@ func Empty(index []byte, limit int64) (_ *State, err error) {
 		return nil, err
 	}
 	left := limit
-	for i, tensors := range []*[]checkpoint.Tensor{&s.snap.Model, &s.snap.State} {
+	for i, list := range []*[]checkpoint.Tensor{&s.snap.Model, &s.snap.State} {
 		for _, x := range all[i] {
 			n, err := safetensors.Elements(x.Shape, 4)
 			size := int64(n * x.DType.Size())
@@ -122,7 +124,7 @@ func Empty(index []byte, limit int64) (_ *State, err error) {
 				return nil, fmt.Errorf("the tensors need more than the %d MB of memory that this node has", limit/1e6)
 			}
 			v := floats.Make(x.DType, n)
-			*tensors = append(*tensors, checkpoint.Tensor{Name: x.Name, Shape: x.Shape}.With(v))
+			*list = append(*list, checkpoint.Tensor{Name: x.Name, Shape: x.Shape}.With(v))
 			for k, p := range piecesOf(v, x.DType) {
 				if p.sum = x.Sums[k]; p.sum != (checkpoint.Hash{}) {
 					s.pieces = append(s.pieces, p)
@@ -130,7 +132,21 @@ func Empty(index []byte, limit int64) (_ *State, err error) {
 			}
 		}
 	}
+	s.snap.BaseIndex = indexOf(s.snap.Model, all[0])
 	return s, nil
+}
+
+// indexOf returns the hashes with which Copy verifies a model, so that the run need not compute them again.
+func indexOf(model []checkpoint.Tensor, listed []indexed) pieces.Index {
+	index := pieces.Index{}
+	for i, x := range listed {
+		t := pieces.Tensor{Shape: x.Shape, DType: x.DType, Values: model[i].Values()}
+		for _, sum := range x.Sums {
+			t.Sums = append(t.Sums, sum)
+		}
+		index[x.Name] = t
+	}
+	return index
 }
 
 func (s *State) bitmapName() string { return s.id + "/bitmap" }

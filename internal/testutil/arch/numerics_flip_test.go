@@ -39,7 +39,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "RecordedBits|KeepTheirBits", "Float64GELU BackboneInState BestOverwritesLast"},
 	{"internal/engine/step", "HistoryMatchesKeras|Metrics", "KerasMetrics"},
 	{"internal/engine/step", "AForkInherits", "ForkRestartsSteps"},
-	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnsharedCheckpoints"},
+	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnsharedCheckpoints UnindexedBase"},
 	{"internal/engine/step", "HeadersAreSparse", "DenseHeaders"},
 	{"internal/engine/step", "RepeatsNothing", "UnguessedRanges"},
 	{"internal/engine/step", "EpochMeans", "MeansCountSkipped"},
