@@ -282,8 +282,8 @@ type Checkpoint struct {
 	Dir string `yaml:"dir"`
 	// The number of steps between checkpoints. 0 writes only a final checkpoint, whatever every_minutes is.
 	EverySteps int `yaml:"every_steps"`
-	// A checkpoint is also written after this many minutes, or after 50 times the duration of the last one if that is longer. 0 disables
-	// this, and is the default in a job file that sets every_steps.
+	// A checkpoint is also written after this many minutes. 0 disables this, and is the default in a job file that sets every_steps.
+	// If both have their defaults, checkpoints take at most 2 % of the time.
 	EveryMinutes int `yaml:"every_minutes"`
 	// The number of most recent checkpoints to keep. 0 keeps all.
 	Keep int `yaml:"keep"`

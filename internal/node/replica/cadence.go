@@ -18,12 +18,21 @@ type cadence struct {
 
 	// fixedBytes is the cost of a checkpoint without its history; 0 if the number of steps is exactly that of the Policy.
 	fixedBytes int64
+
+	// The default intervals yield to a budget for pauses. Any others are obeyed.
+	budgeted  bool
+	began     time.Time     // when the node started
+	paused    time.Duration // for all checkpoints since then, with their audits
+	write     time.Duration // the expected pause while the next one is written; 0 for a state that is written from a copy
+	postponed bool          // one was due, but exceeded the budget
 }
 
 const (
-	restPerWrite = 50       // checkpoints that follow time take at most a fiftieth of it
-	epochBytes   = 160      // of a typical entry of the history
-	filesBytes   = 16 << 10 // the cost of a checkpoint's files, however small they are
+	restPerWrite = 50                  // by default, checkpoints take at most a fiftieth of the time
+	minBudget    = time.Second         // for pauses, so that the checkpoints of a short run don't depend on timing
+	writePerByte = 5 * time.Nanosecond // assumed until the first checkpoint is written
+	epochBytes   = 160                 // of a typical entry of the history
+	filesBytes   = 16 << 10            // the cost of a checkpoint's files, however small they are
 )
 
 func newCadence(t *step.Task, now time.Time) cadence {
@@ -34,6 +43,10 @@ func newCadence(t *step.Task, now time.Time) cadence {
 	}
 	if k.every > 0 && c.EverySteps == job.Default().Checkpoint.EverySteps {
 		k.fixedBytes = int64(t.StateBytes()) + filesBytes
+	}
+	k.budgeted, k.began = k.fixedBytes > 0 && c.EveryMinutes == job.Default().Checkpoint.EveryMinutes, now
+	if t.StateBytes() > step.LargeState {
+		k.write = time.Duration(t.StateBytes()) * writePerByte
 	}
 	return k
 }
@@ -49,6 +62,28 @@ func (c *cadence) steps(s *step.State) uint64 {
 
 // periodic reports whether a checkpoint is due for the steps from one count to another, if it is written at the given time.
 func (c *cadence) periodic(s *step.State, from, to uint64, at time.Time) bool {
-	steps := c.steps(s)
-	return steps > 0 && to/steps > from/steps || c.every > 0 && at.Sub(c.last) >= max(c.every, restPerWrite*c.took)
+	steps, every := c.steps(s), c.every
+	if c.budgeted {
+		every = max(every, restPerWrite*c.took)
+	}
+	return steps > 0 && to/steps > from/steps || c.every > 0 && at.Sub(c.last) >= every
+}
+
+// pause returns how long the next checkpoint stops a cluster, at most. Each writer decides for itself, so their pauses may add up.
+func (c *cadence) pause(world int, audit time.Duration) time.Duration {
+	return audit + time.Duration(min(world, c.Replicas))*c.write
+}
+
+// affords reports whether a checkpoint at the given time stays within the budget.
+func (c *cadence) affords(at time.Time, world int, audit time.Duration) bool {
+	return !c.budgeted || c.paused+c.pause(world, audit) <= max(minBudget, at.Sub(c.began)/restPerWrite)
+}
+
+// saved records a checkpoint, with the durations of its audit and of writing it.
+func (c *cadence) saved(now time.Time, world int, audit, write time.Duration) {
+	if c.write > 0 {
+		c.write = write
+	}
+	c.paused += c.pause(world, audit)
+	c.last, c.took, c.postponed = now, audit+write, false
 }

@@ -31,8 +31,29 @@ func TestTheCostOfCheckpointsPerStepDoesNotGrowWithTheHistory(t *testing.T) {
 
 func TestASlowCheckpointPostponesTheNext(t *testing.T) {
 	t.Parallel()
-	c := cadence{every: 5 * time.Minute, took: time.Minute}
+	c := cadence{every: 5 * time.Minute, took: time.Minute, budgeted: true}
 	if c.periodic(nil, 1, 2, c.last.Add(49*time.Minute)) || !c.periodic(nil, 1, 2, c.last.Add(50*time.Minute)) {
 		t.Error("a checkpoint of one minute must be followed by the next after 50")
+	}
+}
+
+func TestOnlyTheDefaultIntervalsYieldToTheBudget(t *testing.T) {
+	t.Parallel()
+	const steps, audit, write = 6000, 3 * time.Second, 2 * time.Second // a step takes a second, and each of two nodes writes
+	task := simTask(t)
+	s := task.Start()
+	for _, c := range []struct{ steps, minutes, want int }{{100, 5, steps / 50 / (3 + 2*2)}, {100, 0, 60}, {100, 30, 60}, {10_000, 1, 100}} {
+		task.Job.Checkpoint = job.Checkpoint{EverySteps: c.steps, EveryMinutes: c.minutes, Replicas: 2}
+		k, got := newCadence(task, time.Time{}), 0
+		k.write = write
+		for i := range uint64(steps) {
+			if now := k.began.Add(time.Duration(i+1) * time.Second); k.periodic(s, i, i+1, now) && k.affords(now, 8, audit) {
+				k.saved(now, 8, audit, write)
+				got++
+			}
+		}
+		if got != c.want {
+			t.Errorf("every %d steps and %d minutes: %d checkpoints, want %d", c.steps, c.minutes, got, c.want)
+		}
 	}
 }

@@ -57,6 +57,7 @@ func (n *Node) compareDone() {
 		n.proof.proved = n.state.Transition
 	}
 	n.keep()
+	n.planPostponedSave()
 	n.trySave()
 	n.offerState()
 }

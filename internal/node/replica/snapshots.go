@@ -32,7 +32,10 @@ func (k *snapshots) isDue(m checkpoint.Moment) bool { return k.policy.Due(m) != 
 // A node that trains alone has no other to compare with, so it does not wait for a slow attempt.
 func (n *Node) planSave() {
 	final := n.state.Next == step.Done
-	due := n.dueAfterAttempt() || n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: final})
+	if n.dueAfterAttempt() && !n.affordsSave() {
+		n.snapshots.policy.postponed = true
+	}
+	due := n.dueAfterAttempt() && n.affordsSave() || n.snapshots.isDue(checkpoint.Moment{Step: n.state.Step, Finished: final})
 	// If the last checkpoint is still being written, this one is skipped.
 	if due && (final || n.snapshots.policy.Writes(n.gen.rank) && !n.snapshots.writing) {
 		n.snapshots.due = true
@@ -46,10 +49,29 @@ func (n *Node) planSave() {
 // willSave reports whether the next state must be compared, because this node will write it or give it to learners.
 func (n *Node) willSave() bool {
 	k := &n.snapshots
-	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted || k.policy.Writes(n.gen.rank) && n.dueAfterAttempt()
+	return k.due || n.donor.recent.wanted || n.donor.serving != nil && n.donor.serving.copyWanted ||
+		k.policy.Writes(n.gen.rank) && n.dueAfterAttempt() && n.affordsSave()
 }
 
-// dueAfterAttempt reports whether the running attempt is an update that is followed by a checkpoint.
+// affordsSave reports whether the budget allows a checkpoint with an audit of its own. Until an audit was timed, it counts as an update.
+func (n *Node) affordsSave() bool {
+	g := n.gen
+	var audit time.Duration
+	if g.view.World() > 1 {
+		audit = cmp.Or(n.proof.auditTook, g.computed.Sub(g.started))
+	}
+	return n.snapshots.policy.affords(g.computed, g.view.World(), audit)
+}
+
+// planPostponedSave uses an audit that had another reason for a postponed checkpoint. Thus the writers share their audits.
+func (n *Node) planPostponedSave() {
+	k, g := &n.snapshots, n.gen
+	if k.policy.postponed && !k.writing && g.attempt.Kind == step.Update && k.policy.Writes(g.rank) {
+		k.due = k.due || k.policy.affords(g.computed, g.view.World(), 0)
+	}
+}
+
+// dueAfterAttempt reports whether the running attempt is an update that completes an interval between checkpoints.
 func (n *Node) dueAfterAttempt() bool {
 	g, a := n.gen, n.gen.attempt
 	if a.Kind != step.Update {
@@ -119,10 +141,12 @@ func (n *Node) restoreSound() bool {
 
 // Saved reports that a snapshot was written, or why not.
 func (n *Node) Saved(now time.Time, took time.Duration, err error) {
+	world, audit := 1, time.Duration(0)
 	if n.gen != nil && n.gen.view.World() > 1 { // a spot check can take much of a step
-		took += n.proof.auditTook
+		world, audit = n.gen.view.World(), n.proof.auditTook
 	}
-	n.snapshots.writing, n.snapshots.policy.last, n.snapshots.policy.took = false, now, took
+	n.snapshots.writing = false
+	n.snapshots.policy.saved(now, world, audit, took)
 	if n.over {
 		return
 	}
