@@ -1,9 +1,12 @@
 package family
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
+	"sync"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -95,18 +98,27 @@ func shortInput(p *dataset.Preprocessing) []int {
 	return p.Input
 }
 
-// read copies the tensors of a table from a file to those of a model.
+// read copies the tensors of a table from a file to those of a model, several at a time.
 func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
-	var b buffers
-	for _, t := range table {
+	const maxReaders = 4 // each needs buffers for a whole tensor
+	free := make(chan *buffers, min(maxReaders, runtime.GOMAXPROCS(0)))
+	for range cap(free) {
+		free <- new(buffers)
+	}
+	errs := make([]error, len(table))
+	var readers sync.WaitGroup
+	for i, t := range table {
 		if len(t.Ours) == 0 {
 			continue
 		}
-		if err := t.read(f, model, &b); err != nil {
-			return err
-		}
+		b := <-free
+		readers.Go(func() {
+			errs[i] = t.read(f, model, b)
+			free <- b
+		})
 	}
-	return nil
+	readers.Wait()
+	return cmp.Or(errs...)
 }
 
 // withFile calls use with an open weights file.
