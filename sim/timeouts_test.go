@@ -145,17 +145,20 @@ func TestLeavingAbandonsASlowStepAndKeepsTheCompletedOnes(t *testing.T) {
 func TestCheckpointsFollowTime(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		nodes, everySteps int
-		want              uint64
-	}{{1, 100, 2}, {2, 100, 1}, {1, 0, 0}} {
-		w, err := newWorkload(plain, func(j *job.Job) { j.Epochs, j.Checkpoint.EverySteps = 1, tc.everySteps })
+		nodes, everySteps, minutes int
+		want                       uint64
+	}{
+		{1, 100, 6, 2}, {2, 500, 6, 1}, {1, 0, 6, 0},
+		{2, 100, 6, 0}, {2, 100, 20, 8}, // by default, a cluster with such steps waits for its periodic audit
+	} {
+		w, err := newWorkload(plain, func(j *job.Job) { j.Epochs, j.Checkpoint.EverySteps = 2, tc.everySteps })
 		if err != nil {
 			t.Fatal(err)
 		}
 		mustRun(t, quietOptions(1, w, tc.nodes), func(c *Cluster) {
 			c.unitTime = func(*process) time.Duration { return time.Duration(tc.nodes) * 20 * time.Second } // an attempt takes 2 min, and the first step two
 			c.startNodes()
-			c.run(6*time.Minute + 5*time.Second)
+			c.run(time.Duration(tc.minutes)*time.Minute + 5*time.Second)
 			if got := c.diskOf("node-1").durable; got != tc.want {
 				c.failf("%+v: version %d is saved, and %d complete", tc, got, c.maxVersion())
 			}
