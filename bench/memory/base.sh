@@ -3,6 +3,7 @@
 #
 #   base.sh train DLNODE MODEL GB THREADS [WORDS]   memory and disk space of a run, its resumption and its uses, under a cgroup limit
 #   base.sh speed DLNODE MODEL GB THREADS [WORDS]   only the run, with three steps; the seconds of each, of which the first is a warm-up
+#   base.sh start DLNODE MODEL GB THREADS           seconds until the first step begins, and of each checkpoint
 #   base.sh join DLNODE MODEL NODES MBIT            seconds and bytes until each of some nodes that join together has the base
 #
 # The job is that of 'dlnode init' with steps of one chat, which has WORDS tokens and a few for its template.
@@ -26,7 +27,7 @@ limited() { # LABEL ARGUMENTS...
     time -f "$1: peak %M KiB, %U s user, %S s system" sh -c '"$@" >>train.log 2>&1' sh "$dlnode" "${@:2}"
 }
 
-first_run() { # CHATS GB THREADS WORDS
+first_run() { # CHATS GB THREADS WORDS [EVERY_STEPS]
   group=/sys/fs/cgroup/dlnode-base-$$ limit=memory.max
   if [ -d /sys/fs/cgroup/memory ]; then
     group=/sys/fs/cgroup/memory$(sed -n 's/.*:memory://p' /proc/self/cgroup)/dlnode-base-$$ limit=memory.limit_in_bytes
@@ -35,6 +36,8 @@ first_run() { # CHATS GB THREADS WORDS
   trap 'rmdir "$group"' EXIT
   echo $(($2 * 1000000000)) >"$group/$limit"
   write_job "${4:-470}" "$1"
+  sed -i "s/^checkpoint: {/&${5:+every_steps: $5, }/" job.yaml
+  began=$EPOCHREALTIME
   limited train run --name a --dir run --threads "$3" job.yaml
   echo "run directory: $(ratio "$(du -bs run | cut -f1)") times the published weights"
 }
@@ -42,6 +45,13 @@ first_run() { # CHATS GB THREADS WORDS
 speed() { # GB THREADS WORDS
   first_run 3 "$@"
   sed -nE '/"kind":"update"/s/.*"ms":([0-9.]+).*/\1/p' run/journal.jsonl | awk '{ printf "step %d: %.2f s\n", NR, $1 / 1000 }'
+}
+
+start() { # GB THREADS
+  first_run 3 "$1" "$2" 4 1
+  first=$(date +%s.%N -d "$(sed -nE '/"kind":"view"/{s/.*"time":"([^"]+)".*/\1/p;q}' run/journal.jsonl)")
+  awk "BEGIN { printf \"the first step began after %.1f s\n\", $first - $began }"
+  sed -nE '/"kind":"checkpoint"/s/.*"step":([0-9]+).*"ms":([0-9]+).*/checkpoint of step \1: \2 ms/p' run/journal.jsonl
 }
 
 train() { # GB THREADS WORDS
@@ -75,6 +85,11 @@ join() { # NODES MBIT
     ip netns exec "$net-$i" "$dlnode" join 10.79.0.1 --bind "10.79.0.$((i + 1)):7946" --name "n$i" --dir "n$i" --threads 1 >"n$i.log" 2>&1 &
   done
   counter() { ip netns exec "$net-$1" cat "/sys/class/net/eth0/statistics/$2_bytes"; }
+  received() { # PERCENT; prints the time and the bytes when node 1 has that much
+    until (($(counter 1 rx) >= published * $1 / 100)); do sleep 0.1; done
+    echo "$EPOCHREALTIME $(counter 1 rx)"
+  }
+  echo "$(received 1) $(received 95)" | awk '{ printf "node 1 receives %.0f Mbit/s\n", ($4 - $2) * 8e-6 / ($3 - $1) }'
   for i in $(seq "$nodes"); do
     until compgen -G "n$i/*/*/checkpoints" >/dev/null; do sleep 0.5; done
     echo "node $i: at most $SECONDS s, received $(ratio "$(counter "$i" rx)") times the published weights"
