@@ -50,14 +50,33 @@ func (l *linear) quantizedBytes() int {
 
 // Quantize prepares as many held tensors for [Workspace.Quantized] as fit into maxBytes, each for the forward and the backward pass.
 func (m *Model) Quantize(maxBytes int) QuantizedWeights {
-	var s kernel.Scratch
-	all := QuantizedWeights{}
+	return m.QuantizeEach(maxBytes, func(n int, do func(int)) {
+		for i := range n {
+			do(i)
+		}
+	})
+}
+
+// QuantizeEach is like [Model.Quantize]. each must call do for 0 to n-1, and may do so concurrently.
+func (m *Model) QuantizeEach(maxBytes int, each func(n int, do func(i int))) QuantizedWeights {
+	var chosen []linear
 	for _, l := range m.quantizable {
 		if bytes := l.quantizedBytes(); bytes <= maxBytes {
 			maxBytes -= bytes
-			all[heldFactor{l.kernel.held, l.transposed}] = s.Quantize(l.factor(nil, false), l.in, l.units)
-			all[heldFactor{l.kernel.held, !l.transposed}] = s.Quantize(l.factor(nil, true), l.units, l.in)
+			chosen = append(chosen, l)
 		}
+	}
+	forward, backward := make([]kernel.Quantized, len(chosen)), make([]kernel.Quantized, len(chosen))
+	each(len(chosen), func(i int) {
+		var s kernel.Scratch
+		l := chosen[i]
+		forward[i] = s.Quantize(l.factor(nil, false), l.in, l.units)
+		backward[i] = s.Quantize(l.factor(nil, true), l.units, l.in)
+	})
+	all := QuantizedWeights{}
+	for i, l := range chosen {
+		all[heldFactor{l.kernel.held, l.transposed}] = forward[i]
+		all[heldFactor{l.kernel.held, !l.transposed}] = backward[i]
 	}
 	return all
 }

@@ -53,7 +53,16 @@ func (d data) copyBits(dst []uint16, b []byte) int {
 	if d.kind.Name == dtype.Float16.Name {
 		exponent = 0x1f << 10
 	}
-	for i := range dst {
+	const lanes = 0x0001_0001_0001_0001
+	i, mask, one := 0, uint64(exponent)*lanes, uint64(exponent&-exponent)*lanes
+	for ; !d.big && i+4 <= len(dst); i += 4 {
+		w, four := binary.LittleEndian.Uint64(b[2*i:]), (*[4]uint16)(dst[i:])
+		if (w&mask+one)&(0x8000*lanes) != 0 { // an exponent of all ones carries into the sign
+			break
+		}
+		four[0], four[1], four[2], four[3] = uint16(w), uint16(w>>16), uint16(w>>32), uint16(w>>48)
+	}
+	for ; i < len(dst); i++ {
 		dst[i] = binary.LittleEndian.Uint16(b[2*i:])
 		if d.big {
 			dst[i] = bits.ReverseBytes16(dst[i])

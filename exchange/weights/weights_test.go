@@ -2,11 +2,14 @@ package weights
 
 import (
 	"bytes"
+	"encoding/binary"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/format/dtype"
 )
 
 // The tensors of testdata/files.py. Number i of each is i/4 - 3.
@@ -141,4 +144,22 @@ func readSeed(t testing.TB, file string) []byte {
 		t.Fatal(err)
 	}
 	return b
+}
+
+func TestCopyBitsStopsAtTheFirstInfinity(t *testing.T) {
+	for infinity, kind := range map[uint16]dtype.Type{0x7f80: dtype.BFloat16, 0xfc00: dtype.Float16} {
+		for at := range 12 {
+			want, got := make([]uint16, 11), make([]uint16, 11)
+			var b []byte
+			for i := range want {
+				if want[i] = infinity; i != at {
+					want[i] -= uint16(1 + i)
+				}
+				b = binary.LittleEndian.AppendUint16(b, want[i])
+			}
+			if n := (data{kind: kind}).copyBits(got, b); n != at || !slices.Equal(got[:n], want[:n]) {
+				t.Errorf("%s: copied %x, want %x", kind.Name, got[:n], want[:at])
+			}
+		}
+	}
 }

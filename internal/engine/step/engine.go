@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -97,7 +98,13 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 		}
 		b.hi = part.Hi
 	}
-	quantized := t.Trained.Quantize(a.quantized)
+	quantized := t.Trained.QuantizeEach(a.quantized, func(n int, do func(int)) {
+		if n > 0 {
+			helpers := team.New(team.Config{Threads: threads})
+			defer helpers.Close()
+			helpers.ParallelFor(n, do)
+		}
+	})
 	for i := range a.workers {
 		e.workers = append(e.workers, newWorker(e, i, a.workspace))
 		e.workers[i].ws.Quantized = quantized

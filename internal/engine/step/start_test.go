@@ -80,7 +80,7 @@ func TestFrozenTensorsAreHashedOnceSinceNumerics6(t *testing.T) {
 	if forkWith(1, floats.F32, nil).Trajectory != fork.Trajectory || forkWith(2, floats.BF16, fork.baseIndex).Trajectory == fork.Trajectory {
 		t.Error("the fingerprint must depend on the frozen values, and not on their type")
 	}
-	older := must(fork.WithNumerics(numerics.V5))(t)
+	older := must(fork.WithNumerics(5))(t)
 	start := older.ForkStart()
 	start.Trajectory = [32]byte{}
 	if start.BaseIndex != nil || older.startDigest != checkpoint.Digest(start) {

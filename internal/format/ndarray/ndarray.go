@@ -49,19 +49,23 @@ func Permute[T any](x []T, shape []int, axes ...int) []T {
 
 // Transpose writes the transpose of the matrix x to dst, in tiles that fit into the CPU cache.
 func Transpose[T any](dst, x []T, columns int) {
-	const tile = 32
+	const tile = 96 // no power of two, so that a column of the block spreads over the cache
 	rows := len(x) / max(columns, 1)
-	var block [tile * tile]T
+	var block [tile][tile]T
+	var column [tile]T
 	for i0 := 0; i0 < rows; i0 += tile {
 		for j0 := 0; j0 < columns; j0 += tile {
 			height, width := min(tile, rows-i0), min(tile, columns-j0)
 			for i := range height {
-				for j, v := range x[(i0+i)*columns+j0:][:width] {
-					block[j*tile+i] = v
-				}
+				copy(block[i][:width], x[(i0+i)*columns+j0:])
 			}
 			for j := range width {
-				copy(dst[(j0+j)*rows+i0:], block[j*tile:][:height])
+				for i := 0; i < tile; i += 8 {
+					c, b := (*[8]T)(column[i:]), (*[8][tile]T)(block[i:])
+					c[0], c[1], c[2], c[3] = b[0][j], b[1][j], b[2][j], b[3][j]
+					c[4], c[5], c[6], c[7] = b[4][j], b[5][j], b[6][j], b[7][j]
+				}
+				copy(dst[(j0+j)*rows+i0:], column[:height])
 			}
 		}
 	}
