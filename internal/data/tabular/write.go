@@ -11,8 +11,12 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// recordsInMemory is the maximum size of the buffer of encoded samples, in bytes.
-const recordsInMemory = 512 << 20
+// Limits of the buffer of encoded samples, in bytes. Each filling takes a pass over the table. That matters only for small samples: large
+// ones take far longer to encode than their rows take to find.
+const (
+	minBuffer, maxBuffer = 16 << 20, 512 << 20
+	bufferPerRow         = 128
+)
 
 // Sink stores the encoded samples of one split.
 type Sink interface {
@@ -42,7 +46,7 @@ type recordWriter struct {
 // Write encodes the training rows and then the test rows, if any, each into the sink that next returns. memory is the size of the
 // buffer in bytes; 0 selects the default. Call [Fitted.Skipped] afterwards.
 func (r *Fitted) Write(ctx context.Context, next func() (Sink, error), memory int, progress func(done, total int)) error {
-	memory = cmp.Or(memory, int(min(recordsInMemory, memlimit.Bytes()/source.BufferShare)))
+	memory = cmp.Or(memory, int(min(max(minBuffer, bufferPerRow*int64(len(r.Train))), maxBuffer, memlimit.Bytes()/source.BufferShare)))
 	done := 0
 	e := &recordWriter{Fitted: r, coder: r.encoder(), done: func(rows int) {
 		done += rows

@@ -31,11 +31,19 @@ func residentLimit() limit {
 
 // available returns the memory that the machine can provide without swapping.
 func available() int64 {
-	text, _ := os.ReadFile("/proc/meminfo") // without it, there is no such bound
-	_, rest, _ := strings.Cut(string(text), "MemAvailable:")
+	return procBytes("/proc/meminfo", "MemAvailable:", math.MaxInt64)
+}
+
+// Peak returns the most memory that the process has used so far, or 0 if that is unknown.
+func Peak() int64 { return procBytes("/proc/self/status", "VmHWM:", 0) }
+
+// procBytes returns a size in a file of the proc file system, or fallback.
+func procBytes(file, field string, fallback int64) int64 {
+	text, _ := os.ReadFile(file) // without it, the field is missing
+	_, rest, _ := strings.Cut(string(text), field)
 	var kibibytes int64
 	if _, err := fmt.Sscan(rest, &kibibytes); err != nil {
-		return math.MaxInt64
+		return fallback
 	}
 	return kibibytes << 10
 }

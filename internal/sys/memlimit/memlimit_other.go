@@ -5,6 +5,7 @@ package memlimit
 import (
 	"cmp"
 	"math"
+	"runtime"
 
 	"github.com/pbnjay/memory"
 )
@@ -17,3 +18,10 @@ func residentLimit() limit {
 
 func addressLimit() limit { return limit{bytes: math.MaxInt64} }
 func addressSpace() int64 { return 0 }
+
+// Peak returns the most memory that the process has used so far. The runtime never unmaps its heap.
+func Peak() int64 {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.Sys)
+}
