@@ -17,12 +17,27 @@ import (
 // rowUnit divides every capacity below that of a full batch, and the rows of every loss block but the last.
 const rowUnit = 64
 
-// NewLimitedWorkspace is like [Model.NewLossWorkspace], for batches that compute at most length timesteps per sample on average. It uses
+// NewLimitedWorkspace is like [Model.NewLossWorkspace], for batches whose [Model.BatchLength] is usually at most length. It uses
 // at most maxBytes, unless [Model.WorkspaceBytes] says that it needs more, and recomputes activations if those of a batch don't fit.
 func (m *Model) NewLimitedWorkspace(maxBatch, length, maxBytes int) *Workspace {
 	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
 	w.maxBytes = maxBytes
-	return w.reserve(w.tokensOf(length))
+	w.planned = w.reserve(w.tokensOf(length)).capacity
+	return w
+}
+
+// BatchLength returns the mean number of timesteps, rounded up, that a loss workspace stores for a sequence of a batch with labels. It is
+// 0 for a model without masks.
+func (m *Model) BatchLength(b *Batch) int {
+	w := m.newWorkspace(b.N, false, blockedLossOf(m))
+	for _, p := range m.masks {
+		w.masks = append(w.masks, packing{maskPlan: p.in(w)})
+	}
+	if w.siamese != nil {
+		b = w.siamese.spread(m, b)
+	}
+	w.findPrefixes(b)
+	return (w.tokensIn(b) + b.N - 1) / b.N
 }
 
 // WorkspaceBytes returns the least memory that [Model.NewLimitedWorkspace] needs, and the most that it can use.
@@ -79,15 +94,30 @@ func (w *Workspace) measure(tokens, lossRows int) (mem arena, least, most int) {
 	return mem, others + 4*fewest, others + 4*all
 }
 
-// reserve replaces the memory of the workspace with that for some tokens.
+// fitCapacity prepares the workspace for a batch of some tokens. Within a limit, the buffers of a long batch take memory from the outputs.
+// The next usual batch in training gets it back.
+func (w *Workspace) fitCapacity(tokens int, train bool) {
+	switch {
+	case tokens > w.capacity:
+		w.reserve(tokens)
+	case train && tokens <= w.planned && w.planned < w.capacity:
+		w.reserve(w.planned)
+	}
+}
+
+// reserve divides the memory of the workspace for some tokens, and replaces it if it is too small.
 func (w *Workspace) reserve(tokens int) *Workspace {
-	pages.Release(w.memory) // at once: the collector doesn't know that most of it may be untouched
 	mem, least, most := w.measure(tokens, lossRows)
 	if least > w.maxBytes {
 		mem, least, most = w.measure(tokens, rowUnit)
 	}
 	_, all := w.outputRange(mem.tokens)
-	w.memory = pages.Float32s(mem.used + all - (most-min(most, max(least, w.maxBytes))+3)/4)
+	if size := mem.used + all - (most-min(most, max(least, w.maxBytes))+3)/4; w.memory != nil && size <= len(w.memory) {
+		clear(w.memory[:mem.used])
+	} else {
+		pages.Release(w.memory) // at once: the collector doesn't know that most of it may be untouched
+		w.memory = pages.Float32s(size)
+	}
 	w.capacity, w.lossRows, w.store = mem.tokens, mem.lossRows, w.memory[mem.used:]
 	w.bind(&arena{buf: w.memory, pooled: w.predicts, tokens: mem.tokens, lossRows: mem.lossRows})
 	w.heads = nil

@@ -76,6 +76,7 @@ func (c *chainOp) forward(w *Workspace, x []float32) []float32 {
 		}
 		w.pool.input = x
 		x = op.forward(w, x)
+		w.spent += forwardEffort
 	}
 	if w.aborted {
 		return nil
@@ -91,6 +92,7 @@ func (c *chainOp) backward(w *Workspace, d []float32, last int) []float32 {
 			return nil
 		}
 		d = c.ops[i].backward(w, d)
+		w.spent += backwardEffort
 	}
 	return d
 }

@@ -125,3 +125,28 @@ func TestALimitOfMemoryChangesNoBit(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyABatchThatIsLongerThanPlannedIsRecomputed(t *testing.T) {
+	const vocabulary, steps = 30, 128
+	spec := Spec{Layers: llamaLike(vocabulary, 8, 24, 2, 1, 4, 0.2), Loss: sparseCE, Padded: true}
+	m := mustBuild(t, spec, []int{steps}, Target{Len: steps, Classes: vocabulary, Sequence: true})
+	usual, long := unevenBatch(vocabulary, steps, 100, 27), unevenBatch(vocabulary, steps, 120, 70)
+	_, limit := m.WorkspaceBytes(2, m.BatchLength(usual))
+	w, params := m.NewLimitedWorkspace(2, m.BatchLength(usual), limit), someFloats(1, m.NumParams())
+	memory := &w.memory[0]
+	for i, b := range []*Batch{usual, long, usual} {
+		gradient := func(w *Workspace) []float32 {
+			grads := make([]float32, m.NumParams())
+			w.Forward(params, b, Key{Seed: 1}, true)
+			w.Backward(params, grads, nil)
+			return grads
+		}
+		same := sameBits(gradient(w), gradient(m.NewLossWorkspace(2)))
+		if recomputed := w.stages[w.segments[0].lo].segment.len() > 0; !same || recomputed != (b == long) || &w.memory[0] != memory {
+			t.Errorf("batch %d: same bits %t, recomputed %t, same memory %t", i, same, recomputed, &w.memory[0] == memory)
+		}
+		if w.spent != w.effort {
+			t.Errorf("batch %d: the progress ends at %d of %d", i, w.spent, w.effort)
+		}
+	}
+}

@@ -67,6 +67,7 @@ type Workspace struct {
 	// See capacity.go.
 	memory     []float32
 	capacity   int // tokens
+	planned    int // the capacity of a limited workspace for usual batches; 0 for others
 	lossRows   int // of a block of the blockedLoss
 	maxBytes   int
 	scoreBytes int // of losses, values and tallies, which are outside memory
@@ -94,6 +95,7 @@ type Workspace struct {
 	scored        bool      // losses and metrics are those of this batch
 	consumed      bool      // Backward has run, and overwritten what operations had kept
 	aborted       bool
+	spent, effort int // so far and in all: see progress.go
 }
 
 // arena hands out parts of one allocation. While buf is nil it only measures.
@@ -285,12 +287,11 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	w.labels, w.x = w.m.TargetLen(), b.X
 	w.findPrefixes(b)
 	tokens := w.tokensIn(b)
-	if tokens > w.capacity {
-		w.reserve(tokens)
-	}
+	w.fitCapacity(tokens, train)
 	w.divideStore(tokens)
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
 	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
+	w.resetProgress()
 }
 
 // skipPadding removes the labels of padded timesteps, so that losses and metrics ignore them.

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -10,7 +11,9 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -25,7 +28,7 @@ func (n *node) announceNeeds(c *startup.Config) {
 	c.Built = func(t *step.Task) {
 		built(t)
 		a.built = t
-		a.logMemory(t)
+		a.logMemory(t, c)
 	}
 	c.Line = func(l train.Line) {
 		if l.Ready != nil && n.listen {
@@ -49,10 +52,18 @@ type announcer struct {
 	estimated bool      // the time has been logged
 }
 
-func (a *announcer) logMemory(t *step.Task) {
-	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", float64(t.Resident(a.threads, 1))/1e9, ui.Plural(a.threads, "thread"))
+// logMemory logs the peak of the whole command, which may have been reached while the data was decoded.
+func (a *announcer) logMemory(t *step.Task, c *startup.Config) {
+	beside := agent.DataBytes(t)
+	if c.Epoch != nil {
+		beside += t.EpochCopyBytes(!c.WithoutGradient) + t.EpochPredictorBytes(a.threads)
+	}
+	gigabytes := func(nodes int) float64 {
+		return math.Ceil(float64(max(memlimit.Peak(), t.Resident(a.threads, nodes)+beside))/1e8) / 10
+	}
+	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
 	if a.listen {
-		text += fmt.Sprintf("; up to %.1f GB in a cluster", float64(t.Resident(a.threads, manyNodes))/1e9)
+		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(manyNodes))
 	}
 	a.out.log.Info(text)
 }
@@ -62,7 +73,7 @@ func (a *announcer) progress(p *train.Progress) {
 		a.logHowToJoin(a.out.log, a.joinAt)
 		a.joinAt = ""
 	}
-	trainsAlone := p.Step > a.first && p.Left > 0 && p.World == 1
+	trainsAlone := p.Step > a.first+1 && p.Left > 0 && p.World == 1 // the first step is slower
 	if a.began.IsZero() {
 		a.began, a.first = time.Now(), p.Step
 		a.logStart(p)

@@ -1,9 +1,11 @@
 package step
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"math"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/nn"
@@ -25,7 +27,7 @@ type costs struct {
 	values []uint16
 }
 
-// costMemory is the memory of worker.nextCosts and worker.countTokens.
+// costMemory is the memory for counting tokens.
 type costMemory struct {
 	x, y    []float32 // of a microbatch
 	indices []int
@@ -55,26 +57,34 @@ func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 
 // countTokens returns the number of tokens that some microbatches of a step compute.
 func (w *worker) countTokens(step uint64, r shard.Range) (tokens int, err error) {
-	t, m := w.task, &w.costs
+	w.loading.Store(true)
+	defer w.loading.Store(false)
+	for mb := r.Lo; mb < r.Hi; mb++ {
+		b, err := w.costs.read(w.ctx, w.task, step, mb, &w.work)
+		if err != nil {
+			return 0, err
+		}
+		tokens += w.task.Trained.ComputedTokens(&b)
+	}
+	return tokens, nil
+}
+
+// read returns a microbatch of a step, which is valid until the next call. It counts each sample in work.
+func (m *costMemory) read(ctx context.Context, t *Task, step uint64, mb int, work *atomic.Uint64) (nn.Batch, error) {
 	nx, ny := t.Trained.InputLen(), t.Trained.TargetLen()
 	if m.x == nil {
 		m.x, m.y = make([]float32, t.Plan.Micro*nx), make([]float32, t.Plan.Micro*ny)
 	}
-	w.loading.Store(true)
-	defer w.loading.Store(false)
 	pass := dataset.Pass{Seed: t.Job.Seed, Number: t.Plan.Epoch(step)}
-	for mb := r.Lo; mb < r.Hi; mb++ {
-		m.indices = t.Plan.Samples(step, mb, m.indices)
-		for k, i := range m.indices {
-			if _, err := dataset.ReadIn(w.ctx, t.Train, pass, i, m.x[k*nx:][:nx], m.y[k*ny:][:ny]); err != nil {
-				return 0, fmt.Errorf("dataset %s: sample %d: %w", t.Train.Info().Name, i, err)
-			}
-			w.work.Add(1)
+	m.indices = t.Plan.Samples(step, mb, m.indices)
+	for k, i := range m.indices {
+		if _, err := dataset.ReadIn(ctx, t.Train, pass, i, m.x[k*nx:][:nx], m.y[k*ny:][:ny]); err != nil {
+			return nn.Batch{}, fmt.Errorf("dataset %s: sample %d: %w", t.Train.Info().Name, i, err)
 		}
-		n := len(m.indices)
-		tokens += t.Trained.ComputedTokens(&nn.Batch{N: n, X: m.x[:n*nx], Y: m.y[:n*ny]})
+		work.Add(1)
 	}
-	return tokens, nil
+	n := len(m.indices)
+	return nn.Batch{N: n, X: m.x[:n*nx], Y: m.y[:n*ny]}, nil
 }
 
 // costsLen returns the maximum length of encoded costs in a header.

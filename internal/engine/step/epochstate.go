@@ -76,7 +76,7 @@ func (e EpochState) predictor(params []float32) *inference.Predictor {
 	if params == nil {
 		return nil
 	}
-	return inference.OfTask(e.Task.Runnable(params))
+	return inference.BesideTraining(e.Task.Runnable(params))
 }
 
 // EpochMemory holds reusable buffers for a copy of an EpochState that outlives the training state.

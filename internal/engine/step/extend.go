@@ -63,6 +63,11 @@ func (t *Task) GoOn(earlier *Task, snap *checkpoint.Snapshot) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
+	return t.Continue(earlier, s)
+}
+
+// Continue is GoOn for a state of the earlier run, which it modifies.
+func (t *Task) Continue(earlier *Task, s *State) (*State, error) {
 	if err := earlier.undoEnd(s); err != nil {
 		return nil, err
 	}

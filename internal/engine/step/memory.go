@@ -3,10 +3,9 @@ package step
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"math/bits"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
@@ -24,7 +23,7 @@ const LargeState = 192 << 20
 //	Copy    as State    for checkpoints and rollbacks; 0 for a large state, one of more than 192 MiB
 //	Sum     8·P         the fixed-point gradient sum
 //	Mean    4·P         the mean gradient, which arrives while workers still compute
-//	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of the longest microbatch and the samples of
+//	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of a long microbatch and the samples of
 //	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
@@ -61,29 +60,30 @@ func (t *Task) Memory() Memory {
 	return m
 }
 
-// longest returns an upper bound on the timesteps that a microbatch computes, divided by its size.
-func (t *Task) longest() int {
-	longest := t.longestIn(t.Train.Info())
-	if t.Validation != nil {
-		longest = max(longest, t.longestIn(t.Validation.Info()))
+// HeapBytes returns the size of the vectors that the task itself has allocated. Unlike Memory.Start, it includes an initial optimizer
+// state of zeros, whose pages use no memory, and excludes the features that are yet to be cached.
+func (t *Task) HeapBytes() int64 {
+	floats := 0
+	if t.Backbone != nil {
+		floats = len(t.Backbone.Params)
 	}
-	return longest
+	if t.start != nil {
+		floats += len(t.start.params)
+		for _, v := range t.start.slots {
+			floats += len(v)
+		}
+	}
+	return 4*int64(floats) + t.HeldBytes()
 }
 
-// longestIn is longest for one dataset. Only the first sample with each prefix computes it.
-func (t *Task) longestIn(info dataset.Info) int {
-	if info.Longest == 0 || info.Prefixes == 0 || !t.Trained.SharesPrefixes() {
-		return cmp.Or(info.Longest, math.MaxInt)
-	}
-	n := t.Plan.Micro
-	whole := min(n, info.Prefixes)
-	return (whole*info.Longest + (n-whole)*info.LongestSuffix + n - 1) / n
-}
-
-// workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none.
+// workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none
+// for microbatches of the planned length.
 func (t *Task) workspaceBytes() (least, most int64) {
 	a, b := t.Trained.WorkspaceBytes(t.Plan.Micro, t.longest())
-	return int64(a), int64(b)
+	if t.surveyed > 0 {
+		_, b = t.Trained.WorkspaceBytes(t.Plan.Micro, t.surveyed)
+	}
+	return int64(a), int64(max(a, b))
 }
 
 // leastWorker returns the memory of a worker that recomputes all activations that it can.
@@ -97,7 +97,7 @@ func (m Memory) Total(threads int) int64 {
 	return m.State + m.Start + m.Copy + m.Sum + m.Mean + int64(threads)*m.Worker
 }
 
-// programBytes is the memory of a node with a tiny job, and the garbage that a large one may have.
+// programBytes is the memory of a node with a tiny job, and the garbage of a small heap.
 const programBytes = 64 << 20
 
 // linkBytes is the memory of the buffers of a busy link, in gRPC and in the kernel. maxBusyLinks of them are full at a time.
@@ -115,7 +115,11 @@ func (t *Task) LeastResident(nodes int) int64 { return t.resident(nodes, t.least
 // resident is Resident for workers that take the given bytes together.
 func (t *Task) resident(nodes int, workers int64) int64 {
 	loading, training := t.besideWorkers(nodes)
-	return programBytes + max(loading, training+workers)
+	heap := max(loading, training+workers)
+	if heap > LargeState {
+		heap += memlimit.Garbage(heap)
+	}
+	return programBytes + heap
 }
 
 // besideWorkers returns the peak memory of a process before it has workers, and that beside its workers.
@@ -136,7 +140,32 @@ func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 	default:
 		m.Mean = 0
 	}
+	if m.State > LargeState { // see TakeSnapshot: only the weights are held twice, beside the initial ones
+		loading = min(loading, m.State+m.Start+8*int64(t.Trained.NumParams()))
+	}
 	return loading, m.Total(0)
+}
+
+// EpochCopyBytes returns the memory of the vectors that a node copies for observers of epochs, which Resident excludes.
+func (t *Task) EpochCopyBytes(gradients bool) int64 {
+	vectors := int64(1)
+	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
+		vectors++
+	}
+	if gradients { // in EpochGradient and in EpochMemory
+		vectors += 2
+	}
+	return 4 * vectors * int64(t.Trained.NumParams())
+}
+
+// EpochPredictorBytes returns the memory that EpochState.Predictor uses on some threads, which Resident excludes.
+func (t *Task) EpochPredictorBytes(threads int) int64 {
+	whole, copied := t.Task, 4*int64(t.Model.NumParams()) // see task.Task.Runnable
+	if t.Backbone == nil {
+		whole.Model, copied = t.Trained, 0
+	}
+	info := t.Train.Info()
+	return copied + inference.BesideTraining(&whole, nil).WorkingBytes(threads, cmp.Or(info.Longest, info.InputLen()))
 }
 
 // sumsInFloat32 reports whether a single node can use exact.Sum.ResetDirect in every step.

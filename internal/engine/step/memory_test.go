@@ -2,6 +2,7 @@ package step
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"runtime"
 	"slices"
@@ -163,5 +164,21 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 		if used := engineBytes(p.engine) - m.Sum; len(p.engine.workers) != c.workers || used > c.room || note != c.note || !slices.Equal(got, want) {
 			t.Errorf("%d bytes: %d workers use %d, with the note %q; same sum: %t", c.room, len(p.engine.workers), used, note, slices.Equal(got, want))
 		}
+	}
+}
+
+func TestOneLongChatDoesNotMultiplyTheMemoryOfAMicrobatch(t *testing.T) {
+	t.Parallel()
+	lines := fmt.Sprintf(`{"prompt": %q, "completion": "a"}`+"\n", strings.Repeat("a", 230))
+	for i := range 31 {
+		lines += fmt.Sprintf(`{"prompt": "%c%c", "completion": "a"}`+"\n", 'a'+i%8, 'a'+i/8)
+	}
+	task := taskOfChats(t, lines, 256, "batch: {global: 8, microbatch: 8}")
+	least, bound := task.workspaceBytes()
+	task.surveyed = task.surveyLengths()
+	_, planned := task.workspaceBytes()
+	allotted := task.allot(1024, 1, func() int64 { return 1 << 40 }).workspace
+	if 3*task.plannedLength() > task.longest() || planned >= bound || planned < least || int64(allotted) != planned {
+		t.Errorf("length %d of %d: %d bytes are planned, between %d and %d, and %d allotted", task.surveyed, task.longest(), planned, least, bound, allotted)
 	}
 }

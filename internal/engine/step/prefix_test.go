@@ -48,5 +48,9 @@ func TestMemoryAndCostsCountASharedPrefixOnce(t *testing.T) {
 		if planned := micro * task.longest(); most > planned || 10*planned > 11*most || most > (c.prompts+1)*task.Train.Info().Longest {
 			t.Errorf("%+v: a microbatch has up to %d tokens, and memory for %d", c, most, planned)
 		}
+		task.surveyed = task.surveyLengths()
+		if planned := micro * task.plannedLength(); planned < most || task.surveyed == 0 || task.surveyed > task.longest() {
+			t.Errorf("%+v: a microbatch has up to %d tokens, and the survey finds %d", c, most, micro*task.surveyed)
+		}
 	}
 }

@@ -2,28 +2,19 @@ package step
 
 import (
 	"cmp"
+	"math"
 	"sync/atomic"
 	"time"
 )
 
 // passMeter follows the passes of a worker over its microbatches, for display.
 type passMeter struct {
-	attempt *Attempt     // owned by the goroutine that begins computations
-	done    atomic.Int64 // passes of the attempt
-
-	// Positions within a pass are counted in operations, like worker.work.
-	from    atomic.Uint64    // 1 + the position at which the running pass began; 0 between passes
-	lengths [2]atomic.Uint64 // of the last pass of an update and of an evaluation; 0 before the first
+	attempt *Attempt      // owned by the goroutine that begins computations
+	done    atomic.Int64  // passes of the attempt
+	running atomic.Uint64 // the bits of nn.Workspace.Progress in the running pass; 0 between passes
 
 	busy, backbone atomic.Int64  // see Engine.BackboneTime
 	head           time.Duration // of the last pass, without the backbone
-}
-
-func (m *passMeter) length(k Kind) *atomic.Uint64 {
-	if k == Update {
-		return &m.lengths[0]
-	}
-	return &m.lengths[1]
 }
 
 // Progress returns the latest attempt and the fraction of this rank's share that is computed. A single microbatch can take minutes, so it
@@ -32,15 +23,12 @@ func (e *Engine) Progress() (a *Attempt, done float64) {
 	if a = e.workers[0].meter.attempt; a == nil || e.share.Len() == 0 {
 		return a, 0
 	}
-	passes, guess := e.share.Len(), uint64(len(e.task.Trained.Summary())) // about one operation for each layer
+	passes := e.share.Len()
 	if a.Kind == Update {
-		passes, guess = int(UpdateSteps(e.task, a.Step))*e.task.microbatchesOf(a.Step, e.share).Len(), 2*guess
+		passes = int(UpdateSteps(e.task, a.Step)) * e.task.microbatchesOf(a.Step, e.share).Len()
 	}
 	for _, w := range e.workers {
-		done += float64(w.meter.done.Load())
-		if from := w.meter.from.Load(); from > 0 {
-			done += min(1, float64(w.work.Load()+1-from)/float64(cmp.Or(w.meter.length(a.Kind).Load(), guess)))
-		}
+		done += float64(w.meter.done.Load()) + math.Float64frombits(w.meter.running.Load())
 	}
 	return a, min(1, done/float64(max(1, passes)))
 }
@@ -54,21 +42,21 @@ func (e *Engine) BackboneTime() (busy, backbone time.Duration) {
 	return busy, backbone
 }
 
-// beginPass returns the time for endPass.
-func (w *worker) beginPass() time.Duration {
+// advancePass records that the model has reached another operation.
+func (w *worker) advancePass() {
+	w.work.Add(1)
 	if !w.checking {
-		w.meter.from.Store(w.work.Load() + 1)
+		w.meter.running.Store(math.Float64bits(w.ws.Progress()))
 	}
-	return w.backboneClock()
 }
 
 // endPass records a complete pass, given the times at which it began and at which it had its samples.
-func (w *worker) endPass(k Kind, began, loaded time.Duration) {
+func (w *worker) endPass(began, loaded time.Duration) {
 	if w.checking {
 		return
 	}
 	m := &w.meter
-	m.length(k).Store(w.work.Load() + 1 - m.from.Swap(0))
+	m.running.Store(0)
 	m.done.Add(1)
 	if w.current.backboneTime() > 0 {
 		m.backbone.Add(int64(loaded - began))

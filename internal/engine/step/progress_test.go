@@ -19,12 +19,17 @@ func TestProgressMovesWithinAMicrobatch(t *testing.T) {
 		seen = append(seen, done)
 		return 0
 	})
-	for _, least := range []int{3, 5} { // the first pass only guesses its number of operations
+	var passes [2][]float64
+	for i := range passes {
 		a := NextAttempt(task, s)
 		seen = nil
 		must(e.Compute(t.Context(), a, shard.Range{Hi: 1}, s.params, nil))(t)
-		if last, done := e.Progress(); last != a || done != 1 || !slices.IsSorted(seen) || seen[0] != 0 || len(slices.Compact(seen)) < least {
-			t.Errorf("progress %v, then %v", seen, done)
+		passes[i] = slices.Compact(seen)
+		if last, done := e.Progress(); last != a || done != 1 || !slices.IsSorted(passes[i]) || passes[i][0] != 0 || len(passes[i]) < 5 {
+			t.Errorf("progress %v, then %v", passes[i], done)
 		}
+	}
+	if !slices.Equal(passes[0], passes[1]) {
+		t.Errorf("the progress of the first pass is %v, and that of the second %v", passes[0], passes[1])
 	}
 }

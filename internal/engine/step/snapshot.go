@@ -86,8 +86,25 @@ func FromSnapshot(t *Task, snap *checkpoint.Snapshot) (*State, error) {
 	return s, nil
 }
 
+// TakeSnapshot is like FromSnapshot for a checkpoint that was read only for this call. It releases the memory of a large optimizer state
+// as it copies it, and leaves snap.State undefined.
+func TakeSnapshot(t *Task, snap *checkpoint.Snapshot) (*State, error) {
+	if t.StateBytes() <= LargeState || snap.Transition == 0 { // a store may share the initial state with the task
+		return FromSnapshot(t, snap)
+	}
+	s := NewState(t)
+	if err := overwrite(t, s, snap, tensors.Move); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
 // Overwrite is like FromSnapshot, but uses the memory of s. After an error, s is undefined.
 func Overwrite(t *Task, s *State, snap *checkpoint.Snapshot) error {
+	return overwrite(t, s, snap, tensors.Copy)
+}
+
+func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst, src []checkpoint.Tensor) error) error {
 	if snap.Trajectory != t.Trajectory {
 		return fmt.Errorf("the checkpoint belongs to run %x, but this is run %x", snap.Trajectory[:4], t.Trajectory[:4])
 	}
@@ -99,7 +116,7 @@ func Overwrite(t *Task, s *State, snap *checkpoint.Snapshot) error {
 	if err := tensors.Copy(tensors.Of(t.Trained, "", s.params), snap.Model); err != nil {
 		return err
 	}
-	return tensors.Copy(t.stateTensors(s), snap.State)
+	return fillState(t.stateTensors(s), snap.State)
 }
 
 // LoadModel returns the weights in a checkpoint as one vector, in the order of nn.Model.Tensors.

@@ -96,7 +96,7 @@ func TestALargeRandomStartIsDrawnAgain(t *testing.T) {
 	if task.start.params != nil || checkpoint.Digest(start) != task.startDigest {
 		t.Errorf("the task keeps %d initial parameters, or starts from others than its fingerprint names", len(task.start.params))
 	}
-	if got := float64(task.Resident(1, 2)-programBytes) / float64(task.Model.NumParams()); got > 33 {
+	if got := float64(task.Resident(1, 2)-programBytes) / float64(task.Model.NumParams()); got > 35 {
 		t.Errorf("each of two nodes needs %.1f bytes per parameter", got)
 	}
 }

@@ -26,6 +26,7 @@ type Task struct {
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
+	surveyed        int                  // the result of surveyLengths; 0 if there is none
 	scheme          scheme               // how updates are computed
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
@@ -95,6 +96,7 @@ func taskOf(built task.Task, from *checkpoint.Snapshot, fill transfer) (*Task, e
 	if err != nil {
 		return nil, err
 	}
+	t.planLength()
 	if err := t.checkStartFits(); err != nil {
 		return nil, err
 	}

@@ -53,14 +53,14 @@ type worker struct {
 func newWorker(e *Engine, index, workspaceBytes int) *worker {
 	t := e.task
 	w := &worker{
-		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(t.Plan.Micro, t.longest(), workspaceBytes), current: newSamples(t),
+		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(t.Plan.Micro, t.plannedLength(), workspaceBytes), current: newSamples(t),
 		grads:   pages.Float32s(t.Trained.NumParams()),
 		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
 		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,
 	}
 	w.current.work = &w.work
 	w.ws.Cancelled = func() bool {
-		w.work.Add(1)
+		w.advancePass()
 		return w.ctx.Err() != nil
 	}
 	w.gradReady = func(lo int, g []float32) {
@@ -84,7 +84,7 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 func (w *worker) begin(a *Attempt) {
 	w.count, w.idSum, w.meter.attempt = 0, 0, a
 	w.meter.done.Store(0)
-	w.meter.from.Store(0)
+	w.meter.running.Store(0)
 	if s := w.scalars[a.Kind]; s != nil {
 		s.Reset(a.ScalarExps)
 	}
@@ -165,7 +165,7 @@ func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microb
 // pass computes a microbatch and adds its losses and metrics to the sums. In an update, ready receives the gradient as in
 // nn.Workspace.BackwardInParts.
 func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready func(lo int, g []float32)) error {
-	began := w.beginPass()
+	began := w.backboneClock()
 	if err := w.fetch(mb, then); err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
-	w.endPass(mb.kind, began, loaded)
+	w.endPass(began, loaded)
 	return nil
 }
 

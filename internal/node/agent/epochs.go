@@ -19,6 +19,7 @@ type epochWatcher struct {
 	parallel step.ParallelFor
 	seen     int                    // number of the last epoch that was passed on
 	free     chan *step.EpochMemory // for copies of the parameters
+	copies   int                    // that exist, free or not
 }
 
 // maxEpochCopies is the number of epochs whose parameters are kept at a time while Config.Epoch is busy.
@@ -30,9 +31,6 @@ func (a *agent) watchEpochs() func(step.EpochState) {
 		return nil
 	}
 	w := &epochWatcher{background: newBackground(), task: a.task, watch: a.cfg.Epoch, log: a.log, parallel: a.pool.ParallelFor, free: make(chan *step.EpochMemory, maxEpochCopies)}
-	for range maxEpochCopies {
-		w.free <- &step.EpochMemory{}
-	}
 	a.epochs = w
 	return func(e step.EpochState) { w.ended(e, a.host.Node().State().History) }
 }
@@ -53,6 +51,10 @@ func (w *epochWatcher) catchUp(all []report.Epoch) {
 // all lists the epochs of the run, this one included.
 func (w *epochWatcher) ended(e step.EpochState, all []report.Epoch) {
 	w.catchUp(all[:len(all)-1])
+	if len(w.free) == 0 && w.copies < maxEpochCopies {
+		w.copies++
+		w.free <- &step.EpochMemory{}
+	}
 	select {
 	case memory := <-w.free:
 		e = memory.Copy(e, w.parallel)

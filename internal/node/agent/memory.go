@@ -27,13 +27,21 @@ func (cfg Config) CheckJobMemory(j *job.Job) error {
 // plannedWorld returns the size of the cluster that the node plans its memory for.
 func (a *agent) plannedWorld() int { return max(a.cfg.smallestWorld(a.task.Job), a.expectedNodes()) }
 
-// checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory. Log entries for learners get what is left.
-func (a *agent) checkMemory() error {
+// DataBytes measures the memory of the datasets and tokenizers of a process that has built a task, and has no state yet.
+func DataBytes(t *step.Task) int64 {
 	const programHeap = 16 << 20 // bytes, which Resident includes
 	debug.FreeOSMemory()         // of building the task, and of an earlier incarnation
 	var heap runtime.MemStats
 	runtime.ReadMemStats(&heap)
-	data := max(0, int64(heap.HeapAlloc)-a.task.Memory().Start-programHeap)
+	return max(0, int64(heap.HeapAlloc)-t.HeapBytes()-programHeap)
+}
+
+// checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory. Log entries for learners get what is left.
+func (a *agent) checkMemory() error {
+	data := DataBytes(a.task)
+	if a.cfg.Epoch != nil {
+		data += a.task.EpochCopyBytes(!a.cfg.WithoutGradient)
+	}
 	world := a.plannedWorld()
 	if left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2)); left < max(64<<20, 3*a.task.StateBytes()) {
 		a.donor.EntryBytes = int(max(left, 1))

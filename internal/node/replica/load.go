@@ -72,7 +72,7 @@ func latestState(t *step.Task, store *checkpoint.Store, notify func(report.Event
 	if err != nil {
 		return nil, err
 	}
-	s, err := step.FromSnapshot(t, snap)
+	s, err := step.TakeSnapshot(t, snap)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint of state version %d: %w", snap.Transition, err)
 	}
@@ -122,7 +122,11 @@ func (l *longerRun) load(earlier *step.Task, version uint64) (*step.State, error
 	if err != nil {
 		return nil, err
 	}
-	return l.task.GoOn(earlier, snap)
+	s, err := step.TakeSnapshot(earlier, snap)
+	if err != nil {
+		return nil, err
+	}
+	return l.task.Continue(earlier, s)
 }
 
 // ending describes when an earlier run ended, as far as that differs.

@@ -1,0 +1,67 @@
+package step
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/dataset"
+)
+
+// If a model skips padding, its activations are in proportion to the tokens of a microbatch. A microbatch of only the longest samples is
+// possible, but so unlikely that memory for it would mostly stay unused. So a workspace is planned for the longest of the run's first
+// microbatches. The few later ones that are longer recompute some activations in the same memory, which affects no result.
+const (
+	surveyedMicrobatches = 256      // about one in so many later ones is longer than all of them
+	minSurveyedBytes     = 64 << 20 // of a workspace, for a survey to be worth reading the samples
+)
+
+// plannedLength returns the length of the microbatches whose activations a workspace can keep, as in nn.Model.BatchLength.
+func (t *Task) plannedLength() int { return cmp.Or(t.surveyed, t.longest()) }
+
+// planLength surveys the lengths, if that may save memory and needs no download.
+func (t *Task) planLength() {
+	if t.Backbone != nil || !t.Trained.SkipsPadding() || dataset.Remote(t.Train) {
+		return
+	}
+	if least, most := t.workspaceBytes(); most >= minSurveyedBytes && least < most {
+		t.surveyed = t.surveyLengths()
+	}
+}
+
+// surveyLengths returns the length of the longest of the first microbatches, or 0 if one can't be read.
+func (t *Task) surveyLengths() (longest int) {
+	var memory costMemory
+	left := surveyedMicrobatches
+	for step := uint64(0); step < t.TotalSteps() && left > 0; step++ {
+		for mb := range min(left, t.Plan.Microbatches(step)) {
+			b, err := memory.read(context.Background(), t, step, mb, new(atomic.Uint64))
+			if err != nil {
+				return 0 // its step reports the error
+			}
+			longest = max(longest, (b.N*t.Trained.BatchLength(&b)+t.Plan.Micro-1)/t.Plan.Micro)
+			left--
+		}
+	}
+	return longest
+}
+
+// longest returns an upper bound on the timesteps that a microbatch computes, divided by its size.
+func (t *Task) longest() int {
+	longest := t.longestIn(t.Train.Info())
+	if t.Validation != nil {
+		longest = max(longest, t.longestIn(t.Validation.Info()))
+	}
+	return longest
+}
+
+// longestIn is longest for one dataset. Only the first sample with each prefix computes it.
+func (t *Task) longestIn(info dataset.Info) int {
+	if info.Longest == 0 || info.Prefixes == 0 || !t.Trained.SharesPrefixes() {
+		return cmp.Or(info.Longest, math.MaxInt)
+	}
+	n := t.Plan.Micro
+	whole := min(n, info.Prefixes)
+	return (whole*info.Longest + (n-whole)*info.LongestSuffix + n - 1) / n
+}
