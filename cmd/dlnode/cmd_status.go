@@ -172,7 +172,10 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 		w.printf("view      generation %d, %s, coordinator %s\n", p.Generation, ui.Plural(p.World, "node"), p.Coordinator)
 	}
 	values := joinFunc(journal.Labeled(p.Values, p.Tokens), "", func(v train.Value) string { return ", " + valueText(v) })
-	w.printf("progress  epoch %d/%d, step %d/%d%s, %s samples/s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, ui.SI(s.Rate), ui.ActivityText(p.Activity))
+	if s.Rate > 0 {
+		values += ", " + ui.SI(s.Rate) + " samples/s"
+	}
+	w.printf("progress  epoch %d/%d, step %d/%d%s%s\n", p.Epoch, p.Epochs, p.Step, p.Steps, values, ui.ActivityText(p.Activity))
 	if s.PositiveClass != "" {
 		w.printf("metrics   positive class: %s\n", ui.Clean(s.PositiveClass))
 	}

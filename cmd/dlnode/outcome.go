@@ -42,6 +42,10 @@ func (o outcome) print(w *printer) {
 	row("best epoch", bestEpoch(o.job, r))
 	row("positive class", r.PositiveClass)
 	row("stopped early", stoppedEarly(o.job, r))
+	if !o.Finished && r.Standby {
+		w.messagef("left on standby after %s; to resume:\n  %s\n", took(o.Took), o.resume)
+		return
+	}
 	if !o.Finished && r.Checkpoint == "" {
 		w.messagef("left at step %d after %s, without a checkpoint\n", r.Step, took(o.Took))
 		return

@@ -33,6 +33,9 @@ type Result struct {
 	Speedup     *Speedup    `json:"speedup,omitempty"`     // of the whole run if it is finished, else the last measurement; nil for a single node
 	SavedEpoch  int         `json:"saved_epoch,omitempty"` // the epoch whose weights the final model has; 0 if the run is not finished
 
+	// Standby reports that the node left while it was on standby, so the run may be far ahead of Step.
+	Standby bool `json:"standby,omitempty"`
+
 	// PositiveClass names the positive class of metrics such as recall, as in "fraud (precision, recall)". It is empty if there are none.
 	PositiveClass string `json:"positive_class,omitempty"`
 

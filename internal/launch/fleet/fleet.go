@@ -381,5 +381,6 @@ func (f *Fleet) outcome(reports []supervise.Report) (Outcome, error) {
 	if common != nil {
 		return Outcome{Finished: true, Result: *common, Nodes: results, Unconfirmed: unconfirmed(reports, results)}, nil
 	}
+	farthest.Standby = false // no node is ahead of it
 	return Outcome{Result: farthest, Nodes: results}, failure(reports, f.out.Result)
 }

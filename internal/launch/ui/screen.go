@@ -56,7 +56,7 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 	if s.closed {
 		return nil
 	}
-	if !s.started {
+	if !s.started || p.Title != "" && p.Step < s.progress.Step { // a second pass has its own pace
 		s.began, s.from = now, p.Step
 	}
 	if p.Title != "" && p.Step > s.from && p.Step < p.Steps { // the pace so far, as of the last step

@@ -11,10 +11,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-const (
-	slowAttempt       = time.Second     // progress within shorter attempts would only flicker
-	heartbeatInterval = 5 * time.Second // between two progress records in the journal
-)
+const slowAttempt = time.Second // progress within shorter attempts would only flicker
 
 // activity holds what report.Activity is derived from. The loop owns it.
 type activity struct {
@@ -23,24 +20,40 @@ type activity struct {
 	since     time.Time     // when it was first seen
 	slow      bool          // the one before it took slowAttempt or longer
 	heartbeat time.Time     // of the last progress record
+	standby   bool          // the node was on standby at the last report
 	share     float64       // this node's fraction of the units of work in the last update
 	measured  time.Time     // when its speed was last announced
 }
 
 // activity returns what the node is doing and how long the run will take. world is the size of its view.
 func (a *agent) activity(now time.Time, world int) (r report.Activity) {
-	c, s := &a.report.activity, a.host.Node().State()
 	if a.base.running {
 		r.Doing, r.Part = journal.ValidatingBase, float64(a.base.samples.Load())/float64(a.task.EvalPlan.N)
 	} else {
 		r = a.forecast(now, world)
 	}
 	r.Part, r.Left = math.Round(1000*r.Part)/1000, math.Ceil(10*r.Left)/10
-	if c.heartbeat = cmp.Or(c.heartbeat, now); world > 0 && now.Sub(c.heartbeat) >= heartbeatInterval {
-		c.heartbeat = now
-		a.report.journal.Write(journal.Record{T: "progress", Time: now, Transition: s.Transition, Step: s.Step, Activity: new(r)})
-	}
+	a.recordActivity(now, world, r)
 	return r
+}
+
+// recordActivity writes a progress record to the journal, if one is due. On standby, these are a node's only regular sign of life.
+func (a *agent) recordActivity(now time.Time, world int, r report.Activity) {
+	c, n := &a.report.activity, a.host.Node()
+	entered := n.OnStandby() && !c.standby
+	c.heartbeat, c.standby = cmp.Or(c.heartbeat, now), n.OnStandby()
+	due := (world > 0 || c.standby) && now.Sub(c.heartbeat) >= journal.ProgressInterval
+	if !due && !entered {
+		return
+	}
+	c.heartbeat = now
+	record := journal.Record{T: "progress", Time: now, Transition: n.State().Transition, Step: n.State().Step}
+	if c.standby {
+		record.Text = journal.OnStandby
+	} else {
+		record.Activity = new(r)
+	}
+	a.report.journal.Write(record)
 }
 
 // forecast updates the forecast with the progress of the engine, and returns the activity that follows from both.
@@ -55,16 +68,11 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 		c.attempt, c.since, c.slow = attempt, now, c.attempt != nil && now.Sub(c.since) >= slowAttempt
 	}
 	running := world > 0 && attempt != nil && attempt.Transition == s.Transition
-	switch {
-	case !running:
+	if !running {
 		part = 0
-	case computedTwice(a.task, s, s.Next):
-		part = (float64(min(attempt.Retries, 1)) + part) / 2
-	case a.task.Backbone != nil && attempt.Retries > 0:
-		part = 1
 	}
 	p := workLeft(a.task, s, part)
-	p.At = now
+	p.At, p.Version = now, s.Transition
 	if !n.Copying() {
 		p.Nodes = world
 	}
@@ -93,33 +101,22 @@ func (a *agent) forecast(now time.Time, world int) report.Activity {
 	return r
 }
 
-// computedTwice reports whether the next state change of a kind is the first of a run that spends an attempt on finding the scales of the
-// fixed-point sums. With a backbone the second attempt is left out, since it finds its features in the cache.
-func computedTwice(t *step.Task, s *step.State, k step.Kind) bool {
-	first := k == step.Update && s.Step == 0 || k == step.Evaluate && len(step.CompleteEpochs(s)) == 0
-	return first && t.Backbone == nil && !step.GuessesExponents(t)
-}
-
 // workLeft returns the samples that remain after a part of the next state change, unless the run stops early.
 func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 	if s.Next != step.Update && s.Next != step.Evaluate {
 		return p
 	}
 	perEpoch, steps, n := t.StepsPerEpoch(), step.UpdateSteps(t, s.Step), uint64(t.Plan.N)
-	samplesBefore := func(at uint64) float64 { return float64(at/perEpoch*n + at%perEpoch*uint64(t.Plan.Global)) }
+	perPass := uint64(t.Plan.StepsPerEpoch()) // differs with steps_per_epoch
+	samplesBefore := func(at uint64) float64 { return float64(at/perPass*n + at%perPass*uint64(t.Plan.Global)) }
 	p.Update, p.Validating = samplesBefore(s.Step+steps)-samplesBefore(s.Step), s.Next == step.Evaluate
 	p.Train = samplesBefore(t.TotalSteps()) - samplesBefore(s.Step)
 	evaluations := math.Ceil(float64(t.Job.Epochs-len(step.CompleteEpochs(s))) / float64(max(1, steps/perEpoch))) // a round has only one
 	p.Validation = evaluations * float64(t.EvalPlan.N)
-	count := func(k step.Kind, left *float64, samples float64) {
-		if computedTwice(t, s, k) {
-			*left, samples = *left+samples, 2*samples
-		}
-		if s.Next == k {
-			*left -= float64(part * samples)
-		}
+	if p.Validating {
+		p.Validation -= float64(part * float64(t.EvalPlan.N))
+	} else {
+		p.Train -= float64(part * p.Update)
 	}
-	count(step.Update, &p.Train, p.Update)
-	count(step.Evaluate, &p.Validation, float64(t.EvalPlan.N))
 	return p
 }

@@ -88,7 +88,7 @@ func (a *agent) result(exit replica.Exit) report.Result {
 		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
 		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
-		PositiveClass: a.task.PositiveText(),
+		PositiveClass: a.task.PositiveText(), Standby: a.host.Node().OnStandby() && exit.Reason == "left",
 	}
 	*bridge.Of(&r) = step.Snapshot(a.task, s)
 	if exit.Err != nil {

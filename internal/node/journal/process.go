@@ -2,6 +2,13 @@ package journal
 
 import "time"
 
+const (
+	// ProgressInterval is the time between two progress records.
+	ProgressInterval = 5 * time.Second
+	// OnStandby is the text of the progress records of a standby node, which have no activity.
+	OnStandby = "on standby"
+)
+
 // Process describes one process of a node, as far as its journal has been read.
 type Process struct {
 	*Source
@@ -10,6 +17,7 @@ type Process struct {
 	Step        uint64    // the highest in its records
 	Ended       bool      // it exited cleanly
 	Records     []*Record // set only in a Timeline
+	standby     bool      // it has not trained since it was on standby
 }
 
 // begins reports whether r is the first record after those of p. Journals of old versions have no open record.
@@ -20,6 +28,9 @@ func (p *Process) begins(r *Record) bool {
 func (p *Process) add(r *Record) {
 	if r.T == "start" {
 		p.Started = r.Time
+	}
+	if r.T == "progress" || r.T == "step" {
+		p.standby = r.Text == OnStandby
 	}
 	if r.Time.After(p.Last) {
 		p.Last = r.Time

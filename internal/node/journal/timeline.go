@@ -128,7 +128,11 @@ const silentFor = 2 * time.Second
 
 // Died reports whether a process ended without an end record: its node was restarted, or the journals continue without it.
 func (t *Timeline) Died(p *Process) bool {
-	return !p.Ended && (p != p.Source.Process || t.advanced.Sub(p.Last) > silentFor)
+	silence := silentFor
+	if p.standby {
+		silence += 2 * ProgressInterval // a busy computer delays its records
+	}
+	return !p.Ended && (p != p.Source.Process || t.advanced.Sub(p.Last) > silence)
 }
 
 // eventKey is equal for the records that several nodes have of one event.

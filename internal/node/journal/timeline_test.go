@@ -71,3 +71,21 @@ func TestATimelineHasProcessesViewsAndChanges(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 }
+
+func TestAStandbyNodeIsDeadOnlyIfItsProgressRecordsEnd(t *testing.T) {
+	standby, step := Record{T: "progress", Text: OnStandby}, Record{T: "step"}
+	for i, c := range []struct {
+		records []Record
+		silence time.Duration
+		died    bool
+	}{{[]Record{step, standby}, ProgressInterval, false}, {[]Record{step, standby}, time.Minute, true}, {[]Record{standby, step}, ProgressInterval, true}} {
+		p := &Process{Source: &Source{}}
+		p.Source.Process = p
+		for _, r := range c.records {
+			p.add(&r)
+		}
+		if line := (Timeline{advanced: p.Last.Add(c.silence)}); line.Died(p) != c.died {
+			t.Errorf("case %d: Died is %t", i, !c.died)
+		}
+	}
+}

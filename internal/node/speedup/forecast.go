@@ -1,9 +1,15 @@
 package speedup
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Forecast estimates the remaining time of a run. It measures separate prices for three kinds of work: training on a sample, validating a
 // sample, and computing the features of a sample in a frozen backbone, which is due only until they are cached.
+//
+// A node sees only the progress of its own share of a step, and may then wait much longer for other nodes or the network. So prices and
+// the rate come from complete steps, as soon as there is one.
 type Forecast struct {
 	Features float64 // samples whose features the cache lacks at the start; 0 without a frozen backbone
 	Spill    float64 // the fraction of them that doesn't fit into the cache, and is computed in every epoch
@@ -11,13 +17,14 @@ type Forecast struct {
 	last              Point
 	most              float64 // samples that were left at the start
 	nodes             int     // on which the tallies were measured
-	train, validation tally
-	recent            tally // like train, but over a short time
+	train, validation meter
+	recent            meter // like train, but over a short time, and with the time that retries have lost
 }
 
 // Point is the progress of a run at some time.
 type Point struct {
 	At                time.Time
+	Version           uint64  // of the state
 	Nodes             int     // that train; 0 during a pause
 	Train, Validation float64 // samples that are left, including those of the current step that are not computed yet
 	Update            float64 // training samples in the current step or round
@@ -26,6 +33,13 @@ type Point struct {
 	// Busy is the time that this node has spent on microbatches, and Backbone the part of it spent waiting for features. Both are summed
 	// over threads.
 	Busy, Backbone time.Duration
+}
+
+// meter measures a kind of work.
+type meter struct {
+	complete tally // up to the last state change
+	running  tally // since then
+	changes  int   // intervals that have ended with one
 }
 
 // tally holds sums over time, in which the past has less weight.
@@ -43,6 +57,8 @@ const (
 	minMeasured            = 0.15 // before there is an estimate
 	minValidated           = 2    // before the price of validation counts as measured
 
+	minPart = 0.05 // of the first update, before there is an estimate: the operations of a model take very different times
+
 	// forwardShare is the price of validation relative to training, until it is measured: about a third if all weights are trained, and a
 	// half with adapters.
 	forwardShare = 0.4
@@ -51,16 +67,22 @@ const (
 // Observe records a point. It should be called several times a second.
 func (f *Forecast) Observe(p Point) {
 	last := f.last
+	// A retry is no progress until it has overtaken the attempt before it. Meanwhile the ETA stands still.
+	retrying := p.Version == last.Version && p.Nodes == last.Nodes && p.Train+p.Validation > last.Train+last.Validation
+	if retrying {
+		p.Train, p.Validation = last.Train, last.Validation
+	}
 	f.last, f.most = p, max(f.most, p.Train+p.Validation)
 	if p.Nodes == 0 || last.Nodes == 0 {
+		f.train.running, f.validation.running, f.recent.running = tally{}, tally{}, tally{} // the attempt is lost
 		return
 	}
 	features := f.featuresLeft(last) - f.featuresLeft(p)
 	if cached := features > 0 && f.featuresLeft(p) == 0; cached || p.Nodes != f.nodes {
-		f.nodes, f.train, f.validation, f.recent = p.Nodes, tally{}, tally{}, tally{}
+		f.nodes, f.train, f.validation, f.recent = p.Nodes, meter{}, meter{}, meter{}
 		return
 	}
-	// The work that is left grows if a step is retried.
+	// The work that is left grows in a rollback.
 	train, validation := tally{samples: max(0, last.Train-p.Train)}, tally{samples: max(0, last.Validation-p.Validation)}
 	spent := &train
 	if last.Validating {
@@ -68,9 +90,38 @@ func (f *Forecast) Observe(p Point) {
 	}
 	spent.seconds, spent.features = p.At.Sub(last.At).Seconds(), max(0, features)
 	spent.busy, spent.backbone = (p.Busy - last.Busy).Seconds(), (p.Backbone - last.Backbone).Seconds()
-	f.train.add(train, f.train.horizon())
-	f.validation.add(validation, f.validation.horizon())
-	f.recent.add(train, max(rateHorizon, 2*p.Update*f.train.seconds/max(f.train.samples, 1e-9)))
+	f.recent.running.add(train, math.Inf(1))
+	if !retrying { // retries are too rare to predict
+		f.train.running.add(train, math.Inf(1))
+		f.validation.running.add(validation, math.Inf(1))
+	}
+	if p.Version != last.Version {
+		f.train.settle(f.train.complete.horizon())
+		f.validation.settle(f.validation.complete.horizon())
+		f.recent.settle(max(rateHorizon, 2*f.recent.running.seconds))
+	}
+}
+
+// settle ends the running interval at a state change. The first one counts only until there is a second, since it includes the time of
+// touching memory and filling caches.
+func (m *meter) settle(horizon float64) {
+	if m.running.seconds == 0 {
+		return
+	}
+	m.changes++
+	if m.changes == 2 {
+		m.complete = tally{age: m.complete.age}
+	}
+	m.complete.add(m.running, horizon)
+	m.running = tally{}
+}
+
+// measured returns the complete work or, before there is any, the running work if that has enough samples.
+func (m *meter) measured(enough float64) tally {
+	if m.complete.samples == 0 && m.running.samples >= enough {
+		return m.running
+	}
+	return m.complete
 }
 
 // featuresLeft returns the number of times that the backbone still has to compute a sample.
@@ -82,24 +133,27 @@ func (f *Forecast) featuresLeft(p Point) float64 {
 
 // Left returns the remaining time in seconds, or 0 if it is not known.
 func (f *Forecast) Left() float64 {
-	p, t := f.last, f.train
+	p, t := f.last, f.train.measured(minPart*f.last.Update)
 	if p.Nodes == 0 || t.age < minMeasured || !t.known() {
 		return 0
 	}
 	train, feature := t.prices()
 	validation := forwardShare * train
-	if f.validation.age >= minValidated && f.validation.known() {
-		validation, _ = f.validation.prices()
+	if v := f.validation.measured(0); v.age >= minValidated && v.known() {
+		validation, _ = v.prices()
 	}
 	return float64(p.Train*train) + float64(p.Validation*validation) + float64(f.featuresLeft(p)*feature)
 }
 
-// Rate returns the training samples per second, or 0 during a pause.
+// Rate returns the training samples per second. It is 0 during a pause, and until a cluster has completed a step.
 func (f *Forecast) Rate() float64 {
-	if f.last.Nodes == 0 || f.recent.age < minMeasured {
+	p, m := f.last, f.recent
+	t := m.measured(minPart * p.Update)
+	if p.Nodes == 0 || t.age < minMeasured || p.Nodes > 1 && m.complete.samples == 0 {
 		return 0
 	}
-	return f.recent.samples / f.recent.seconds
+	ifDoneNow := (m.complete.samples + p.Update) / (m.complete.seconds + m.running.seconds) // lower if the step is overdue
+	return min(t.samples/t.seconds, ifDoneNow)
 }
 
 // known reports whether there are prices. With a backbone, that takes a complete microbatch.

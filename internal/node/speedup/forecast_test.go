@@ -42,6 +42,7 @@ func TestTheETAIsWithinAQuarterFromATenthOfTheRunOn(t *testing.T) {
 					t.Fatalf("%s: %v samples/s after %v s", name, f.Rate(), at)
 				}
 			}
+			p.Version++
 			now, *left = now+took, before-batch
 			p.Busy, p.Backbone = p.Busy+time.Duration(took*1e9), p.Backbone+time.Duration(backbone*1e9)
 		}
@@ -61,8 +62,66 @@ func TestAPauseOrACopiedStateDoesNotChangeTheETA(t *testing.T) {
 		second, nodes int
 		left, eta     float64
 	}{{0, 1, 1000, 0}, {1, 1, 990, 0}, {2, 1, 980, 98}, {3, 0, 980, 0}, {600, 1, 500, 50}, {601, 1, 490, 49}, {602, 2, 480, 0}, {603, 2, 460, 23}} {
-		if f.Observe(Point{At: time.Unix(int64(p.second), 0), Nodes: p.nodes, Train: p.left}); math.Abs(f.Left()-p.eta) > 1e-9 {
+		if f.Observe(Point{At: time.Unix(int64(p.second), 0), Version: uint64(1000 - p.left), Nodes: p.nodes, Train: p.left}); math.Abs(f.Left()-p.eta) > 1e-9 {
 			t.Errorf("%+v: the ETA is %v", p, f.Left())
 		}
+	}
+}
+
+// playedRun plays a run of 100 steps of 8 samples, with five points a second.
+type playedRun struct {
+	Forecast
+	p Point
+}
+
+// attempt plays an attempt at a step, in which the node computes and then waits for some seconds. It calls check after each point.
+func (r *playedRun) attempt(step, computing, waiting int, check func()) {
+	for i := range 5 * (computing + waiting) {
+		r.p.At, r.p.Version, r.p.Update = r.p.At.Add(time.Second/5), uint64(step), 8
+		r.p.Train = 8 * (float64(100-step) - min(1, float64(i)/float64(5*computing)))
+		r.Observe(r.p)
+		check()
+	}
+}
+
+func within(got, want, share float64) bool { return math.Abs(got/want-1) <= share }
+
+func TestANodeThatMostlyWaitsShowsTheRateOfTheCluster(t *testing.T) {
+	r := playedRun{p: Point{Nodes: 2}}
+	for step := range 5 {
+		r.attempt(step, 4, 36, func() {
+			if step == 0 && r.Rate() != 0 || step > 0 && !(within(r.Rate(), 0.2, 0.06) && within(r.Left(), float64(40*(100-step)), 0.06)) {
+				t.Fatalf("step %d: %v samples/s and %v s left, for steps of 40 s", step, r.Rate(), r.Left())
+			}
+		})
+	}
+	r.attempt(5, 4, 4000, func() {})
+	if r.Rate() > 0.01 {
+		t.Errorf("%v samples/s after an hour without a step", r.Rate())
+	}
+}
+
+func TestTheETADoesNotJumpWhenAStepIsRetried(t *testing.T) {
+	r, last := playedRun{p: Point{Nodes: 1}}, 0.0
+	for _, step := range []int{0, 0, 1, 1, 2, 3, 3, 3, 4} {
+		r.attempt(step, 40, 0, func() {
+			if r.Rate() > 0.201 || last > 0 && !within(r.Left(), last, 0.006) {
+				t.Fatalf("step %d: %v samples/s, and the ETA goes from %v s to %v s", step, r.Rate(), last, r.Left())
+			}
+			last = r.Left()
+		})
+	}
+	if !within(last, 95*40, 0.01) {
+		t.Errorf("the ETA of 95 steps of 40 s is %v s", last)
+	}
+}
+
+func TestASlowFirstStepIsForgotten(t *testing.T) {
+	r := playedRun{p: Point{Nodes: 1}}
+	for step, seconds := range []int{30, 10, 10} {
+		r.attempt(step, seconds, 0, func() {})
+	}
+	if !within(r.Rate(), 0.8, 0.01) || !within(r.Left(), 970, 0.01) {
+		t.Errorf("%v samples/s and %v s left, for 97 steps of 10 s", r.Rate(), r.Left())
 	}
 }
