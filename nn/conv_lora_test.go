@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -68,6 +69,27 @@ func TestAWildcardAdaptsNoConvolutionInOlderRuns(t *testing.T) {
 		spec.Numerics = version
 		if got := len(mustBuild(t, spec, []int{2, 2, 1}, Target{Len: 1}).adapted); got != want {
 			t.Errorf("numerics %d: %d adapters, want %d", version, got, want)
+		}
+	}
+}
+
+// PEFT calls kaiming_uniform_ with a = √5, which draws from ±1/√fan_in.
+func TestAdaptersStartAsInPEFT(t *testing.T) {
+	spec := Spec{
+		Layers: []LayerSpec{NewConv2D(64, Pair{3, 3}, "relu"), NewFlatten(), NewDense(1, "linear")},
+		Loss:   meanSquared, Lora: &Lora{Rank: 8, Layers: []string{"*"}},
+	}
+	for version, gain := range map[int]float64{5: math.Sqrt(6), numerics.Newest: 1} {
+		spec.Numerics = version
+		m := mustBuild(t, spec, []int{3, 3, 4}, Target{Len: 1})
+		params := make([]float32, m.NumParams())
+		m.Init(1, params)
+		for layer, fanIn := range map[string]float64{"conv2d": 36, "dense": 64} {
+			a := find(m, layer+"/"+loraA).of(params)
+			got, limit := float64(max(slices.Max(a), -slices.Min(a))), gain/math.Sqrt(fanIn)
+			if got > limit || got < 0.95*limit {
+				t.Errorf("numerics %d: A of %s reaches %v, want almost %v", version, layer, got, limit)
+			}
 		}
 	}
 }

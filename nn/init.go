@@ -47,8 +47,11 @@ func start(name string, s rng.Stream, shape []int, dst []float32) []func() {
 	if v, ok := constantOf(name); ok {
 		return constant(v)(s, shape, dst)
 	}
-	if name == forgetBias {
+	switch name {
+	case forgetBias:
 		return serial(startForgetting)(s, shape, dst)
+	case adapterUniform:
+		return scaled(uniform, adapterVariance)(s, shape, dst)
 	}
 	return initializers[name](s, shape, dst)
 }
@@ -85,6 +88,11 @@ func lecun(in, _ float64) float64    { return 1 / in }
 
 // smallVariance is the variance of the uniform distribution in [-0.05, 0.05).
 func smallVariance(_, _ float64) float64 { return float64(0.05*0.05) / 3 }
+
+// adapterUniform initializes the matrix A of a LoRA adapter as PEFT does: uniform in ±1/√fan_in.
+const adapterUniform = "adapter_uniform"
+
+func adapterVariance(in, _ float64) float64 { return 1 / (3 * in) }
 
 // forgetBias initializes an LSTM's bias: 1 for the forget gate, 0 for the others (Jozefowicz et al. 2015).
 const forgetBias = "unit_forget_bias"

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -171,8 +172,12 @@ func (b *builder) adapt(own Adapted, kernel Tensor, in int) (adapter, error) {
 	if own.LoraAlpha > 0 {
 		o.scale = float32(own.LoraAlpha / float64(own.LoraRank))
 	}
+	initializer := adapterUniform
+	if numerics.HeUniformAdapters.In(b.numerics) {
+		initializer = "he_uniform"
+	}
 	var err error
-	if o.a, err = b.tensor(loraA, "he_uniform", in, o.rank); err == nil {
+	if o.a, err = b.tensor(loraA, initializer, in, o.rank); err == nil {
 		o.b, err = b.tensor(loraB, "zeros", o.rank, units)
 	}
 	if b.reused == nil {

@@ -70,8 +70,8 @@ func heldFraction(samples int) float64 {
 // languageTuning returns the plan that fine-tunes a language model with LoRA.
 func languageTuning(k Kind, d Data, command string) Plan {
 	m := Method{
-		Name: "LoRA", Command: command, Rate: "0.001", Batch: 8, Micro: 2, Epochs: minLoraEpochs, Frozen: true, Int8: true,
-		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  layers: [query, key, value, attention_output, feedforward_*]",
+		Name: "LoRA", Command: command, Rate: "0.0004", RateGrows: true, Batch: 8, Micro: 2, Epochs: minLoraEpochs, Frozen: true, Int8: true,
+		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [query, key, value, attention_output, feedforward_*]",
 	}
 	if d.Samples == 0 || d.Samples >= FewSequences || d.Held {
 		m.Validation = heldFraction(d.Samples)

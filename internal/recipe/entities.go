@@ -45,7 +45,7 @@ func (k entities) plan(d Data, b *Base) (Plan, error) {
 	m := Method{
 		Name: "full fine-tuning for named entities", Command: predictUsage.Command,
 		Pretrained: "\n  dropout: 0.1",
-		Fields:     "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.002\nclip_norm: 1",
+		Fields:     "# lora: {rank: 8, alpha: 16} # needs less memory and less bandwidth; use a learning rate of 0.002\nclip_norm: 1",
 		Rate:       "0.00005", Batch: 32, Micro: 16, Epochs: 4, Validation: 0.1, Int8: true,
 	}
 	const smallWidth = 384 // such encoders need, and tolerate, a higher rate

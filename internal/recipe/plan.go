@@ -116,6 +116,9 @@ type Method struct {
 	Frozen        bool    // most of the published weights are not trained
 	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
 	Command       string  // that uses the result, as in Usage
+
+	// RateGrows says that Rate may grow with the batch for several machines. A rate near its limit must not: rounds tolerate less.
+	RateGrows bool
 }
 
 // samples returns the approximate number of samples that remain for training.

@@ -90,7 +90,7 @@ const (
 )
 
 // loraHint is the Method.Fields of full fine-tuning.
-const loraHint = "# lora: {rank: 8} # needs less memory and less bandwidth; use a learning rate of 0.001"
+const loraHint = "# lora: {rank: 8, alpha: 16} # needs less memory and less bandwidth; use a learning rate of 0.001"
 
 // methodFor returns the method for an encoder or an image model. The features of image models and of embedding models transfer well, and
 // those of a frozen backbone are computed only once. Other encoders must learn to summarize a text, and are small enough to be trained
@@ -111,17 +111,17 @@ func methodFor(d Data, b *Base) Method {
 		m.Fields += " # to train all layers, remove this line and use a learning rate of 0.0001"
 	case b.Embeds && perClass < enoughToAdapt:
 		m.linearProbe(d, b)
-		m.Fields += fmt.Sprintf(" # with %d samples per class or more, lora: {rank: 8, alpha: 1} is better", enoughToAdapt)
+		m.Fields += fmt.Sprintf(" # with %d samples per class or more, lora: {rank: 8, alpha: 2} is better", enoughToAdapt)
 	case b.Embeds:
 		m.Name = "LoRA and a new head"
-		m.Fields = "lora: {rank: 8, alpha: 1} # the small alpha lets the adapters learn more slowly than the head"
+		m.Fields = "lora: {rank: 8, alpha: 2} # the small alpha lets the adapters learn more slowly than the head"
 		m.Rate, m.Epochs = "0.01", 2
 		m.shrink(d, 100)
 	default:
 		m.Name = "full fine-tuning"
 		m.Fields = loraHint
 		m.Rate, m.Epochs = "0.00005", 3
-		m.StopsEarly = true
+		m.StopsEarly, m.RateGrows = true, true
 		m.Frozen, m.Int8 = false, true
 		m.shrink(d, 150)
 	}

@@ -67,6 +67,7 @@ const (
 	RepeatedPrefixes   Rule = 5 // A prefix that the chats of a microbatch share is computed for each of them.
 	UnguessedRanges    Rule = 5 // The ranges of fixed-point sums are not guessed, so the first update and the first validation are computed twice.
 	UnindexedBase      Rule = 5 // The run fingerprint and every checkpoint hash the frozen tensors again, as part of the float32 model.
+	HeUniformAdapters  Rule = 5 // LoRA's matrix A is initialized with `he_uniform`, which is √6 times as large as in PEFT.
 	PaddedChats        Rule = 5 // Chats are packed, and fingerprinted, with their padding.
 	ArtifactsAsData    Rule = 5 // Images and texts that dlnode has written into a folder of data are samples.
 	UnanimousSystem    Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.

@@ -30,6 +30,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"nn", "OutputsOfPadding", "RepeatAtPadding"},
 	{"nn", "WinogradLayers", "DirectConvolution"},
 	{"nn", "AWildcardAdapts", "NoConvAdapters"},
+	{"nn", "AdaptersStartAsInPEFT", "HeUniformAdapters"},
 	{"nn", "PackingChangesNoResult", "ComputedPadding"},
 	{"nn", "SharedPrefixesKeep", "RepeatedPrefixes"},
 	{"nn", "ABackboneMayTake", "ShortBackbone"},
