@@ -39,6 +39,7 @@ type initCommand struct {
 	encoding string
 	prompt   string
 	machines int
+	link     draft.Link     // 0 if it is not given
 	settings draft.Settings // those of settingFlags that are given
 
 	name     string // of the job; "" is that of the data
@@ -60,8 +61,9 @@ func newInitCommand(m *Main) *cobra.Command {
 			"Hugging Face Hub: an image model on images, a text encoder on labeled texts or on queries with their\n" +
 			"documents, or a language model on chats or unlabeled text. --task chooses if the data allows several\n" +
 			"tasks. The model is downloaded, and the job pins its commit.\n\n" +
-			"With --machines, the batch and sync sections are set for a cluster of that size on a commodity\n" +
-			"network, from the model's arithmetic and size and from how much the samples differ in length.",
+			"With --machines, the batch, the sync section and, for some methods, the learning rate are set for a\n" +
+			"cluster of that size, from --link, the model's arithmetic and size, and how much the samples differ in\n" +
+			"length. For your own files, a note estimates the speedup over one machine.",
 		Args: func(c *cobra.Command, args []string) error {
 			if cmd.list {
 				return takes()(c, args)
@@ -83,6 +85,11 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
+	setLink := func(text string) (err error) {
+		cmd.link, err = draft.ParseLink(text)
+		return err
+	}
+	fl.Var(funcFlag{"string", setLink}, "link", "`speed` of the network between the --machines, such as 100Mbit or 10Gbit (default 1Gbit)")
 	addEncodingFlag(c, &cmd.encoding)
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
@@ -132,6 +139,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("target", strings.Join(cmd.target, ","), "")
 	add("encoding", cmd.encoding, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
+	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
 	return args
 }
 
@@ -183,6 +191,9 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 	if cmd.machines < 1 || cmd.machines > draft.MaxMachines {
 		return "", usage("--machines: %d is not allowed (want 1 to %d)", cmd.machines, draft.MaxMachines)
+	}
+	if cmd.link != 0 && cmd.machines == 1 {
+		return "", usage("--link needs --machines with a number above 1")
 	}
 	if err := cmd.checkTask(); err != nil {
 		return "", err
@@ -249,7 +260,7 @@ var measuredFor = 300 * time.Millisecond
 // request returns what the flags say about the job. name is that of the data.
 func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
-		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Settings: cmd.settings, Env: cmd.dataEnv(),
+		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Link: cmd.link, Settings: cmd.settings, Env: cmd.dataEnv(),
 		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task},
 		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
 		Override: cmd.override,

@@ -26,7 +26,7 @@ type trainCommand struct {
 
 // The flags that train shares with init and with run.
 var (
-	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "output"}, settingFlags)
+	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, settingFlags)
 	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
 )
 

@@ -1,25 +1,29 @@
 package draft
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"regexp"
+	"strconv"
 
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
-// MaxMachines is the largest number of machines that ForMachines accepts.
+// MaxMachines is the largest number of machines of a Request.
 const MaxMachines = 1024
 
 const (
 	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
 	minStepsInRounds = 200 // minimum length of a run with local steps
+	maxRateGrowth    = 2   // the largest factor that has been measured
 
 	// Short rounds need fewer samples, so they are as short as the exchange and the waiting allow.
 	fewestLocalSteps = 4
-	localSteps       = 25 // the most, and the number if the costs are unknown
-	evenRound        = 32 // steps in which dealing the samples reduces a wait as long as a step to about 1 %
+	localSteps       = 25  // the most on 1 Gbit/s or more, and the number if the costs are unknown
+	slowLocalSteps   = 100 // the most on slower links
+	evenRound        = 32  // steps in which dealing the samples reduces a wait as long as a step to about 1 %
 
 	// Shares of the computing time.
 	exchangeShare = 1. / 16 // for the end of a round
@@ -27,90 +31,136 @@ const (
 	exactShare    = 1. / 8  // for both, below which a job needs no sync
 )
 
-// The assumed machines, on 1 Gbit/s. A job must never depend on measured speeds, because the model is a function of the job.
+// The assumed machines. A job must never depend on measured speeds, because the model is a function of the job.
 const (
-	machineFLOPs    = 400e9 // per second
-	exactExchange   = 64e-9 // seconds per parameter in a step without sync
-	roundedExchange = 8e-9  // and at the end of a round
+	machineFLOPs = 400e9 // per second
+	packingRate  = 500e6 // parameters per second that an exchange encodes, sums and applies
+
+	// What a machine sends for a parameter.
+	exactBits     = 62 // without sync
+	quantizedBits = 6
+	adapterBits   = 14 // in rounds, since the row sums of the second moment are a large part of a narrow matrix
 )
 
 // Work describes what a job computes. Fields are 0 if they are unknown.
 type Work struct {
-	Samples int     // in the dataset
-	Params  int     // that nodes exchange
-	FLOPs   float64 // to train on an average sample
-	Spread  float64 // the standard deviation of that among the samples, divided by it
-	Shared  bool    // the samples of a microbatch share much of their work
+	Samples       int     // in the dataset
+	Params        int     // that nodes exchange
+	BaseParams    int     // that a joining node copies
+	FLOPs         float64 // to train on an average sample
+	Spread        float64 // the standard deviation of that among the samples, divided by it
+	BackboneFLOPs float64 // for the cached features of an average sample
+	Shared        bool    // the samples of a microbatch share much of their work
+	RateGrows     bool    // as in recipe.Method
 }
 
-// exchange returns the time of an exchange, with the given seconds per parameter, in units of the time of a sample.
-func (w Work) exchange(each float64) float64 {
-	return each * float64(w.Params) / (w.FLOPs / machineFLOPs)
-}
-
-// waiting returns how much longer than the average the slowest of some machines takes for one sample each, as a share of the average. For
-// n samples it is 1/√n of that. The expected maximum of normal values is Blom's approximation.
-func (w Work) waiting(machines int) float64 {
-	n := float64(machines)
-	return w.Spread * math.Sqrt2 * math.Erfinv((n-1)/(n+0.25))
-}
-
-// roundLength returns the number of local steps for virtual workers with some samples in each.
-func (w Work) roundLength(workers, samples int) int {
-	if w.FLOPs == 0 {
-		return localSteps
+// trainingSamples returns the number of samples that a job does not hold out.
+func (w Work) trainingSamples(j *job.Job) int {
+	if w.Samples == 0 || j.Validation == nil {
+		return w.Samples
 	}
-	n := float64(samples)
-	steps := max(fewestLocalSteps, w.exchange(roundedExchange)/exchangeShare/n, w.waiting(workers)/math.Sqrt(n)*evenRound)
-	return int(math.Ceil(min(steps, localSteps)))
+	return max(1, w.Samples-int(math.Ceil(j.Validation.Split*float64(w.Samples))))
 }
 
-// exactIsCheap reports whether machines with some samples each lose little time in steps without sync.
-func (w Work) exactIsCheap(machines, samples int) bool {
-	n := float64(samples)
-	return w.FLOPs > 0 && w.exchange(exactExchange)/n+w.waiting(machines)/math.Sqrt(n) <= exactShare
+// exchange returns the seconds of an exchange with some bits per parameter.
+func (w Work) exchange(link Link, bits float64) float64 {
+	return float64(w.Params)/packingRate + link.seconds(bits*float64(w.Params))
 }
 
-// plan returns the batch section of a job for several machines, how many of them have work, and the number of local steps, which is 0
-// for a job without sync.
-func plan(j *job.Job, w Work, machines int) (batch job.Batch, workers, local int) {
-	samples, workers, largest := w.Samples, machines, math.MaxInt // largest bounds the global batch
+// waiting returns how much longer than the average the slowest of some machines takes for some samples each, as a share of the average.
+// The expected maximum of normal values is Blom's approximation.
+func (w Work) waiting(machines, samples int) float64 {
+	n := float64(machines)
+	return w.Spread * math.Sqrt2 * math.Erfinv((n-1)/(n+0.25)) / math.Sqrt(float64(samples))
+}
+
+// A layout says how a job uses a cluster.
+type layout struct {
+	machines   int
+	link       Link
+	workers    int // the machines that have work
+	batch      job.Batch
+	localSteps int // 0 without sync
+}
+
+// samples returns the number of samples of a worker in a step.
+func (l layout) samples() int { return l.batch.Global / l.workers }
+
+// bits returns what a machine sends for a parameter of a job.
+func (l layout) bits(j *job.Job) float64 {
+	switch {
+	case l.localSteps == 0:
+		return exactBits
+	case l.localSteps > 1 && j.Lora != nil:
+		return adapterBits
+	}
+	return quantizedBits
+}
+
+// exchangeSteps returns the time of an exchange in units of the computing time of a step. w.FLOPs must be known.
+func (l layout) exchangeSteps(j *job.Job, w Work) float64 {
+	return w.exchange(l.link, l.bits(j)) / (float64(l.samples()) * w.FLOPs / machineFLOPs)
+}
+
+// roundLength returns the number of local steps that suits the link and the samples.
+func (l layout) roundLength(j *job.Job, w Work) int {
+	l.localSteps = min(max(localSteps, int(localSteps*Gigabit/l.link)), slowLocalSteps)
+	if w.FLOPs == 0 {
+		return l.localSteps
+	}
+	even := min(w.waiting(l.workers, l.samples())*evenRound, localSteps)
+	steps := max(fewestLocalSteps, l.exchangeSteps(j, w)/exchangeShare, even)
+	return int(math.Ceil(min(steps, float64(l.localSteps))))
+}
+
+// splitBatch returns the layout without sync for a job with some training samples, or 0 if their number is unknown.
+func (r Request) splitBatch(j *job.Job, samples int) layout {
+	l := layout{machines: r.Machines, link: cmp.Or(r.Link, Gigabit), workers: r.Machines}
+	largest := math.MaxInt // global batch
 	if samples > 0 {
-		if j.Validation != nil {
-			samples = max(1, samples-int(math.Ceil(j.Validation.Split*float64(samples))))
-		}
-		workers = min(workers, samples)
+		l.workers = min(l.workers, samples)
 		largest = min(samples, max(j.Batch.Global, samples/minStepsPerEpoch))
 	}
-	whole := recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss))
-	if whole { // fewer machines have work instead
-		workers = max(1, min(workers, largest/j.Batch.Microbatch))
+	if keepsMicrobatch(j) { // fewer machines have work instead
+		l.workers = max(1, min(l.workers, largest/j.Batch.Microbatch))
+	} else if r.Settings[BatchSize] != "" {
+		l.workers = min(l.workers, j.Batch.Global)
+		l.batch = job.Batch{Global: j.Batch.Global, Microbatch: min(j.Batch.Microbatch, j.Batch.Global/l.workers)}
+		return l
 	}
-	each := max(1, (j.Batch.Microbatches()+workers/2)/workers) // microbatches of a virtual worker
-	micro := max(1, min(j.Batch.Microbatch, largest/(workers*each)))
-	batch = job.Batch{Global: workers * each * micro, Microbatch: micro}
+	each := max(1, (j.Batch.Microbatches()+l.workers/2)/l.workers) // microbatches of a virtual worker
+	micro := max(1, min(j.Batch.Microbatch, largest/(l.workers*each)))
+	l.batch = job.Batch{Global: l.workers * each * micro, Microbatch: micro}
+	return l
+}
 
-	steps, epochs := j.StepsPerEpoch, j.Epochs
-	if steps == 0 {
-		steps = (samples + batch.Global - 1) / batch.Global
-	}
+func keepsMicrobatch(j *job.Job) bool { return recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss)) }
+
+// plan returns the layout of a job for the machines.
+func (r Request) plan(j *job.Job, w Work) layout {
+	samples := w.trainingSamples(j)
+	l := r.splitBatch(j, samples)
+	steps, epochs := cmp.Or(j.StepsPerEpoch, (samples+l.batch.Global-1)/l.batch.Global), j.Epochs
 	if stop := j.EarlyStopping; stop != nil {
 		epochs = min(epochs, stop.Patience+1)
 	}
-	kind, length := j.Optimizer.Kind(), w.roundLength(workers, each*micro)
+	kind, length := j.Optimizer.Kind(), min(l.roundLength(j, w), max(localSteps, 2*steps))
 	inRounds := steps*epochs >= minStepsInRounds && 2*steps >= length && (kind == "adam" || kind == "adamw")
 	// The gradient of a head or of adapters is small, and a head's time is that of loading cached features.
-	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds)
+	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds && l.link >= Gigabit)
+	cheap := w.FLOPs > 0 && l.exchangeSteps(j, w)+w.waiting(l.workers, l.samples()) <= exactShare
 	switch {
-	case small || whole && workers == 1 || w.exactIsCheap(workers, each*micro):
-		if w.waiting(workers) > waitingShare && micro%2 == 0 && !w.Shared && !whole { // nodes balance their tokens by whole microbatches
-			batch.Microbatch /= 2
+	case small || cheap || keepsMicrobatch(j) && l.workers == 1:
+		uneven := w.waiting(l.workers, 1) > waitingShare
+		if uneven && l.batch.Microbatch%2 == 0 && !w.Shared && !keepsMicrobatch(j) { // nodes balance their tokens by whole microbatches
+			l.batch.Microbatch /= 2
 		}
-		return batch, workers, 0
 	case inRounds:
-		return batch, workers, length
+		l.localSteps = length
+	default:
+		l.localSteps = 1
 	}
-	return batch, workers, 1
+	return l
 }
 
 // batchField and syncField match a field of a job's text, with its indented lines and the comments above it.
@@ -119,29 +169,28 @@ var (
 	syncField  = regexp.MustCompile(`(?m)(^#.*\n)*^sync:.*\n( .*\n)*`)
 )
 
-// ForMachines rewrites the batch and sync sections of a job file for a number of machines, 1 to MaxMachines. For one machine the
-// text is unchanged.
-func ForMachines(text string, w Work, machines int) (string, error) {
-	if machines == 1 {
+// forMachines rewrites the batch, the sync section and the learning rate of a job file for the machines. For one machine the text is
+// unchanged.
+func (r Request) forMachines(text string, w Work) (string, error) {
+	if r.Machines == 1 {
 		return text, nil
 	}
-	j, err := job.Parse("the new job", []byte(text))
+	text, j, err := r.withSettings(text)
 	if err != nil {
 		return "", err
 	}
-	batch, workers, local := plan(j, w, machines)
-	b, unit := &writer{}, "one virtual worker"
-	if local == 0 {
-		unit = "a part of each batch"
+	l := r.plan(j, w)
+	if l.localSteps > 0 && l.batch.Global%l.workers != 0 {
+		return "", SettingError{fmt.Errorf("--%s: %d is not allowed (want a multiple of %d, the number of machines with work)", BatchSize, l.batch.Global, l.workers)}
 	}
-	b.line("# For %d machines: each computes %s. Any other number of nodes gives the same model.", machines, unit)
-	if workers < machines {
-		b.line("# The dataset is so small that only %d of them have work.", workers)
+	b := &writer{}
+	if w.RateGrows && r.Settings[LearningRate] == "" && l.batch.Global > j.Batch.Global {
+		b.line("# The learning rate has grown with the batch, from %s for %d samples.", Setting(text, LearningRate), j.Batch.Global)
+		if text, err = growRate(text, float64(l.batch.Global)/float64(j.Batch.Global)); err != nil {
+			return "", err
+		}
 	}
-	b.line("batch: {global: %d, microbatch: %d}", batch.Global, batch.Microbatch)
-	if local > 0 {
-		b.sync(job.Sync{VirtualWorkers: workers, LocalSteps: local})
-	}
+	b.layout(l)
 
 	text = syncField.ReplaceAllLiteralString(text, "")
 	if !batchField.MatchString(text) {
@@ -150,10 +199,42 @@ func ForMachines(text string, w Work, machines int) (string, error) {
 	return batchField.ReplaceAllLiteralString(text, b.String()), nil
 }
 
-func (b *writer) sync(sync job.Sync) {
-	what := "gradients are quantized to 4 bits and averaged in every step"
-	if sync.LocalSteps > 1 {
-		what = "steps between synchronizations, for 1 Gbit/s; on slower links use 25 to 100"
+// withSettings applies the settings to the text of a job, and parses it.
+func (r Request) withSettings(text string) (string, *job.Job, error) {
+	text, err := r.Settings.Apply(text)
+	if err != nil {
+		return "", nil, err
 	}
-	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", sync.VirtualWorkers, sync.LocalSteps, what)
+	j, err := job.Parse("the new job", []byte(text))
+	return text, j, err
+}
+
+// growRate multiplies a job's learning rate by the square root of the growth of its batch. bench/pretrained/machines.py measures the rule.
+func growRate(text string, growth float64) (string, error) {
+	rate, err := strconv.ParseFloat(Setting(text, LearningRate), 64)
+	if err != nil {
+		return "", fmt.Errorf("reading the learning rate of the new job: %w", err)
+	}
+	return set(text, LearningRate, fmt.Sprintf("%.2g", rate*min(math.Sqrt(growth), maxRateGrowth))), nil
+}
+
+// layout writes the batch and sync sections.
+func (b *writer) layout(l layout) {
+	unit := "one virtual worker"
+	if l.localSteps == 0 {
+		unit = "a part of each batch"
+	}
+	b.line("# For %d machines: each computes %s. Any other number of nodes gives the same model.", l.machines, unit)
+	if l.workers < l.machines {
+		b.line("# The dataset or the batch is so small that only %d of them have work.", l.workers)
+	}
+	b.line("batch: {global: %d, microbatch: %d}", l.batch.Global, l.batch.Microbatch)
+	if l.localSteps == 0 {
+		return
+	}
+	what := "gradients are quantized to 4 bits and averaged in every step"
+	if l.localSteps > 1 {
+		what = fmt.Sprintf("steps between synchronizations, for %v (--link)", l.link)
+	}
+	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", l.workers, l.localSteps, what)
 }

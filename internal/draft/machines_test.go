@@ -2,6 +2,9 @@ package draft
 
 import (
 	"bytes"
+	"cmp"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/examples"
@@ -10,7 +13,12 @@ import (
 
 func forMachines(t *testing.T, text string, w Work, machines int) *job.Job {
 	t.Helper()
-	text, err := ForMachines(text, w, machines)
+	return requested(t, Request{Machines: machines}, text, w)
+}
+
+func requested(t *testing.T, r Request, text string, w Work) *job.Job {
+	t.Helper()
+	text, err := r.forMachines(text, w)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,15 +67,15 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 		work                 Work
 		global, micro, local int
 	}{
-		"uneven chats even out in long rounds":    {lora, Work{16_000, 2_400_000, 100e9, 0.6, false}, 16, 2, 20},
-		"but not in very long ones":               {lora, Work{16_000, 2_400_000, 100e9, 2, false}, 16, 2, localSteps},
-		"a short run balances single chats":       {lora, Work{1000, 2_400_000, 100e9, 0.6, false}, 16, 1, 0},
-		"but not chats that share a prefix":       {lora, Work{1000, 2_400_000, 100e9, 0.6, true}, 16, 2, 0},
-		"even windows need only short rounds":     {lora, Work{16_000, 2_400_000, 140e9, 0, false}, 16, 2, fewestLocalSteps},
-		"much arithmetic for few bytes is exact":  {lora, Work{16_000, 2_400_000, 1000e9, 0, false}, 16, 2, 0},
-		"an encoder on long texts":                {whole, Work{60_000, 22_700_000, 16e9, 0.2, false}, 64, 8, 10},
-		"an encoder on short texts":               {whole, Work{60_000, 22_700_000, 1.5e9, 0.2, false}, 64, 8, localSteps},
-		"an encoder in a short run quantizes all": {whole, Work{2000, 22_700_000, 16e9, 0.2, false}, 64, 8, 1},
+		"uneven chats even out in long rounds":    {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 2, 20},
+		"but not in very long ones":               {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 2}, 16, 2, localSteps},
+		"a short run balances single chats":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 0},
+		"but not chats that share a prefix":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6, Shared: true}, 16, 2, 0},
+		"even windows need only short rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 140e9, Spread: 0}, 16, 2, fewestLocalSteps},
+		"much arithmetic for few bytes is exact":  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 1000e9, Spread: 0}, 16, 2, 0},
+		"an encoder on long texts":                {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 10},
+		"an encoder on short texts":               {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 1.5e9, Spread: 0.2}, 64, 8, localSteps},
+		"an encoder in a short run quantizes all": {whole, Work{Samples: 2000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 1},
 	} {
 		j, local := forMachines(t, base+c.more, c.work, 8), 0
 		if j.Sync != nil {
@@ -108,5 +116,88 @@ func TestMachinesTakeNoNegativesAway(t *testing.T) {
 	larger, err := Settings{BatchSize: "64"}.Apply(set(text, global, "128"))
 	if got := batchOf(larger); got != (job.Batch{Global: 256, Microbatch: 64}) {
 		t.Errorf("--batch-size 64 for four machines: got %+v and the error %v", got, err)
+	}
+}
+
+const chatJob = "pretrained: a/b\ndata: {chats: {path: c.jsonl}}\nloss: sparse_categorical_crossentropy\nlora: 8\n" +
+	"optimizer: {adamw: {learning_rate: 0.0004}}\nbatch: {global: 8, microbatch: 2}\nepochs: 2\n"
+
+func TestTheLinkSetsSchemeAndRoundLength(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		link           Link
+		samples, local int
+	}{
+		{10 * Gigabit, 16_000, 0},
+		{Gigabit, 16_000, fewestLocalSteps},
+		{100 * megabit, 16_000, 11},
+		{megabit, 16_000, slowLocalSteps},
+		{Gigabit, 1000, 0},
+		{100 * megabit, 1000, 1},
+	} {
+		j := requested(t, Request{Machines: 8, Link: c.link}, chatJob, Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9})
+		if got := cmp.Or(j.Sync, &job.Sync{}).LocalSteps; got != c.local {
+			t.Errorf("%d samples on %v: %d local steps, want %d", c.samples, c.link, got, c.local)
+		}
+	}
+}
+
+func TestTheRateGrowsWithTheBatchUnlessEitherIsGiven(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		machines int
+		given    Settings
+		grows    bool
+		rate     string
+	}{
+		{4, nil, true, "0.0004"},
+		{8, nil, true, "0.00057"},
+		{32, nil, true, "0.0008"},
+		{8, nil, false, "0.0004"},
+		{8, Settings{LearningRate: "0.0002"}, true, "0.0002"},
+		{8, Settings{BatchSize: "8"}, true, "0.0004"},
+	} {
+		text, err := Request{Machines: c.machines, Settings: c.given}.forMachines(chatJob, Work{Samples: 1000, RateGrows: c.grows})
+		check(t, err)
+		if Setting(text, LearningRate) != c.rate || batchOf(text).Microbatches() < c.machines {
+			t.Errorf("%+v: want that rate and a microbatch for each machine, got\n%s", c, text)
+		}
+	}
+}
+
+func TestLinksAreReadAsPeopleWriteThem(t *testing.T) {
+	t.Parallel()
+	for want, texts := range map[Link]string{
+		1e8:   "100mbit,100 Mbit/s,100Mbps,100M,100 Mb/s,0.1G,12.5MB/s,100 megabits",
+		2.5e9: "2.5GbE,2.5gbps,2500MBit,2.5 gigabit",
+		0:     ",100,fast,1GB,0G,-1G,1.2.3M,2000G,56kbit",
+	} {
+		for text := range strings.SplitSeq(texts, ",") {
+			if got, err := ParseLink(text); got != want || (err != nil) != (want == 0) {
+				t.Errorf("%q: got %v and the error %v, want %v", text, got, err, want)
+			}
+		}
+	}
+}
+
+func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
+	t.Parallel()
+	j := forMachines(t, chatJob, Work{}, 1)
+	for _, c := range []struct {
+		link       Link
+		samples    int
+		aloneFLOPs float64
+		want       string
+	}{
+		{Gigabit, 30_000, 100e9, `about [67]\.\d from 8 machines on 1 Gbit/s.* extra samples`},
+		{Gigabit, 30_000, 30e9, `about 2\.\d .* shared prefix`},
+		{megabit, 1000, 100e9, `no gain .* the network`},
+		{Gigabit, 10, 100e9, `too short`},
+	} {
+		w := Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9}
+		got := newForecast(j, w, c.aloneFLOPs, Request{Machines: 8, Link: c.link}.plan(j, w)).String()
+		if !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }

@@ -19,6 +19,7 @@ type Request struct {
 	From     string        // the published model to fine-tune; "" trains from scratch
 	Hints    dataset.Hints // what the user says about the files
 	Machines int           // 1 to MaxMachines
+	Link     Link          // of each machine; 0 is Gigabit
 	Settings Settings      // taken into account; the caller applies them to the finished text
 	Env      dataset.Env
 	Timer    Timer
@@ -52,7 +53,7 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	}
 	r.addNotes(&d, splitNotes(d)...)
 	if r.Machines > 1 {
-		return r.measuredForMachines(ctx, fromScratch(d), d)
+		return r.measuredForMachines(ctx, fromScratch(d), d, recipe.Method{})
 	}
 	return r.Timer.timedJob(ctx, d)
 }
@@ -77,7 +78,7 @@ func (r Request) unlessChats(ctx context.Context, path string, err error) error 
 func (r Request) ForBuiltIn(ctx context.Context, spec dataset.Spec, blank dataset.Dataset) (string, error) {
 	d := r.subject(recipe.Data{Spec: spec, Info: blank.Info(), Samples: blank.Len()})
 	if r.Machines > 1 {
-		return ForMachines(fromScratch(d), Work{Samples: d.Samples}, r.Machines)
+		return r.forMachines(fromScratch(d), Work{Samples: d.Samples})
 	}
 	return r.Timer.timedJob(ctx, d)
 }
@@ -94,7 +95,7 @@ func (r Request) ForExample(text string) (string, error) {
 			samples = blank.Len()
 		}
 	}
-	return ForMachines(text, Work{Samples: samples}, r.Machines)
+	return r.forMachines(text, Work{Samples: samples})
 }
 
 // fineTuning is ForFiles for a published model. The weights are downloaded last, when the model is known to fit the data.
@@ -133,7 +134,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		}
 		r.addNotes(&d, "There are so few "+few+" that none are held out for validation; to measure the model, use dlnode eval --on with other data")
 	}
-	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d)
+	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d, p.Method)
 }
 
 // read reads files and describes them.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -25,16 +25,12 @@ const (
 
 // measuredForMachines returns the text of a job for files, with the batch and sync sections that suit its samples and the machines. It
 // builds the model, without weights.
-func (r Request) measuredForMachines(ctx context.Context, text string, d subject) (string, error) {
+func (r Request) measuredForMachines(ctx context.Context, text string, d subject, m recipe.Method) (string, error) {
 	mayShare := d.Info.Padded && d.Info.Sequence
 	if r.Machines == 1 && !mayShare {
 		return text, nil
 	}
-	text, err := r.Settings.Apply(text)
-	if err != nil {
-		return "", err
-	}
-	j, err := job.Parse("the new job", []byte(text))
+	text, j, err := r.withSettings(text)
 	if err != nil {
 		return "", err
 	}
@@ -44,7 +40,7 @@ func (r Request) measuredForMachines(ctx context.Context, text string, d subject
 	}
 	t, err := task.New(j, train, test)
 	if err == nil {
-		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples})
+		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples, RateGrows: m.RateGrows})
 	}
 	return text, errors.Join(err, dataset.Close(train, test))
 }
@@ -53,25 +49,51 @@ func (r Request) measuredForMachines(ctx context.Context, text string, d subject
 func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work) (_ string, err error) {
 	j, together := *t.Job, 1
 	if t.Trained.SharesPrefixes() {
-		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t); err != nil {
+		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, r.Machines); err != nil {
 			return "", err
 		}
 		w.Shared = j.Batch.Microbatch > t.Job.Batch.Microbatch
-		batch, _, _ := plan(&j, w, r.Machines)
-		together = batch.Microbatch
+		together = r.plan(&j, w).batch.Microbatch
 	}
 	if w.Shared {
 		text = set(text, microbatch, strconv.Itoa(j.Batch.Microbatch))
 		text = nodesComment.ReplaceAllString(text, "# a microbatch computes the shared prefix of its samples once; each node needs a microbatch")
 	}
+	if r.Machines == 1 {
+		return text, nil
+	}
+	if j.Pretrained != nil {
+		for _, layer := range t.Model.Summary() {
+			w.BaseParams += layer.Params
+		}
+	}
 	if err := measureWork(ctx, t, &w, together); err != nil {
 		return "", err
 	}
-	return ForMachines(text, w, r.Machines)
+	if text, err = r.forMachines(text, w); err != nil {
+		return "", err
+	}
+	return text, r.notifySpeedup(ctx, t, w, r.plan(&j, w))
+}
+
+// notifySpeedup reports what a layout gains over the job for one machine, whose larger microbatch may share more.
+func (r Request) notifySpeedup(ctx context.Context, t *task.Task, w Work, l layout) error {
+	alone := w
+	if t.Trained.SharesPrefixes() {
+		size, err := r.sharingMicrobatch(ctx, t, 1)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(measureWork(ctx, t, &alone, size), measureWork(ctx, t, &w, l.batch.Microbatch)); err != nil {
+			return err
+		}
+	}
+	r.Notify(newForecast(t.Job, w, min(alone.FLOPs, w.FLOPs), l).String())
+	return nil
 }
 
 // sharingMicrobatch returns the smallest microbatch, from that of the job on, that computes not many more tokens than the best one.
-func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task) (int, error) {
+func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task, machines int) (int, error) {
 	b := t.Job.Batch
 	largest := b.Global // batch, with a microbatch for each machine
 	if r.Settings[BatchSize] == "" {
@@ -79,7 +101,7 @@ func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task) (int, erro
 	}
 	sizes := []int{b.Microbatch}
 	for parts := b.Microbatches() / 2; parts > 0; parts /= 2 {
-		if size := (b.Global + parts - 1) / parts; size <= min(maxSharingMicrobatch, largest/r.Machines) {
+		if size := (b.Global + parts - 1) / parts; size <= min(maxSharingMicrobatch, largest/machines) {
 			sizes = append(sizes, size)
 		}
 	}
@@ -97,11 +119,9 @@ func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task) (int, erro
 
 // measureWork sets the costs of a task. If its model skips padding, it counts the tokens of some microbatches of a size.
 func measureWork(ctx context.Context, t *task.Task, w *Work, size int) error {
-	m := t.Trained
-	w.Params = m.NumParams()
-	for _, layer := range m.Summary() {
-		w.FLOPs += float64(layer.FLOPs)
-	}
+	m := t.Model
+	w.Params, w.FLOPs = t.Trained.NumParams(), forwardFLOPs(t.Trained)
+	w.BackboneFLOPs = forwardFLOPs(m) - w.FLOPs
 	if t.Job.Lora != nil { // the backward pass has no gradients of the frozen weights
 		w.FLOPs *= 2
 	} else {
@@ -114,14 +134,25 @@ func measureWork(ctx context.Context, t *task.Task, w *Work, size int) error {
 	if err != nil {
 		return err
 	}
-	w.FLOPs *= mean / float64(m.InputLen())
-	w.Spread = deviation / mean
+	computed := mean / float64(m.InputLen())
+	w.BackboneFLOPs *= computed
+	if t.Trained.SkipsPadding() {
+		w.FLOPs *= computed
+		w.Spread = deviation / mean
+	}
 	return nil
+}
+
+func forwardFLOPs(m *nn.Model) (sum float64) {
+	for _, layer := range m.Summary() {
+		sum += float64(layer.FLOPs)
+	}
+	return sum
 }
 
 // countTokens returns the mean and the standard deviation of the tokens that are computed for a sample, in random microbatches of a size.
 func countTokens(ctx context.Context, t *task.Task, size int) (mean, deviation float64, err error) {
-	m, n := t.Trained, min(countedSamples, t.Train.Len())
+	m, n := t.Model, min(countedSamples, t.Train.Len())
 	size = min(size, n)
 	nx, ny := m.InputLen(), m.TargetLen()
 	b := &nn.Batch{N: size, X: make([]float32, size*nx), Y: make([]float32, size*ny)}
