@@ -1,116 +1,173 @@
 """Counts the samples that one machine and eight need for the same validation loss, in short fine-tuning runs.
 
-    python machines.py DLNODE DATA SOCRATIC.jsonl [--jobs lora encoder] [--seed 1] [--also NAME FIELDS]...
+    python machines.py DLNODE DATA GSM8K WORK JOB SETTING... [--seed 1] [--samples N]
 
-DATA has aclImdb_v1_labelled.tar.gz, and SOCRATIC.jsonl is test_socratic.jsonl of openai/grade-school-math. The counts are the same on any
-cluster, so one process computes them. One machine gets the job of dlnode init with three batch sizes. Eight get the batch and the sync that
-init --machines 8 writes for a run of two hours. --also adds a run with other fields, given as JSON.
+DATA has aclImdb_v1_labelled.tar.gz and nl2bash/train.csv, and GSM8K is the data directory of openai/grade-school-math. WORK keeps each
+run's losses; use a new one for another build. The counts are the same on any cluster, so one process computes them.
 
-The samples are short, so that a run of some minutes has hundreds of steps: single questions of GSM8K's solutions for LoRA on SmolLM2-135M,
-and the last words of reviews for all weights of MiniLM.
+A setting is BATCH,FACTOR for one machine, or BATCH,FACTOR,LOCAL_STEPS for eight. The factor multiplies the job's learning rate. Each
+setting of eight is compared with the best one of one machine.
+
+The samples are short, so that a run of some minutes has hundreds of steps. The jobs on a BERT of two layers are cheap enough for sweeps.
 """
 import argparse
 import csv
 import json
 import pathlib
 import random
+import re
 import subprocess
 import tarfile
 import tempfile
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
+MACHINES = 8
 VALIDATIONS = 8
+SMOL, MINILM, TINY = "HuggingFaceTB/SmolLM2-135M-Instruct", "sentence-transformers/all-MiniLM-L6-v2", "google/bert_uncased_L-2_H-128_A-2"
 
 Fields = dict[str, object]
 Curve = list[float]  # the validation loss after each part of a run
+Records = list[dict[str, str]]
+
+
+class Setting(NamedTuple):
+    batch: int
+    factor: float
+    local_steps: int = 0  # 0 for one machine
+
+    def __str__(self) -> str:
+        return ",".join(f"{number:g}" for number in self if number)
+
+
+def setting(text: str) -> Setting:
+    batch, factor, *local_steps = text.split(",")
+    return Setting(int(batch), float(factor), *map(int, local_steps))
+
+
+def imdb(data: pathlib.Path) -> list[tuple[str, str]]:
+    """Returns the reviews with their labels."""
+    with tarfile.open(data / "aclImdb_v1_labelled.tar.gz") as tar:
+        return [(file.read().decode(), m.name.split("/")[2]) for m in tar if re.search("/(pos|neg)/", m.name) and (file := tar.extractfile(m))]
+
+
+def endings(args: argparse.Namespace) -> Records:
+    """Returns the last words of reviews, with their sentiment."""
+    return [{"text": " ".join(text.split()[-14:]), "label": label} for text, label in imdb(args.data)]
+
+
+def operations(args: argparse.Namespace) -> Records:
+    """Returns the words before each calculation in GSM8K's solutions, with its first operator."""
+    solutions = (json.loads(line)["answer"] for line in (args.gsm8k / "train.jsonl").read_text().splitlines())
+    steps = (step for solution in solutions for step in re.findall(r"(?m)^([A-Za-z ,']{12,}).*?<<[\d.]+([-+*/])", solution))
+    names = {"+": "add", "-": "subtract", "*": "multiply", "/": "divide"}
+    return [{"text": words, "label": names[operator]} for words, operator in steps]
+
+
+def commands(args: argparse.Namespace) -> Records:
+    """Returns the shorter requests of NL2Bash, with their commands."""
+    with open(args.data / "nl2bash" / "train.csv", newline="") as file:
+        rows = [row for row in csv.DictReader(file) if len(row["query"] + row["document"]) <= 100]
+    return [{"system": "Bash", "prompt": row["query"], "completion": row["document"]} for row in rows]
 
 
 @dataclass
 class Job:
-    init: list[str]  # arguments of dlnode init
-    fields: Fields  # that replace those of init
+    records: Callable[[argparse.Namespace], Records]
+    model: str  # for dlnode init
+    rate: float
     samples: int  # for training
-    batches: tuple[int, ...]  # of one machine
-    eight: Fields
+    held: int  # for validation
+    fields: Fields = field(default_factory=dict)  # that replace those of init
 
 
-def lora(work: pathlib.Path, args: argparse.Namespace) -> Job:
-    samples, held = 4096, 128
-    solutions = [json.loads(line)["answer"] for line in args.socratic.read_text().splitlines()]
-    pairs = [line.split(" ** ", 1) for solution in solutions for line in solution.splitlines() if " ** " in line]
-    (work / "chats").mkdir(exist_ok=True)
-    for name, part in ("train", pairs[:samples]), ("valid", pairs[-held:]):
-        lines = (json.dumps({"system": "Solve.", "prompt": question, "completion": answer}) + "\n" for question, answer in part)
-        (work / "chats" / f"{name}.jsonl").write_text("".join(lines))
-    eight: Fields = {"batch": {"global": 16, "microbatch": 2}, "sync": {"virtual_workers": 8, "local_steps": 11}}
-    return Job([str(work / "chats"), "--from", "HuggingFaceTB/SmolLM2-135M-Instruct"], {}, samples, (4, 8, 16), eight)
+ADAPTERS: Fields = {"lora": {"rank": 8, "alpha": 48, "layers": ["query", "key", "value", "attention_output", "feedforward_*"]}}
+JOBS = {
+    "lora": Job(commands, SMOL, 4e-4, 1024, 64),
+    "encoder": Job(operations, TINY, 5e-5, 8192, 1024, {"pretrained": MINILM}),  # for MiniLM, init would choose adapters
+    "tiny-lora": Job(endings, TINY, 4e-4, 16384, 2048, ADAPTERS),
+    "tiny-encoder": Job(endings, TINY, 5e-5, 16384, 2048),
+}
 
 
-def encoder(work: pathlib.Path, args: argparse.Namespace) -> Job:
-    samples, held = 16384, 1024
-    with tarfile.open(args.data / "aclImdb_v1_labelled.tar.gz") as tar:
-        reviews = [(file.read().decode(), m.name.split("/")[2]) for m in tar if m.isfile() and "/train/" in m.name and (file := tar.extractfile(m))]
-    random.Random(0).shuffle(reviews)
-    with open(work / "reviews.csv", "w", newline="") as out:
-        csv.writer(out).writerows([("text", "label"), *((" ".join(text.split()[-20:]), label) for text, label in reviews[:samples + held])])
-    eight: Fields = {"batch": {"global": 64, "microbatch": 8}, "sync": {"virtual_workers": 8, "local_steps": 10}}
-    fields: Fields = {"pretrained": "sentence-transformers/all-MiniLM-L6-v2", "validation": {"split": held / (samples + held)}}
-    return Job([str(work / "reviews.csv"), "--from", "distilbert/distilbert-base-uncased"], fields, samples, (8, 16, 32), eight)
-
-
-def write_job(dlnode: pathlib.Path, work: pathlib.Path, job: Job, fields: Fields) -> pathlib.Path:
-    """Writes a job that trains on each sample once, with fields in place of those of dlnode init."""
+def first_job(args: argparse.Namespace, work: pathlib.Path, job: Job) -> str:
+    """Writes the data, and returns the job of dlnode init."""
     if not (work / "init.yaml").exists():
-        subprocess.run([dlnode, "init", *job.init, "-o", work / "init.yaml"], check=True, capture_output=True)
-    batch = fields["batch"]
-    assert isinstance(batch, dict)
-    fields = job.fields | fields | {"epochs": VALIDATIONS, "steps_per_epoch": job.samples // VALIDATIONS // batch["global"], "early_stopping": None}
-    kept = [line for line in (work / "init.yaml").read_text().splitlines() if line.split(":")[0] not in fields]
-    (work / "job.yaml").write_text("\n".join(kept + [f"{name}: {json.dumps(value)}" for name, value in fields.items() if value]) + "\n")
+        records = job.records(args)
+        if len(records) < job.samples + job.held:
+            raise SystemExit(f"the data has only {len(records) - job.held} samples for training")
+        random.Random(0).shuffle(records)
+        (work / "data").mkdir(parents=True, exist_ok=True)
+        for name, part in ("train", records[:job.samples]), ("valid", records[-job.held:]):
+            (work / "data" / f"{name}.jsonl").write_text("".join(json.dumps(record) + "\n" for record in part))
+        subprocess.run([args.dlnode, "init", work / "data", "--from", job.model, "-o", work / "init.yaml"], check=True, stdout=subprocess.DEVNULL)
+    return (work / "init.yaml").read_text()
+
+
+def with_fields(text: str, fields: Fields) -> str:
+    """Replaces fields of a job. None removes a field."""
+    kept = re.sub(rf"(?m)^({'|'.join(fields)}):.*\n( .*\n)*", "", text)
+    return kept + "".join(f"{name}: {json.dumps(value)}\n" for name, value in fields.items() if value is not None)
+
+
+def write_job(args: argparse.Namespace, work: pathlib.Path, job: Job, s: Setting, seed: int) -> pathlib.Path:
+    """Writes a job that trains on each sample once."""
+    fields: Fields = {
+        "seed": seed,
+        "batch": {"global": s.batch, "microbatch": s.batch // MACHINES if s.local_steps else s.batch},
+        "sync": {"virtual_workers": MACHINES, "local_steps": s.local_steps} if s.local_steps else None,
+        "optimizer": {"adamw": {"learning_rate": {"schedule": "linear", "initial": job.rate * s.factor, "warmup_ratio": 0.1}}},
+        "epochs": VALIDATIONS,
+        "steps_per_epoch": job.samples // VALIDATIONS // s.batch,
+        "early_stopping": None,
+        "checkpoint": {"every_steps": job.samples},
+    }
+    text = with_fields(first_job(args, work, job), job.fields | fields)
+    (work / "job.yaml").write_text(text)
     return work / "job.yaml"
 
 
-def curve(dlnode: pathlib.Path, work: pathlib.Path, job: Job, fields: Fields) -> Curve:
-    with tempfile.TemporaryDirectory(dir=work) as run:
-        done = subprocess.run([dlnode, "run", "--threads", "1", "--dir", run, write_job(dlnode, work, job, fields)], capture_output=True, text=True)
-        if done.returncode:
-            raise SystemExit(done.stderr)
-        records = [json.loads(line) for line in (pathlib.Path(run) / "journal.jsonl").read_text().splitlines()]
+def curve(args: argparse.Namespace, job: Job, s: Setting) -> Curve:
+    work = args.work / f"{args.job}-{job.samples}"
+    journal = work / f"{s}-seed{args.seed}.jsonl"
+    if not journal.exists():
+        file = write_job(args, work, job, s, args.seed)
+        with tempfile.TemporaryDirectory(dir=work) as run:
+            done = subprocess.run([args.dlnode, "run", "--threads", "1", "--dir", run, file], capture_output=True, text=True)
+            if done.returncode:
+                raise SystemExit(done.stderr)
+            (pathlib.Path(run) / "journal.jsonl").rename(journal)
+    records = [json.loads(line) for line in journal.read_text().splitlines()]
     return [value["value"] for r in records if r["t"] == "epoch" for value in r["values"] if value["name"] == "val_loss"]
 
 
-def share_until(losses: Curve, target: float) -> float | None:
+def share_until(losses: Curve, target: float) -> float:
     """Returns the share of a run after which its loss first reaches a target, interpolated between validations."""
-    for i, loss in enumerate(losses):
-        if loss <= target:
-            return (i + 1 - ((target - loss) / (losses[i - 1] - loss) if i else 0)) / len(losses)
-    return None
+    i = next(i for i, loss in enumerate(losses) if loss <= target)
+    return (i + 1 - ((target - losses[i]) / (losses[i - 1] - losses[i]) if i else 0)) / len(losses)
 
 
 def main() -> None:
-    jobs = {job.__name__: job for job in (lora, encoder)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for name in "dlnode", "data", "socratic":
+    for name in "dlnode", "data", "gsm8k", "work":
         parser.add_argument(name, type=lambda path: pathlib.Path(path).resolve())
-    parser.add_argument("--jobs", nargs="+", choices=jobs, default=list(jobs))
+    parser.add_argument("job", choices=JOBS)
+    parser.add_argument("settings", nargs="+", type=setting)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--also", nargs=2, action="append", default=[], metavar=("NAME", "FIELDS"))
-    parser.add_argument("--only-also", action="store_true", help="skip the usual runs")
+    parser.add_argument("--samples", type=int, help="for training")
     args = parser.parse_args()
-    for name in args.jobs:
-        with tempfile.TemporaryDirectory() as directory:
-            work = pathlib.Path(directory)
-            job = jobs[name](work, args)
-            runs: dict[str, Fields] = {"eight machines": job.eight}
-            runs |= {f"one machine, batch {n}": {"batch": {"global": n, "microbatch": min(n, 8)}} for n in job.batches}
-            curves = {}
-            for run, fields in (({} if args.only_also else runs) | {label: json.loads(text) for label, text in args.also}).items():
-                curves[run] = curve(args.dlnode, work, job, fields | {"seed": args.seed})
-                print(f"{name}, {run}: {' '.join(f'{loss:.4f}' for loss in curves[run])}", flush=True)
-        target = max(min(min(c) for run, c in curves.items() if run.startswith("one") == alone) for alone in {run.startswith("one") for run in curves})
-        for run, losses in curves.items():
-            share = share_until(losses, target)
-            print(f"{name}, {run}: loss {target:.4f} " + ("is not reached" if share is None else f"after {share * job.samples:.0f} samples"))
+    job, curves = JOBS[args.job], {}
+    job.samples = args.samples or job.samples
+    for s in args.settings:
+        curves[s] = curve(args, job, s)
+        print(f"{args.job} {s}: {' '.join(f'{loss:.4f}' for loss in curves[s])}", flush=True)
+    best = min((s for s in curves if not s.local_steps), key=lambda s: curves[s][-1], default=None)
+    for s, losses in curves.items():
+        if best and s.local_steps:
+            target = max(losses[-1], curves[best][-1])  # the worse run counts in full
+            share = share_until(curves[best], target) if target == losses[-1] else 1 / share_until(losses, target)
+            print(f"for a loss of {target:.4f}, {best} needs {share:.2f} of the samples of {s}")
 
 
 if __name__ == "__main__":
