@@ -73,8 +73,8 @@ join() { # NODES MBIT
     ip netns add "$net-$i"
     ip -n "$net-hub" link add name "port$i" up master switch type veth peer name eth0 netns "$net-$i"
     printf '%s\n' "address add 10.79.0.$((i + 1))/24 dev eth0" "link set eth0 up" "link set lo up" | ip -n "$net-$i" -batch -
-    tc -n "$net-$i" qdisc add dev eth0 root tbf rate "$2mbit" burst 64kb latency 50ms
-    tc -n "$net-hub" qdisc add dev "port$i" root tbf rate "$2mbit" burst 64kb latency 50ms
+    tc -n "$net-$i" qdisc add dev eth0 root tbf rate "$2mbit" burst 128kb latency 50ms
+    tc -n "$net-hub" qdisc add dev "port$i" root tbf rate "$2mbit" burst 128kb latency 50ms
   done
   write_job 10 8
   export DLNODE_SECRET=$RANDOM$RANDOM$RANDOM-only-for-this-measurement

@@ -30,11 +30,12 @@ type Config struct {
 }
 
 const (
-	workers    = 8                      // concurrent requests
-	perPeer    = 2                      // of them to one node, so that its link is busy while a piece is verified
-	idlePause  = 100 * time.Millisecond // until a node that had no new piece is asked again
-	errorPause = time.Second            // likewise after an error
-	stallLimit = 5 * time.Second        // without a piece, until the index is read again
+	workers     = 8                      // pieces that are requested or verified at a time
+	perPeer     = 2                      // concurrent requests to one node
+	minRequests = 4                      // to all nodes, however few: fewer leave gaps on a fast link
+	idlePause   = 100 * time.Millisecond // until a node that had no new piece is asked again
+	errorPause  = time.Second            // likewise after an error
+	stallLimit  = 5 * time.Second        // without a piece, until the index is read again
 )
 
 // copier is a call of Copy. State.mu guards its fields.
@@ -108,11 +109,7 @@ func (c *copier) work(ctx context.Context) bool {
 			notify.Wait(ctx, changed, idlePause)
 			continue
 		}
-		pause := c.copyFrom(ctx, p)
-		c.mu.Lock()
-		p.busy, p.retryAt = p.busy-1, time.Now().Add(pause)
-		c.mu.Unlock()
-		c.changed.Send()
+		c.copyFrom(ctx, p)
 	}
 	return false
 }
@@ -130,7 +127,7 @@ func (c *copier) choosePeer(addrs []string) (_ *peer, complete bool) {
 			p = &peer{addr: addrs[i], have: new(big.Int)}
 			c.peers[p.addr] = p
 		}
-		if p.busy < perPeer && !time.Now().Before(p.retryAt) {
+		if p.busy < max(perPeer, minRequests/len(addrs)) && !time.Now().Before(p.retryAt) {
 			p.busy++
 			return p, false
 		}
@@ -138,13 +135,31 @@ func (c *copier) choosePeer(addrs []string) (_ *peer, complete bool) {
 	return nil, false
 }
 
-// copyFrom copies a piece from a node, and returns how long to wait before asking that node again.
-func (c *copier) copyFrom(ctx context.Context, p *peer) time.Duration {
+// release ends the request that choosePeer has reserved. The node is not asked again during the pause.
+func (c *copier) release(p *peer, pause time.Duration) {
+	c.mu.Lock()
+	p.busy--
+	if pause > 0 {
+		p.retryAt = time.Now().Add(pause)
+	}
+	c.mu.Unlock()
+	c.changed.Send()
+}
+
+// copyFrom copies a piece from a node. It releases the node before it verifies and stores the piece: concurrent requests share a
+// connection and end together, so the link would be idle meanwhile.
+func (c *copier) copyFrom(ctx context.Context, p *peer) {
 	i := c.claim(p, c.bitmapOf(ctx, p))
 	if i < 0 {
-		return idlePause
+		c.release(p, idlePause)
+		return
 	}
 	b, err := c.Get(ctx, p.addr, c.pieceName(), int64(i))
+	if err != nil {
+		c.release(p, errorPause)
+	} else {
+		c.release(p, 0)
+	}
 	ok := err == nil && c.pieces[i].fill(b)
 	switch {
 	case ok:
@@ -159,12 +174,12 @@ func (c *copier) copyFrom(ctx context.Context, p *peer) time.Duration {
 	if !ok {
 		c.claimed.SetBit(&c.claimed, i, 0)
 		p.have = new(big.Int) // it may have restarted
-		return errorPause
+		p.retryAt = time.Now().Add(errorPause)
+		return
 	}
 	c.have.SetBit(&c.have, i, 1)
 	c.done += c.pieces[i].size()
 	c.Progress(c.done, c.total)
-	return 0
 }
 
 // bitmapOf returns the pieces that a node has. A node that has all of them is not asked again, which saves a round trip for each piece.
