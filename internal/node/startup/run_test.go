@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -70,7 +71,16 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 					t.Errorf("a node that can't build the model ends with %v", err)
 				}
 			}
-			start(w.node("own-data", join, texts("more"), textModel(3), weights[1]))
+			ownData := w.node("own-data", join, texts("more"), textModel(3), weights[1])
+			adopting, adopted := context.WithTimeout(t.Context(), time.Minute)
+			defer adopted()
+			ownData.Line = func(l report.Line) {
+				if l.Ready != nil && l.Ready.Trajectory == fmt.Sprintf("%x", task.Trajectory) {
+					adopted()
+				}
+			}
+			start(ownData)
+			<-adopting.Done() // until then it has a run of its own, which the next node could meet first
 			noData := w.node("no-data", join, texts("absent"), textModel(3), weights[1])
 			noData.DataFromPeers = true
 			start(noData)
