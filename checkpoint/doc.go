@@ -37,7 +37,8 @@
 // # What is verified
 //
 // A file is valid if its size and SHA-256 match the manifest. The manifest is valid if its own digest, its canonical form and its path
-// in the store are correct. A corrupt checkpoint is skipped and reported, with the file and the reason.
+// in the store are correct. The shared base of an intermediate checkpoint is valid if the hashes of its pieces match its name. A corrupt
+// checkpoint is skipped and reported, with the file and the reason.
 //
 // Architecture invariant: this package depends on nothing that defines models, optimizers or data. It does not interpret the tensors.
 package checkpoint
