@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/rng"
@@ -45,6 +46,9 @@ type Span struct {
 	Bias, BiasGrad Steps
 	// If Groups is set, only that many head groups are computed, starting at group First. Groups write disjoint results.
 	First, Groups int
+	// Known is a number of leading keys and values that are the same as in the previous call, and need not be packed again. Both calls must
+	// be of the same method, for a single group, and with the same room. It is less than Keys.
+	Known int
 
 	there int // number of keys up to the last unmasked one
 }
@@ -54,6 +58,9 @@ func (at Span) measured() Span {
 	at.there = at.Keys
 	for at.Mask != nil && at.there > 0 && at.Mask[at.there-1] == 0 {
 		at.there--
+	}
+	if !slices.Contains(at.Mask, 0) {
+		at.Mask = nil
 	}
 	return at
 }
@@ -70,32 +77,10 @@ type WeightDrop struct {
 	FirstQuery, FirstKey int // FirstKey is a multiple of 4
 }
 
-// Steps holds one vector per timestep, in rows that are Stride elements apart. The vector of head h starts at h times its length.
-type Steps struct {
-	X      []float32
-	Stride int
-}
-
-// After returns the steps after the first n.
-func (s Steps) After(n int) Steps { return Steps{s.X[n*s.Stride:], s.Stride} }
-
-// Right returns the steps without the first n elements of each. Steps without elements stay so.
-func (s Steps) Right(n int) Steps {
-	if s.X != nil {
-		s.X = s.X[n:]
-	}
-	return s
-}
-
-// from returns what begins at a step and at an element of it.
-func (s Steps) from(step, at int) []float32 { return s.X[step*s.Stride+at:] }
-
-func (s Steps) matrix(at int) matrix { return matrix{s.X[at:], s.Stride, 1} }
-
-// attentionRows is how many queries are compared with their keys at a time.
+// attentionRows is the most queries that are compared with their keys at a time.
 const (
 	attentionRows = 64
-	causalRows    = 32 // fewer, since they are compared with the keys between them, too
+	causalRows    = 48 // fewer, since they are compared with the keys between them, too
 )
 
 func (a Attention) rows() int {
@@ -108,34 +93,28 @@ func (a Attention) rows() int {
 // AttentionStats is how many numbers Forward keeps for each query of each head.
 const AttentionStats = 2
 
-// Room returns the number of scratch elements that Forward, Backward and Extend need for the given number of keys.
-func (a Attention) Room(keys int) int {
-	return (a.Dim + a.ValueDim + 2*a.rows() + 2) * padded(keys)
-}
-
-// padded rounds a row length up to whole cache lines.
-func padded(n int) int { return (n + 15) &^ 15 }
-
 // Forward computes the output o from queries, keys and values. It keeps what Backward needs in stats, which has AttentionStats elements for each
 // query of each head.
 func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []float32) {
 	at = at.measured()
-	width, some := padded(at.Keys), a.rows()
-	keysT, p := room[:a.Dim*width], room[a.Dim*width:][:some*width]
+	packed, width := a.divide(room), spread(at.Keys)
+	p := packed.p
 	for h, end := a.heads(at); h < end; h++ {
 		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
 		if h%(a.Heads/a.Groups) == 0 {
-			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
+			at.packColumns(packed.keysT, k, g, a.Dim)
+			at.packRows(packed.values, v, g, a.ValueDim)
 		}
-		for i := 0; i < at.Queries; i += some {
+		for i := 0; i < at.Queries; i += a.tileRows(at) {
 			t := a.tile(at, i)
-			s.gemm(t.rows, t.keys, a.Dim, matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{keysT[t.first:], width, 1}, p, width, false, epilogue{})
+			stripProduct{t.rows, t.keys, a.Dim, q.After(i).matrix(h * a.Dim), packed.keysT.from(0, t.first), Steps{p, width}, false}.byColumns(s)
 			a.adjust(at, t, p, bias)
 			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
 			a.softmax(t, p, own)
 			at.Drop.apply(p, h, t)
-			s.gemm(t.rows, a.ValueDim, t.keys, matrix{p, width, 1}, v.After(t.first).matrix(g*a.ValueDim), o.from(i, h*a.ValueDim), o.Stride, false, epilogue{})
-			a.normalize(o.After(i).Right(h*a.ValueDim), t.rows, own)
+			out := o.After(i).Right(h * a.ValueDim)
+			stripProduct{t.rows, a.ValueDim, t.keys, matrix{p, width, 1}, packed.values.from(t.first, 0), out, false}.byColumns(s)
+			a.normalize(out, t.rows, own)
 		}
 	}
 }
@@ -158,23 +137,22 @@ func (a Attention) normalize(o Steps, rows int, stats []float32) {
 // Backward computes the gradients dq, dk and dv from that of the output, do. Empty ones are skipped.
 func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, stats, room []float32) {
 	at = at.measured()
-	width, some := padded(at.Keys), a.rows()
-	keysT, valuesT := room[:a.Dim*width], room[a.Dim*width:][:a.ValueDim*width]
-	p := room[(a.Dim+a.ValueDim)*width:][:some*width]
-	dp := room[(a.Dim+a.ValueDim+some)*width:][:some*width]
+	packed, width := a.divide(room), spread(at.Keys)
+	p, dp := packed.p, packed.dp
 	for h, end := a.heads(at); h < end; h++ {
 		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
 		if h%(a.Heads/a.Groups) == 0 {
-			transposeSteps(keysT, k.from(0, g*a.Dim), at.Keys, a.Dim, width, k.Stride)
-			transposeSteps(valuesT, v.from(0, g*a.ValueDim), at.Keys, a.ValueDim, width, v.Stride)
+			at.packRows(packed.keys, k, g, a.Dim)
+			at.packColumns(packed.keysT, k, g, a.Dim)
+			at.packColumns(packed.valuesT, v, g, a.ValueDim)
 			clearSteps(dk, g*a.Dim, at.Keys, a.Dim)
 			clearSteps(dv, g*a.ValueDim, at.Keys, a.ValueDim)
 		}
-		for i := 0; i < at.Queries; i += some {
+		for i := 0; i < at.Queries; i += a.tileRows(at) {
 			t := a.tile(at, i)
 			queries, out := matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{do.from(i, h*a.ValueDim), do.Stride, 1}
-			s.gemm(t.rows, t.keys, a.Dim, queries, matrix{keysT[t.first:], width, 1}, p, width, false, epilogue{})
-			s.gemm(t.rows, t.keys, a.ValueDim, out, matrix{valuesT[t.first:], width, 1}, dp, width, false, epilogue{})
+			stripProduct{t.rows, t.keys, a.Dim, queries, packed.keysT.from(0, t.first), Steps{p, width}, false}.byColumns(s)
+			stripProduct{t.rows, t.keys, a.ValueDim, out, packed.valuesT.from(0, t.first), Steps{dp, width}, false}.byColumns(s)
 			a.adjust(at, t, p, bias)
 			at.Drop.apply(dp, h, t)
 			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
@@ -185,7 +163,7 @@ func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, 
 				AddBias(t.distances(at, at.BiasGrad.from(h, 0), r), t.row(dp, r))
 			}
 			if dq.X != nil {
-				s.gemm(t.rows, a.Dim, t.keys, matrix{dp, width, 1}, k.After(t.first).matrix(g*a.Dim), dq.from(i, h*a.Dim), dq.Stride, false, epilogue{})
+				stripProduct{t.rows, a.Dim, t.keys, matrix{dp, width, 1}, packed.keys.from(t.first, 0), dq.After(i).Right(h * a.Dim), false}.byColumns(s)
 			}
 			if dv.X != nil {
 				at.Drop.apply(p, h, t)
@@ -224,38 +202,6 @@ func (a Attention) root() float32 { return float32(math.Sqrt(float64(a.Dim))) }
 func (a Attention) scale() float32 { return float32(1 / math.Sqrt(float64(a.Dim))) }
 
 func (a Attention) log2Scale() float32 { return float32(log2e / math.Sqrt(float64(a.Dim))) }
-
-// transposeSteps sets dst, whose rows lie width apart, to the transpose of n steps of dim elements: blocks of 8 by 8 the fast way, if
-// there is one, the rest one by one.
-func transposeSteps(dst, src []float32, n, dim, width, stride int) {
-	var steps, fast int
-	if transposeKernel.run != nil {
-		steps, fast = n&^7, dim&^7
-	}
-	for j := 0; j < steps; j += 8 {
-		for c := 0; c < fast; c += 8 * callBlocks {
-			transposeKernel.run(&dst[c*width+j], &src[j*stride+c], min(callBlocks, (fast-c)/8), width, stride)
-		}
-	}
-	for j := range n {
-		first := 0
-		if j < steps {
-			first = fast
-		}
-		for c := first; c < dim; c++ {
-			dst[c*width+j] = src[j*stride+c]
-		}
-	}
-}
-
-func clearSteps(x Steps, at, n, dim int) {
-	if x.X == nil {
-		return
-	}
-	for j := range n {
-		clear(x.from(j, at)[:dim])
-	}
-}
 
 // The kernels of attention work on rows of s = q·k, which lie stride apart. The first has seen elements that count, and each slope more
 // than the one before. From there to end, a multiple of 16, a row is set to +0. stats has two numbers for each row: the

@@ -48,7 +48,7 @@ func (a Attention) Extend(s *Scratch, at Span, c Cache, q, k, v, o Steps, room [
 		return
 	}
 	for h := range heads {
-		for i := 0; i < at.Queries; i += a.rows() {
+		for i := 0; i < at.Queries; i += a.tileRows(at) {
 			a.attendCached(s, at, c, a.tile(at, i), 1, q.After(i).Right(h*a.Dim), o.After(i).Right(h*a.ValueDim), room)
 		}
 	}

@@ -5,16 +5,19 @@ import "math"
 // tile is the part of a head's attention matrix that is computed at a time: some queries, and the keys that any of them sees.
 type tile struct {
 	query, rows int
-	first, keys int // first is a multiple of 16, so that a key has the same lane of a sum in every tile
+	first, keys int // first is a multiple of maxCols: a strip begins there, and a key has the same lane of a sum in every tile
 	width       int // of a row in memory
 }
 
+// tileRows returns the number of queries in each tile but the last.
+func (a Attention) tileRows(at Span) int { return even(at.Queries, a.rows(), lanes) }
+
 // tile returns the tile that begins with a query.
 func (a Attention) tile(at Span, query int) tile {
-	t := tile{query: query, rows: min(a.rows(), at.Queries-query), width: padded(at.Keys)}
+	t := tile{query: query, rows: min(a.tileRows(at), at.Queries-query), width: spread(at.Keys)}
 	position, end := at.Past+query, at.there
 	if a.Window > 0 {
-		t.first, end = max(0, position-a.Window+1)&^15, min(end, position+t.rows-1+a.Window)
+		t.first, end = max(0, position-a.Window+1)&^(maxCols-1), min(end, position+t.rows-1+a.Window)
 	}
 	if a.Causal {
 		end = position + t.rows
@@ -38,7 +41,7 @@ func (a Attention) biasOf(at Span, h int, room []float32) []float32 {
 	if at.Bias.X == nil {
 		return nil
 	}
-	bias := room[a.Room(at.Keys)-2*padded(at.Keys):][:2*at.Keys-1]
+	bias := room[len(room)-2*padded(at.Keys):][:2*at.Keys-1]
 	Scale(bias, at.Bias.from(h, 0)[:len(bias)], a.root())
 	return bias
 }

@@ -6,9 +6,11 @@
 // Requires: AVX, FMA3, MMX+
 TEXT ·productVec256(SB), $8-8
 	MOVQ  w+0(FP), AX
-	MOVQ  168(AX), CX
-	MOVQ  184(AX), DX
-	MOVQ  232(AX), BX
+	MOVQ  192(AX), CX
+	MOVQ  208(AX), DX
+	MOVQ  24(AX), BX
+	MOVQ  BX, 168(AX)
+	MOVQ  256(AX), BX
 	TESTQ BX, BX
 	JNZ   packing
 	CMPQ  DX, $0x00000008
@@ -71,17 +73,17 @@ one1:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 one1tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one1zero
 	MOVQ       DX, R8
 	VMASKMOVPS (R8), Y0, Y1
@@ -92,8 +94,8 @@ one1zero:
 
 one1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -101,16 +103,16 @@ one1go:
 	ADDQ       DI, R10
 
 one1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -152,14 +154,14 @@ one1row3:
 	VFMADD231PS  Y3, Y2, Y1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           one1row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           one1row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one1row4:
 	DECQ R10
@@ -209,32 +211,32 @@ one1column3:
 	VFMADD231PS  Y3, Y2, Y1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           one1column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           one1column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one1column4:
 	DECQ R10
 	JNZ  one1column0
 
 one1ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one1run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         one1unbiased
 	VMASKMOVPS (R8), Y0, Y2
 	VADDPS     Y2, Y1, Y1
 
 one1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one1linear
 	VXORPS Y2, Y2, Y2
 	VMAXPS Y2, Y1, Y1
@@ -252,7 +254,12 @@ one1number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        one1tile
 	VZEROUPPER
 	RET
@@ -263,17 +270,17 @@ one2:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 one2tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one2zero
 	MOVQ       DX, R8
 	VMASKMOVPS (R8), Y0, Y1
@@ -287,8 +294,8 @@ one2zero:
 
 one2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -298,16 +305,16 @@ one2go:
 	ADDQ       DI, R10
 
 one2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -357,14 +364,14 @@ one2row3:
 	VFMADD231PS  Y4, Y3, Y2
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           one2row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           one2row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one2row4:
 	DECQ R10
@@ -422,25 +429,25 @@ one2column3:
 	VFMADD231PS  Y4, Y3, Y2
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           one2column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           one2column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one2column4:
 	DECQ R10
 	JNZ  one2column0
 
 one2ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one2run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         one2unbiased
 	VMASKMOVPS (R8), Y0, Y3
@@ -448,7 +455,7 @@ one2ran:
 	VADDPS     Y3, Y2, Y2
 
 one2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one2linear
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y3, Y1, Y1
@@ -471,7 +478,12 @@ one2number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        one2tile
 	VZEROUPPER
 	RET
@@ -482,17 +494,17 @@ one3:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 one3tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one3zero
 	MOVQ       DX, R8
 	VMASKMOVPS (R8), Y0, Y1
@@ -509,8 +521,8 @@ one3zero:
 
 one3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -522,16 +534,16 @@ one3go:
 	ADDQ       DI, R10
 
 one3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -589,14 +601,14 @@ one3row3:
 	VFMADD231PS  Y5, Y4, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           one3row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           one3row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one3row4:
 	DECQ R10
@@ -662,25 +674,25 @@ one3column3:
 	VFMADD231PS  Y5, Y4, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           one3column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           one3column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one3column4:
 	DECQ R10
 	JNZ  one3column0
 
 one3ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one3run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         one3unbiased
 	VMASKMOVPS (R8), Y0, Y4
@@ -689,7 +701,7 @@ one3ran:
 	VADDPS     Y4, Y3, Y3
 
 one3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one3linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y1, Y1
@@ -719,7 +731,12 @@ one3number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        one3tile
 	VZEROUPPER
 	RET
@@ -730,18 +747,18 @@ one4:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 
 one4tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one4zero
 	MOVQ       DX, R9
 	VMASKMOVPS (R9), Y0, Y1
@@ -761,8 +778,8 @@ one4zero:
 
 one4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         one4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -776,16 +793,16 @@ one4go:
 	ADDQ       DI, R11
 
 one4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 one4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   one4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -851,14 +868,14 @@ one4row3:
 	VFMADD231PS  Y6, Y5, Y4
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           one4row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           one4row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one4row4:
 	DECQ R11
@@ -932,25 +949,25 @@ one4column3:
 	VFMADD231PS  Y6, Y5, Y4
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           one4column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           one4column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one4column4:
 	DECQ R11
 	JNZ  one4column0
 
 one4ran:
-	MOVQ       128(AX), R11
+	MOVQ       144(AX), R11
 	LEAQ       (R9)(R11*4), R9
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one4run
-	MOVQ       208(AX), R9
+	MOVQ       232(AX), R9
 	TESTQ      R9, R9
 	JZ         one4unbiased
 	VMASKMOVPS (R9), Y0, Y5
@@ -960,7 +977,7 @@ one4ran:
 	VADDPS     Y5, Y4, Y4
 
 one4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one4linear
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y5, Y1, Y1
@@ -995,7 +1012,12 @@ one4number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R9
 	LEAQ       (CX)(R9*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R9
+	LEAQ       (DX)(R9*4), DX
+	MOVQ       104(AX), R9
+	SHLQ       $0x02, R9
+	ADDQ       R9, 168(AX)
+	DECQ       160(AX)
 	JNZ        one4tile
 	VZEROUPPER
 	RET
@@ -1006,18 +1028,18 @@ one5:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 
 one5tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one5zero
 	MOVQ       DX, R9
 	VMASKMOVPS (R9), Y0, Y1
@@ -1040,8 +1062,8 @@ one5zero:
 
 one5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         one5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -1057,16 +1079,16 @@ one5go:
 	ADDQ       DI, R11
 
 one5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 one5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   one5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -1142,14 +1164,14 @@ one5row3:
 	VFMADD231PS  Y7, Y6, Y5
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           one5row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           one5row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one5row4:
 	DECQ R11
@@ -1231,25 +1253,25 @@ one5column3:
 	VFMADD231PS  Y7, Y6, Y5
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           one5column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           one5column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one5column4:
 	DECQ R11
 	JNZ  one5column0
 
 one5ran:
-	MOVQ       128(AX), R11
+	MOVQ       144(AX), R11
 	LEAQ       (R9)(R11*4), R9
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one5run
-	MOVQ       208(AX), R9
+	MOVQ       232(AX), R9
 	TESTQ      R9, R9
 	JZ         one5unbiased
 	VMASKMOVPS (R9), Y0, Y6
@@ -1260,7 +1282,7 @@ one5ran:
 	VADDPS     Y6, Y5, Y5
 
 one5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one5linear
 	VXORPS Y6, Y6, Y6
 	VMAXPS Y6, Y1, Y1
@@ -1302,7 +1324,12 @@ one5number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R9
 	LEAQ       (CX)(R9*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R9
+	LEAQ       (DX)(R9*4), DX
+	MOVQ       104(AX), R9
+	SHLQ       $0x02, R9
+	ADDQ       R9, 168(AX)
+	DECQ       160(AX)
 	JNZ        one5tile
 	VZEROUPPER
 	RET
@@ -1313,19 +1340,19 @@ one6:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
 
 one6tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one6zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -1351,8 +1378,8 @@ one6zero:
 
 one6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -1370,16 +1397,16 @@ one6go:
 	ADDQ       DI, R12
 
 one6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -1463,14 +1490,14 @@ one6row3:
 	VFMADD231PS  Y8, Y7, Y6
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           one6row4
 	MOVQ         (R15), R15
 	TESTQ        R15, R15
 	JZ           one6row4
 	PREFETCHT1   (R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one6row4:
 	DECQ R12
@@ -1560,25 +1587,25 @@ one6column3:
 	VFMADD231PS  Y8, Y7, Y6
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           one6column4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           one6column4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one6column4:
 	DECQ R12
 	JNZ  one6column0
 
 one6ran:
-	MOVQ       128(AX), R12
+	MOVQ       144(AX), R12
 	LEAQ       (R10)(R12*4), R10
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one6run
-	MOVQ       208(AX), R10
+	MOVQ       232(AX), R10
 	TESTQ      R10, R10
 	JZ         one6unbiased
 	VMASKMOVPS (R10), Y0, Y7
@@ -1590,7 +1617,7 @@ one6ran:
 	VADDPS     Y7, Y6, Y6
 
 one6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one6linear
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y7, Y1, Y1
@@ -1637,7 +1664,12 @@ one6number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R10
 	LEAQ       (CX)(R10*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R10
+	LEAQ       (DX)(R10*4), DX
+	MOVQ       104(AX), R10
+	SHLQ       $0x02, R10
+	ADDQ       R10, 168(AX)
+	DECQ       160(AX)
 	JNZ        one6tile
 	VZEROUPPER
 	RET
@@ -1648,19 +1680,19 @@ one7:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
 
 one7tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one7zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -1689,8 +1721,8 @@ one7zero:
 
 one7go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one7last
 	IMUL3Q     $0x07, DI, R12
 	ADDQ       DX, R12
@@ -1710,16 +1742,16 @@ one7go:
 	ADDQ       DI, R12
 
 one7last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one7run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one7columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -1811,14 +1843,14 @@ one7row3:
 	VFMADD231PS  Y9, Y8, Y7
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           one7row4
 	MOVQ         (R15), R15
 	TESTQ        R15, R15
 	JZ           one7row4
 	PREFETCHT1   (R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one7row4:
 	DECQ R12
@@ -1916,25 +1948,25 @@ one7column3:
 	VFMADD231PS  Y9, Y8, Y7
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           one7column4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           one7column4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one7column4:
 	DECQ R12
 	JNZ  one7column0
 
 one7ran:
-	MOVQ       128(AX), R12
+	MOVQ       144(AX), R12
 	LEAQ       (R10)(R12*4), R10
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one7run
-	MOVQ       208(AX), R10
+	MOVQ       232(AX), R10
 	TESTQ      R10, R10
 	JZ         one7unbiased
 	VMASKMOVPS (R10), Y0, Y8
@@ -1947,7 +1979,7 @@ one7ran:
 	VADDPS     Y8, Y7, Y7
 
 one7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one7linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y1, Y1
@@ -2001,7 +2033,12 @@ one7number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R10
 	LEAQ       (CX)(R10*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R10
+	LEAQ       (DX)(R10*4), DX
+	MOVQ       104(AX), R10
+	SHLQ       $0x02, R10
+	ADDQ       R10, 168(AX)
+	DECQ       160(AX)
 	JNZ        one7tile
 	VZEROUPPER
 	RET
@@ -2012,19 +2049,19 @@ one8:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
 
 one8tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         one8zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -2058,8 +2095,8 @@ one8go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one8last
 	IMUL3Q     $0x08, DI, R12
 	ADDQ       DX, R12
@@ -2081,16 +2118,16 @@ one8go:
 	ADDQ       DI, R12
 
 one8last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one8run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one8columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x01, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -2192,14 +2229,14 @@ one8row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           one8row4
 	MOVQ         (BP), BP
 	TESTQ        BP, BP
 	JZ           one8row4
 	PREFETCHT1   (BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one8row4:
 	DECQ R12
@@ -2305,26 +2342,26 @@ one8column3:
 	VFMADD231PS  Y10, Y9, Y8
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           one8column4
 	MOVQ         (R15), R15
 	TESTQ        R15, R15
 	JZ           one8column4
 	PREFETCHT1   (R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 one8column4:
 	DECQ R12
 	JNZ  one8column0
 
 one8ran:
-	MOVQ       128(AX), R12
+	MOVQ       144(AX), R12
 	LEAQ       (R10)(R12*4), R10
 	LEAQ       (R13)(R12*4), R13
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        one8run
-	MOVQ       208(AX), R10
+	MOVQ       232(AX), R10
 	TESTQ      R10, R10
 	JZ         one8unbiased
 	VMASKMOVPS (R10), Y0, Y9
@@ -2338,7 +2375,7 @@ one8ran:
 	VADDPS     Y9, Y8, Y8
 
 one8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one8linear
 	VXORPS Y9, Y9, Y9
 	VMAXPS Y9, Y1, Y1
@@ -2397,7 +2434,12 @@ one8number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R10
 	LEAQ       (CX)(R10*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R10
+	LEAQ       (DX)(R10*4), DX
+	MOVQ       104(AX), R10
+	SHLQ       $0x02, R10
+	ADDQ       R10, 168(AX)
+	DECQ       160(AX)
 	JNZ        one8tile
 	VZEROUPPER
 	RET
@@ -2408,17 +2450,17 @@ both1:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 both1tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both1zero
 	MOVQ       DX, R8
 	VMOVUPS    (R8), Y1
@@ -2431,8 +2473,8 @@ both1zero:
 
 both1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -2440,16 +2482,16 @@ both1go:
 	ADDQ       DI, R10
 
 both1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -2499,14 +2541,14 @@ both1row3:
 	VFMADD231PS  Y5, Y4, Y2
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both1row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           both1row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both1row4:
 	DECQ R10
@@ -2564,25 +2606,25 @@ both1column3:
 	VFMADD231PS  Y5, Y4, Y2
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both1column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           both1column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both1column4:
 	DECQ R10
 	JNZ  both1column0
 
 both1ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both1run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         both1unbiased
 	VMOVUPS    (R8), Y3
@@ -2591,7 +2633,7 @@ both1ran:
 	VADDPS     Y3, Y2, Y2
 
 both1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both1linear
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y3, Y1, Y1
@@ -2613,7 +2655,12 @@ both1number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        both1tile
 	VZEROUPPER
 	RET
@@ -2624,17 +2671,17 @@ both2:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 both2tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both2zero
 	MOVQ       DX, R8
 	VMOVUPS    (R8), Y1
@@ -2652,8 +2699,8 @@ both2zero:
 
 both2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -2663,16 +2710,16 @@ both2go:
 	ADDQ       DI, R10
 
 both2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -2734,14 +2781,14 @@ both2row3:
 	VFMADD231PS  Y7, Y6, Y4
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both2row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           both2row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both2row4:
 	DECQ R10
@@ -2811,25 +2858,25 @@ both2column3:
 	VFMADD231PS  Y7, Y6, Y4
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both2column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           both2column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both2column4:
 	DECQ R10
 	JNZ  both2column0
 
 both2ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both2run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         both2unbiased
 	VMOVUPS    (R8), Y5
@@ -2840,7 +2887,7 @@ both2ran:
 	VADDPS     Y5, Y4, Y4
 
 both2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both2linear
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y5, Y1, Y1
@@ -2873,7 +2920,12 @@ both2number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        both2tile
 	VZEROUPPER
 	RET
@@ -2884,17 +2936,17 @@ both3:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 
 both3tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both3zero
 	MOVQ       DX, R8
 	VMOVUPS    (R8), Y1
@@ -2917,8 +2969,8 @@ both3zero:
 
 both3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -2930,16 +2982,16 @@ both3go:
 	ADDQ       DI, R10
 
 both3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -3013,14 +3065,14 @@ both3row3:
 	VFMADD231PS  Y9, Y8, Y6
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both3row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           both3row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both3row4:
 	DECQ R10
@@ -3102,25 +3154,25 @@ both3column3:
 	VFMADD231PS  Y9, Y8, Y6
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both3column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           both3column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both3column4:
 	DECQ R10
 	JNZ  both3column0
 
 both3ran:
-	MOVQ       128(AX), R10
+	MOVQ       144(AX), R10
 	LEAQ       (R8)(R10*4), R8
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both3run
-	MOVQ       208(AX), R8
+	MOVQ       232(AX), R8
 	TESTQ      R8, R8
 	JZ         both3unbiased
 	VMOVUPS    (R8), Y7
@@ -3133,7 +3185,7 @@ both3ran:
 	VADDPS     Y7, Y6, Y6
 
 both3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both3linear
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y7, Y1, Y1
@@ -3177,7 +3229,12 @@ both3number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R8
 	LEAQ       (CX)(R8*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R8
+	LEAQ       (DX)(R8*4), DX
+	MOVQ       104(AX), R8
+	SHLQ       $0x02, R8
+	ADDQ       R8, 168(AX)
+	DECQ       160(AX)
 	JNZ        both3tile
 	VZEROUPPER
 	RET
@@ -3188,18 +3245,18 @@ both4:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 
 both4tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both4zero
 	MOVQ       DX, R9
 	VMOVUPS    (R9), Y1
@@ -3227,8 +3284,8 @@ both4zero:
 
 both4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         both4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -3242,16 +3299,16 @@ both4go:
 	ADDQ       DI, R11
 
 both4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 both4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   both4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -3337,14 +3394,14 @@ both4row3:
 	VFMADD231PS  Y11, Y10, Y8
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both4row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           both4row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both4row4:
 	DECQ R11
@@ -3438,25 +3495,25 @@ both4column3:
 	VFMADD231PS  Y11, Y10, Y8
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both4column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           both4column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both4column4:
 	DECQ R11
 	JNZ  both4column0
 
 both4ran:
-	MOVQ       128(AX), R11
+	MOVQ       144(AX), R11
 	LEAQ       (R9)(R11*4), R9
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both4run
-	MOVQ       208(AX), R9
+	MOVQ       232(AX), R9
 	TESTQ      R9, R9
 	JZ         both4unbiased
 	VMOVUPS    (R9), Y9
@@ -3471,7 +3528,7 @@ both4ran:
 	VADDPS     Y9, Y8, Y8
 
 both4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both4linear
 	VXORPS Y9, Y9, Y9
 	VMAXPS Y9, Y1, Y1
@@ -3526,7 +3583,12 @@ both4number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R9
 	LEAQ       (CX)(R9*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R9
+	LEAQ       (DX)(R9*4), DX
+	MOVQ       104(AX), R9
+	SHLQ       $0x02, R9
+	ADDQ       R9, 168(AX)
+	DECQ       160(AX)
 	JNZ        both4tile
 	VZEROUPPER
 	RET
@@ -3537,18 +3599,18 @@ both5:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 
 both5tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both5zero
 	MOVQ       DX, R9
 	VMOVUPS    (R9), Y1
@@ -3581,8 +3643,8 @@ both5zero:
 
 both5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         both5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -3598,16 +3660,16 @@ both5go:
 	ADDQ       DI, R11
 
 both5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 both5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   both5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -3707,14 +3769,14 @@ both5row3:
 	VFMADD231PS  Y13, Y12, Y10
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both5row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           both5row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both5row4:
 	DECQ R11
@@ -3820,25 +3882,25 @@ both5column3:
 	VFMADD231PS  Y13, Y12, Y10
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both5column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           both5column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both5column4:
 	DECQ R11
 	JNZ  both5column0
 
 both5ran:
-	MOVQ       128(AX), R11
+	MOVQ       144(AX), R11
 	LEAQ       (R9)(R11*4), R9
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both5run
-	MOVQ       208(AX), R9
+	MOVQ       232(AX), R9
 	TESTQ      R9, R9
 	JZ         both5unbiased
 	VMOVUPS    (R9), Y11
@@ -3855,7 +3917,7 @@ both5ran:
 	VADDPS     Y11, Y10, Y10
 
 both5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both5linear
 	VXORPS Y11, Y11, Y11
 	VMAXPS Y11, Y1, Y1
@@ -3921,7 +3983,12 @@ both5number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R9
 	LEAQ       (CX)(R9*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R9
+	LEAQ       (DX)(R9*4), DX
+	MOVQ       104(AX), R9
+	SHLQ       $0x02, R9
+	ADDQ       R9, 168(AX)
+	DECQ       160(AX)
 	JNZ        both5tile
 	VZEROUPPER
 	RET
@@ -3932,19 +3999,19 @@ both6:
 	VMOVDQU 32(CX)(DX*4), Y0
 	MOVQ    (AX), CX
 	MOVQ    48(AX), DX
-	MOVQ    176(AX), BX
-	MOVQ    BX, 144(AX)
+	MOVQ    200(AX), BX
+	MOVQ    BX, 160(AX)
 	MOVQ    72(AX), BX
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
 
 both6tile:
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         both6zero
 	MOVQ       DX, R10
 	VMOVUPS    (R10), Y1
@@ -3982,8 +4049,8 @@ both6zero:
 
 both6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -4001,16 +4068,16 @@ both6go:
 	ADDQ       DI, R12
 
 both6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -4122,14 +4189,14 @@ both6row3:
 	VFMADD231PS  Y15, Y14, Y12
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both6row4
 	MOVQ         (R15), R15
 	TESTQ        R15, R15
 	JZ           both6row4
 	PREFETCHT1   (R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both6row4:
 	DECQ R12
@@ -4247,25 +4314,25 @@ both6column3:
 	VFMADD231PS  Y15, Y14, Y12
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both6column4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           both6column4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both6column4:
 	DECQ R12
 	JNZ  both6column0
 
 both6ran:
-	MOVQ       128(AX), R12
+	MOVQ       144(AX), R12
 	LEAQ       (R10)(R12*4), R10
-	DECQ       136(AX)
+	DECQ       152(AX)
 	JNZ        both6run
-	MOVQ       208(AX), R10
+	MOVQ       232(AX), R10
 	TESTQ      R10, R10
 	JZ         both6unbiased
 	VMOVUPS    (R10), Y13
@@ -4284,7 +4351,7 @@ both6ran:
 	VADDPS     Y13, Y12, Y12
 
 both6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both6linear
 	VXORPS Y13, Y13, Y13
 	VMAXPS Y13, Y1, Y1
@@ -4361,7 +4428,12 @@ both6number:
 	ADDQ       DI, DX
 	MOVQ       88(AX), R10
 	LEAQ       (CX)(R10*4), CX
-	DECQ       144(AX)
+	MOVQ       120(AX), R10
+	LEAQ       (DX)(R10*4), DX
+	MOVQ       104(AX), R10
+	SHLQ       $0x02, R10
+	ADDQ       R10, 168(AX)
+	DECQ       160(AX)
 	JNZ        both6tile
 	VZEROUPPER
 	RET
@@ -4369,17 +4441,17 @@ both6number:
 four1:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 four1tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four1zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -4396,8 +4468,8 @@ four1zero:
 
 four1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         four1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -4406,16 +4478,16 @@ four1go:
 	ADDQ       DI, R10
 
 four1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 four1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   four1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -4481,14 +4553,14 @@ four1row3:
 	VFMADD231PS  Y8, Y7, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four1row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           four1row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four1row4:
 	DECQ R10
@@ -4562,25 +4634,25 @@ four1column3:
 	VFMADD231PS  Y8, Y7, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           four1column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           four1column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four1column4:
 	DECQ R10
 	JNZ  four1column0
 
 four1ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four1run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      four1unbiased
 	VMOVUPS (R8), Y4
@@ -4593,7 +4665,7 @@ four1ran:
 	VADDPS  Y4, Y3, Y3
 
 four1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four1linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y0, Y0
@@ -4625,7 +4697,12 @@ four1number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     four1tile
 	VZEROUPPER
 	RET
@@ -4633,17 +4710,17 @@ four1number:
 four2:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 four2tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -4669,8 +4746,8 @@ four2zero:
 
 four2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         four2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -4682,16 +4759,16 @@ four2go:
 	ADDQ       DI, R10
 
 four2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 four2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   four2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -4777,14 +4854,14 @@ four2row3:
 	VFMADD231PS  Y12, Y11, Y7
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four2row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           four2row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four2row4:
 	DECQ R10
@@ -4878,25 +4955,25 @@ four2column3:
 	VFMADD231PS  Y12, Y11, Y7
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           four2column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           four2column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four2column4:
 	DECQ R10
 	JNZ  four2column0
 
 four2ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four2run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      four2unbiased
 	VMOVUPS (R8), Y8
@@ -4913,7 +4990,7 @@ four2ran:
 	VADDPS  Y8, Y7, Y7
 
 four2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four2linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y0, Y0
@@ -4966,7 +5043,12 @@ four2number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     four2tile
 	VZEROUPPER
 	RET
@@ -4974,17 +5056,17 @@ four2number:
 full1:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 full1tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full1zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -4997,8 +5079,8 @@ full1zero:
 
 full1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         full1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -5006,16 +5088,16 @@ full1go:
 	ADDQ       DI, R10
 
 full1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 full1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   full1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -5065,14 +5147,14 @@ full1row3:
 	VFMADD231PS  Y4, Y3, Y1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           full1row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           full1row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full1row4:
 	DECQ R10
@@ -5130,25 +5212,25 @@ full1column3:
 	VFMADD231PS  Y4, Y3, Y1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           full1column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           full1column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full1column4:
 	DECQ R10
 	JNZ  full1column0
 
 full1ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full1run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      full1unbiased
 	VMOVUPS (R8), Y2
@@ -5157,7 +5239,7 @@ full1ran:
 	VADDPS  Y2, Y1, Y1
 
 full1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full1linear
 	VXORPS Y2, Y2, Y2
 	VMAXPS Y2, Y0, Y0
@@ -5179,7 +5261,12 @@ full1number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     full1tile
 	VZEROUPPER
 	RET
@@ -5187,17 +5274,17 @@ full1number:
 full2:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 full2tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -5215,8 +5302,8 @@ full2zero:
 
 full2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         full2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -5226,16 +5313,16 @@ full2go:
 	ADDQ       DI, R10
 
 full2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 full2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   full2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -5297,14 +5384,14 @@ full2row3:
 	VFMADD231PS  Y6, Y5, Y3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           full2row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           full2row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full2row4:
 	DECQ R10
@@ -5374,25 +5461,25 @@ full2column3:
 	VFMADD231PS  Y6, Y5, Y3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           full2column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           full2column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full2column4:
 	DECQ R10
 	JNZ  full2column0
 
 full2ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full2run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      full2unbiased
 	VMOVUPS (R8), Y4
@@ -5403,7 +5490,7 @@ full2ran:
 	VADDPS  Y4, Y3, Y3
 
 full2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full2linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y0, Y0
@@ -5436,7 +5523,12 @@ full2number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     full2tile
 	VZEROUPPER
 	RET
@@ -5444,17 +5536,17 @@ full2number:
 full3:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 full3tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full3zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -5477,8 +5569,8 @@ full3zero:
 
 full3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         full3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -5490,16 +5582,16 @@ full3go:
 	ADDQ       DI, R10
 
 full3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 full3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   full3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -5573,14 +5665,14 @@ full3row3:
 	VFMADD231PS  Y8, Y7, Y5
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           full3row4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           full3row4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full3row4:
 	DECQ R10
@@ -5662,25 +5754,25 @@ full3column3:
 	VFMADD231PS  Y8, Y7, Y5
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           full3column4
 	MOVQ         (R12), R12
 	TESTQ        R12, R12
 	JZ           full3column4
 	PREFETCHT1   (R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full3column4:
 	DECQ R10
 	JNZ  full3column0
 
 full3ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full3run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      full3unbiased
 	VMOVUPS (R8), Y6
@@ -5693,7 +5785,7 @@ full3ran:
 	VADDPS  Y6, Y5, Y5
 
 full3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full3linear
 	VXORPS Y6, Y6, Y6
 	VMAXPS Y6, Y0, Y0
@@ -5737,7 +5829,12 @@ full3number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     full3tile
 	VZEROUPPER
 	RET
@@ -5745,18 +5842,18 @@ full3number:
 full4:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 
 full4tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full4zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Y0
@@ -5784,8 +5881,8 @@ full4zero:
 
 full4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         full4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -5799,16 +5896,16 @@ full4go:
 	ADDQ       DI, R11
 
 full4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 full4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   full4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -5894,14 +5991,14 @@ full4row3:
 	VFMADD231PS  Y10, Y9, Y7
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           full4row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           full4row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full4row4:
 	DECQ R11
@@ -5995,25 +6092,25 @@ full4column3:
 	VFMADD231PS  Y10, Y9, Y7
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           full4column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           full4column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full4column4:
 	DECQ R11
 	JNZ  full4column0
 
 full4ran:
-	MOVQ    128(AX), R11
+	MOVQ    144(AX), R11
 	LEAQ    (R9)(R11*4), R9
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full4run
-	MOVQ    208(AX), R9
+	MOVQ    232(AX), R9
 	TESTQ   R9, R9
 	JZ      full4unbiased
 	VMOVUPS (R9), Y8
@@ -6028,7 +6125,7 @@ full4ran:
 	VADDPS  Y8, Y7, Y7
 
 full4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full4linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y0, Y0
@@ -6083,7 +6180,12 @@ full4number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     full4tile
 	VZEROUPPER
 	RET
@@ -6091,18 +6193,18 @@ full4number:
 full5:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 
 full5tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full5zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Y0
@@ -6135,8 +6237,8 @@ full5zero:
 
 full5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         full5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -6152,16 +6254,16 @@ full5go:
 	ADDQ       DI, R11
 
 full5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 full5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   full5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -6261,14 +6363,14 @@ full5row3:
 	VFMADD231PS  Y12, Y11, Y9
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           full5row4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           full5row4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full5row4:
 	DECQ R11
@@ -6374,25 +6476,25 @@ full5column3:
 	VFMADD231PS  Y12, Y11, Y9
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           full5column4
 	MOVQ         (R13), R13
 	TESTQ        R13, R13
 	JZ           full5column4
 	PREFETCHT1   (R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full5column4:
 	DECQ R11
 	JNZ  full5column0
 
 full5ran:
-	MOVQ    128(AX), R11
+	MOVQ    144(AX), R11
 	LEAQ    (R9)(R11*4), R9
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full5run
-	MOVQ    208(AX), R9
+	MOVQ    232(AX), R9
 	TESTQ   R9, R9
 	JZ      full5unbiased
 	VMOVUPS (R9), Y10
@@ -6409,7 +6511,7 @@ full5ran:
 	VADDPS  Y10, Y9, Y9
 
 full5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full5linear
 	VXORPS Y10, Y10, Y10
 	VMAXPS Y10, Y0, Y0
@@ -6475,7 +6577,12 @@ full5number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     full5tile
 	VZEROUPPER
 	RET
@@ -6483,19 +6590,19 @@ full5number:
 full6:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 	LEAQ (BX)(BX*4), R9
 
 full6tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      full6zero
 	MOVQ    DX, R10
 	VMOVUPS (R10), Y0
@@ -6533,8 +6640,8 @@ full6zero:
 
 full6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         full6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -6552,16 +6659,16 @@ full6go:
 	ADDQ       DI, R12
 
 full6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 full6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   full6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -6673,14 +6780,14 @@ full6row3:
 	VFMADD231PS  Y14, Y13, Y11
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           full6row4
 	MOVQ         (R15), R15
 	TESTQ        R15, R15
 	JZ           full6row4
 	PREFETCHT1   (R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full6row4:
 	DECQ R12
@@ -6798,25 +6905,25 @@ full6column3:
 	VFMADD231PS  Y14, Y13, Y11
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           full6column4
 	MOVQ         (R14), R14
 	TESTQ        R14, R14
 	JZ           full6column4
 	PREFETCHT1   (R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 full6column4:
 	DECQ R12
 	JNZ  full6column0
 
 full6ran:
-	MOVQ    128(AX), R12
+	MOVQ    144(AX), R12
 	LEAQ    (R10)(R12*4), R10
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     full6run
-	MOVQ    208(AX), R10
+	MOVQ    232(AX), R10
 	TESTQ   R10, R10
 	JZ      full6unbiased
 	VMOVUPS (R10), Y12
@@ -6835,7 +6942,7 @@ full6ran:
 	VADDPS  Y12, Y11, Y11
 
 full6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     full6linear
 	VXORPS Y12, Y12, Y12
 	VMAXPS Y12, Y0, Y0
@@ -6912,7 +7019,12 @@ full6number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     full6tile
 	VZEROUPPER
 	RET
@@ -6982,9 +7094,9 @@ packone1:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), BX
 	SHLQ       $0x02, BX
-	MOVQ       104(AX), SI
+	MOVQ       112(AX), SI
 	SHLQ       $0x02, SI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone1zero
 	MOVQ       DX, DI
 	VMASKMOVPS (DI), Y0, Y1
@@ -6994,13 +7106,13 @@ packone1zero:
 	VXORPS Y1, Y1, Y1
 
 packone1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packone1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -7016,18 +7128,18 @@ packone1k:
 	ADDQ         $0x00000040, R9
 	DECQ         R8
 	JNZ          packone1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone1unbiased
 	VMASKMOVPS   (CX), Y0, Y2
 	VADDPS       Y2, Y1, Y1
 
 packone1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone1linear
 	VXORPS Y2, Y2, Y2
 	VMAXPS Y2, Y1, Y1
@@ -7056,9 +7168,9 @@ packone2:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone2zero
 	MOVQ       DX, R8
 	VMASKMOVPS (R8), Y0, Y1
@@ -7071,13 +7183,13 @@ packone2zero:
 	VXORPS Y2, Y2, Y2
 
 packone2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packone2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -7095,11 +7207,11 @@ packone2k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packone2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone2unbiased
 	VMASKMOVPS   (CX), Y0, Y3
@@ -7107,7 +7219,7 @@ packone2k:
 	VADDPS       Y3, Y2, Y2
 
 packone2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone2linear
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y3, Y1, Y1
@@ -7141,9 +7253,9 @@ packone3:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone3zero
 	MOVQ       DX, R8
 	VMASKMOVPS (R8), Y0, Y1
@@ -7159,13 +7271,13 @@ packone3zero:
 	VXORPS Y3, Y3, Y3
 
 packone3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packone3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -7185,11 +7297,11 @@ packone3k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packone3k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone3run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone3unbiased
 	VMASKMOVPS   (CX), Y0, Y4
@@ -7198,7 +7310,7 @@ packone3k:
 	VADDPS       Y4, Y3, Y3
 
 packone3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone3linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y1, Y1
@@ -7239,10 +7351,10 @@ packone4:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone4zero
 	MOVQ       DX, R9
 	VMASKMOVPS (R9), Y0, Y1
@@ -7261,13 +7373,13 @@ packone4zero:
 	VXORPS Y4, Y4, Y4
 
 packone4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packone4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -7289,11 +7401,11 @@ packone4k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packone4k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone4run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone4unbiased
 	VMASKMOVPS   (CX), Y0, Y5
@@ -7303,7 +7415,7 @@ packone4k:
 	VADDPS       Y5, Y4, Y4
 
 packone4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone4linear
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y5, Y1, Y1
@@ -7349,10 +7461,10 @@ packone5:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone5zero
 	MOVQ       DX, R9
 	VMASKMOVPS (R9), Y0, Y1
@@ -7374,13 +7486,13 @@ packone5zero:
 	VXORPS Y5, Y5, Y5
 
 packone5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packone5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -7404,11 +7516,11 @@ packone5k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packone5k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone5run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone5unbiased
 	VMASKMOVPS   (CX), Y0, Y6
@@ -7419,7 +7531,7 @@ packone5k:
 	VADDPS       Y6, Y5, Y5
 
 packone5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone5linear
 	VXORPS Y6, Y6, Y6
 	VMAXPS Y6, Y1, Y1
@@ -7472,11 +7584,11 @@ packone6:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
 	LEAQ       (BX)(BX*4), R9
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone6zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -7501,13 +7613,13 @@ packone6zero:
 	VXORPS Y6, Y6, Y6
 
 packone6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -7533,11 +7645,11 @@ packone6k:
 	ADDQ         $0x00000040, R12
 	DECQ         R11
 	JNZ          packone6k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone6run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone6unbiased
 	VMASKMOVPS   (CX), Y0, Y7
@@ -7549,7 +7661,7 @@ packone6k:
 	VADDPS       Y7, Y6, Y6
 
 packone6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone6linear
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y7, Y1, Y1
@@ -7607,11 +7719,11 @@ packone7:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
 	LEAQ       (BX)(BX*4), R9
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone7zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -7639,13 +7751,13 @@ packone7zero:
 	VXORPS Y7, Y7, Y7
 
 packone7go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone7run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -7673,11 +7785,11 @@ packone7k:
 	ADDQ         $0x00000040, R12
 	DECQ         R11
 	JNZ          packone7k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone7run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone7unbiased
 	VMASKMOVPS   (CX), Y0, Y8
@@ -7690,7 +7802,7 @@ packone7k:
 	VADDPS       Y8, Y7, Y7
 
 packone7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone7linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y1, Y1
@@ -7755,11 +7867,11 @@ packone8:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
 	LEAQ       (BX)(BX*4), R9
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packone8zero
 	MOVQ       DX, R10
 	VMASKMOVPS (R10), Y0, Y1
@@ -7792,13 +7904,13 @@ packone8zero:
 packone8go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone8run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -7829,12 +7941,12 @@ packone8k:
 	ADDQ         $0x00000040, R13
 	DECQ         R11
 	JNZ          packone8k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packone8run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packone8unbiased
 	VMASKMOVPS   (CX), Y0, Y9
@@ -7848,7 +7960,7 @@ packone8k:
 	VADDPS       Y9, Y8, Y8
 
 packone8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone8linear
 	VXORPS Y9, Y9, Y9
 	VMAXPS Y9, Y1, Y1
@@ -7918,9 +8030,9 @@ packboth1:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), BX
 	SHLQ       $0x02, BX
-	MOVQ       104(AX), SI
+	MOVQ       112(AX), SI
 	SHLQ       $0x02, SI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth1zero
 	MOVQ       DX, DI
 	VMOVUPS    (DI), Y1
@@ -7932,13 +8044,13 @@ packboth1zero:
 	VXORPS Y2, Y2, Y2
 
 packboth1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packboth1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -7958,11 +8070,11 @@ packboth1k:
 	ADDQ         $0x00000040, R9
 	DECQ         R8
 	JNZ          packboth1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth1unbiased
 	VMOVUPS      (CX), Y3
@@ -7971,7 +8083,7 @@ packboth1k:
 	VADDPS       Y3, Y2, Y2
 
 packboth1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth1linear
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y3, Y1, Y1
@@ -8004,9 +8116,9 @@ packboth2:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth2zero
 	MOVQ       DX, R8
 	VMOVUPS    (R8), Y1
@@ -8023,13 +8135,13 @@ packboth2zero:
 	VXORPS Y4, Y4, Y4
 
 packboth2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packboth2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -8052,11 +8164,11 @@ packboth2k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packboth2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth2unbiased
 	VMOVUPS      (CX), Y5
@@ -8067,7 +8179,7 @@ packboth2k:
 	VADDPS       Y5, Y4, Y4
 
 packboth2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth2linear
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y5, Y1, Y1
@@ -8111,9 +8223,9 @@ packboth3:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth3zero
 	MOVQ       DX, R8
 	VMOVUPS    (R8), Y1
@@ -8135,13 +8247,13 @@ packboth3zero:
 	VXORPS Y6, Y6, Y6
 
 packboth3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packboth3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -8167,11 +8279,11 @@ packboth3k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packboth3k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth3run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth3unbiased
 	VMOVUPS      (CX), Y7
@@ -8184,7 +8296,7 @@ packboth3k:
 	VADDPS       Y7, Y6, Y6
 
 packboth3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth3linear
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y7, Y1, Y1
@@ -8239,10 +8351,10 @@ packboth4:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth4zero
 	MOVQ       DX, R9
 	VMOVUPS    (R9), Y1
@@ -8269,13 +8381,13 @@ packboth4zero:
 	VXORPS Y8, Y8, Y8
 
 packboth4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packboth4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -8304,11 +8416,11 @@ packboth4k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packboth4k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth4run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth4unbiased
 	VMOVUPS      (CX), Y9
@@ -8323,7 +8435,7 @@ packboth4k:
 	VADDPS       Y9, Y8, Y8
 
 packboth4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth4linear
 	VXORPS Y9, Y9, Y9
 	VMAXPS Y9, Y1, Y1
@@ -8389,10 +8501,10 @@ packboth5:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth5zero
 	MOVQ       DX, R9
 	VMOVUPS    (R9), Y1
@@ -8424,13 +8536,13 @@ packboth5zero:
 	VXORPS Y10, Y10, Y10
 
 packboth5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packboth5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -8462,11 +8574,11 @@ packboth5k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packboth5k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth5run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth5unbiased
 	VMOVUPS      (CX), Y11
@@ -8483,7 +8595,7 @@ packboth5k:
 	VADDPS       Y11, Y10, Y10
 
 packboth5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth5linear
 	VXORPS Y11, Y11, Y11
 	VMAXPS Y11, Y1, Y1
@@ -8560,11 +8672,11 @@ packboth6:
 	SHLQ       $0x02, BX
 	MOVQ       96(AX), SI
 	SHLQ       $0x02, SI
-	MOVQ       104(AX), DI
+	MOVQ       112(AX), DI
 	SHLQ       $0x02, DI
 	LEAQ       (BX)(BX*2), R8
 	LEAQ       (BX)(BX*4), R9
-	CMPQ       192(AX), $0x00
+	CMPQ       216(AX), $0x00
 	JE         packboth6zero
 	MOVQ       DX, R10
 	VMOVUPS    (R10), Y1
@@ -8601,13 +8713,13 @@ packboth6zero:
 	VXORPS Y12, Y12, Y12
 
 packboth6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -8642,11 +8754,11 @@ packboth6k:
 	ADDQ         $0x00000040, R12
 	DECQ         R11
 	JNZ          packboth6k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth6run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth6unbiased
 	VMOVUPS      (CX), Y13
@@ -8665,7 +8777,7 @@ packboth6k:
 	VADDPS       Y13, Y12, Y12
 
 packboth6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth6linear
 	VXORPS Y13, Y13, Y13
 	VMAXPS Y13, Y1, Y1
@@ -8750,9 +8862,9 @@ packfour1:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), BX
 	SHLQ    $0x02, BX
-	MOVQ    104(AX), SI
+	MOVQ    112(AX), SI
 	SHLQ    $0x02, SI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour1zero
 	MOVQ    DX, DI
 	VMOVUPS (DI), Y0
@@ -8768,13 +8880,13 @@ packfour1zero:
 	VXORPS Y3, Y3, Y3
 
 packfour1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packfour1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -8802,11 +8914,11 @@ packfour1k:
 	ADDQ         $0x00000080, R9
 	DECQ         R8
 	JNZ          packfour1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour1unbiased
 	VMOVUPS      (CX), Y4
@@ -8819,7 +8931,7 @@ packfour1k:
 	VADDPS       Y4, Y3, Y3
 
 packfour1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour1linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y0, Y0
@@ -8859,9 +8971,9 @@ packfour2:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -8886,13 +8998,13 @@ packfour2zero:
 	VXORPS Y7, Y7, Y7
 
 packfour2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packfour2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -8925,11 +9037,11 @@ packfour2k:
 	ADDQ         $0x00000080, R10
 	DECQ         R9
 	JNZ          packfour2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour2unbiased
 	VMOVUPS      (CX), Y8
@@ -8946,7 +9058,7 @@ packfour2k:
 	VADDPS       Y8, Y7, Y7
 
 packfour2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour2linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y0, Y0
@@ -9007,9 +9119,9 @@ packfull1:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), BX
 	SHLQ    $0x02, BX
-	MOVQ    104(AX), SI
+	MOVQ    112(AX), SI
 	SHLQ    $0x02, SI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull1zero
 	MOVQ    DX, DI
 	VMOVUPS (DI), Y0
@@ -9021,13 +9133,13 @@ packfull1zero:
 	VXORPS Y1, Y1, Y1
 
 packfull1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packfull1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -9047,11 +9159,11 @@ packfull1k:
 	ADDQ         $0x00000040, R9
 	DECQ         R8
 	JNZ          packfull1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull1unbiased
 	VMOVUPS      (CX), Y2
@@ -9060,7 +9172,7 @@ packfull1k:
 	VADDPS       Y2, Y1, Y1
 
 packfull1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull1linear
 	VXORPS Y2, Y2, Y2
 	VMAXPS Y2, Y0, Y0
@@ -9090,9 +9202,9 @@ packfull2:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -9109,13 +9221,13 @@ packfull2zero:
 	VXORPS Y3, Y3, Y3
 
 packfull2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packfull2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -9138,11 +9250,11 @@ packfull2k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packfull2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull2unbiased
 	VMOVUPS      (CX), Y4
@@ -9153,7 +9265,7 @@ packfull2k:
 	VADDPS       Y4, Y3, Y3
 
 packfull2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull2linear
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y4, Y0, Y0
@@ -9194,9 +9306,9 @@ packfull3:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull3zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Y0
@@ -9218,13 +9330,13 @@ packfull3zero:
 	VXORPS Y5, Y5, Y5
 
 packfull3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packfull3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -9250,11 +9362,11 @@ packfull3k:
 	ADDQ         $0x00000040, R10
 	DECQ         R9
 	JNZ          packfull3k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull3run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull3unbiased
 	VMOVUPS      (CX), Y6
@@ -9267,7 +9379,7 @@ packfull3k:
 	VADDPS       Y6, Y5, Y5
 
 packfull3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull3linear
 	VXORPS Y6, Y6, Y6
 	VMAXPS Y6, Y0, Y0
@@ -9319,10 +9431,10 @@ packfull4:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull4zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Y0
@@ -9349,13 +9461,13 @@ packfull4zero:
 	VXORPS Y7, Y7, Y7
 
 packfull4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packfull4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -9384,11 +9496,11 @@ packfull4k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packfull4k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull4run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull4unbiased
 	VMOVUPS      (CX), Y8
@@ -9403,7 +9515,7 @@ packfull4k:
 	VADDPS       Y8, Y7, Y7
 
 packfull4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull4linear
 	VXORPS Y8, Y8, Y8
 	VMAXPS Y8, Y0, Y0
@@ -9466,10 +9578,10 @@ packfull5:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull5zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Y0
@@ -9501,13 +9613,13 @@ packfull5zero:
 	VXORPS Y9, Y9, Y9
 
 packfull5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packfull5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -9539,11 +9651,11 @@ packfull5k:
 	ADDQ         $0x00000040, R11
 	DECQ         R10
 	JNZ          packfull5k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull5run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull5unbiased
 	VMOVUPS      (CX), Y10
@@ -9560,7 +9672,7 @@ packfull5k:
 	VADDPS       Y10, Y9, Y9
 
 packfull5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull5linear
 	VXORPS Y10, Y10, Y10
 	VMAXPS Y10, Y0, Y0
@@ -9634,11 +9746,11 @@ packfull6:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfull6zero
 	MOVQ    DX, R10
 	VMOVUPS (R10), Y0
@@ -9675,13 +9787,13 @@ packfull6zero:
 	VXORPS Y11, Y11, Y11
 
 packfull6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packfull6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -9716,11 +9828,11 @@ packfull6k:
 	ADDQ         $0x00000040, R12
 	DECQ         R11
 	JNZ          packfull6k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfull6run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfull6unbiased
 	VMOVUPS      (CX), Y12
@@ -9739,7 +9851,7 @@ packfull6k:
 	VADDPS       Y12, Y11, Y11
 
 packfull6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfull6linear
 	VXORPS Y12, Y12, Y12
 	VMAXPS Y12, Y0, Y0
@@ -24886,6 +24998,571 @@ done:
 DATA c3ecc422a3ecc422a<>+0(SB)/8, $0x3ecc422a3ecc422a
 GLOBL c3ecc422a3ecc422a<>(SB), RODATA|NOPTR, $8
 
+// func swish32Vec256(dst []float32, x []float32)
+// Requires: AVX, AVX2, FMA3
+TEXT ·swish32Vec256(SB), $0-48
+	MOVQ dst_base+0(FP), AX
+	MOVQ x_base+24(FP), CX
+	MOVQ x_len+32(FP), DX
+
+several:
+	CMPQ         DX, $0x00000018
+	JL           underseveral
+	VMOVUPS      (CX), Y0
+	VMOVUPS      32(CX), Y1
+	VMOVUPS      64(CX), Y2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VCMPPS       $0x05, Y3, Y0, Y3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y4
+	VMINPS       Y0, Y4, Y0
+	VBROADCASTSS c8000000080000000<>+0(SB), Y4
+	VXORPS       Y4, Y0, Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y4
+	VCMPPS       $0x05, Y4, Y1, Y4
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y5
+	VMINPS       Y1, Y5, Y1
+	VBROADCASTSS c8000000080000000<>+0(SB), Y5
+	VXORPS       Y5, Y1, Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y5
+	VCMPPS       $0x05, Y5, Y2, Y5
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y6
+	VMINPS       Y2, Y6, Y2
+	VBROADCASTSS c8000000080000000<>+0(SB), Y6
+	VXORPS       Y6, Y2, Y2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y6
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y7
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y8
+	VFMADD231PS  Y8, Y0, Y7
+	VSUBPS       Y6, Y7, Y6
+	VPSLLD       $0x17, Y7, Y7
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y8
+	VFNMADD231PS Y8, Y6, Y0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y8
+	VFNMADD231PS Y8, Y6, Y0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y6
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y8
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y9
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y10
+	VFMADD231PS  Y10, Y1, Y9
+	VSUBPS       Y8, Y9, Y8
+	VPSLLD       $0x17, Y9, Y9
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y10
+	VFNMADD231PS Y10, Y8, Y1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y10
+	VFNMADD231PS Y10, Y8, Y1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y8
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y10
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y11
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y12
+	VFMADD231PS  Y12, Y2, Y11
+	VSUBPS       Y10, Y11, Y10
+	VPSLLD       $0x17, Y11, Y11
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y12
+	VFNMADD231PS Y12, Y10, Y2
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y12
+	VFNMADD231PS Y12, Y10, Y2
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y10
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VMULPS       Y0, Y6, Y6
+	VFMADD213PS  Y0, Y0, Y6
+	VMULPS       Y1, Y8, Y8
+	VFMADD213PS  Y1, Y1, Y8
+	VMULPS       Y2, Y10, Y10
+	VFMADD213PS  Y2, Y2, Y10
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y0
+	VFMADD213PS  Y0, Y7, Y6
+	VADDPS       Y7, Y6, Y6
+	VDIVPS       Y6, Y0, Y0
+	VANDPS       Y3, Y0, Y0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y1
+	VFMADD213PS  Y1, Y9, Y8
+	VADDPS       Y9, Y8, Y8
+	VDIVPS       Y8, Y1, Y1
+	VANDPS       Y4, Y1, Y1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y2
+	VFMADD213PS  Y2, Y11, Y10
+	VADDPS       Y11, Y10, Y10
+	VDIVPS       Y10, Y2, Y2
+	VANDPS       Y5, Y2, Y2
+	VMOVUPS      (CX), Y3
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y4
+	VMAXPS       Y3, Y4, Y3
+	VMULPS       Y0, Y3, Y3
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	VCMPPS       $0x03, Y3, Y3, Y4
+	VBLENDVPS    Y4, Y0, Y3, Y3
+	VMOVUPS      Y3, (AX)
+	VMOVUPS      32(CX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VMAXPS       Y0, Y3, Y0
+	VMULPS       Y1, Y0, Y0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y0, Y0, Y3
+	VBLENDVPS    Y3, Y1, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VMOVUPS      64(CX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y1
+	VMAXPS       Y0, Y1, Y0
+	VMULPS       Y2, Y0, Y0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y0, Y0, Y2
+	VBLENDVPS    Y2, Y1, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	ADDQ         $0x00000060, AX
+	ADDQ         $0x00000060, CX
+	SUBQ         $0x00000018, DX
+	JMP          several
+
+underseveral:
+loop:
+	CMPQ         DX, $0x00000008
+	JL           underloop
+	VMOVUPS      (CX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y1
+	VCMPPS       $0x05, Y1, Y0, Y1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y2
+	VMINPS       Y0, Y2, Y0
+	VBROADCASTSS c8000000080000000<>+0(SB), Y2
+	VXORPS       Y2, Y0, Y0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y3
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y4
+	VFMADD231PS  Y4, Y0, Y3
+	VSUBPS       Y2, Y3, Y2
+	VPSLLD       $0x17, Y3, Y3
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y4
+	VFNMADD231PS Y4, Y2, Y0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y4
+	VFNMADD231PS Y4, Y2, Y0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y2
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VMULPS       Y0, Y2, Y2
+	VFMADD213PS  Y0, Y0, Y2
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y0
+	VFMADD213PS  Y0, Y3, Y2
+	VADDPS       Y3, Y2, Y2
+	VDIVPS       Y2, Y0, Y0
+	VANDPS       Y1, Y0, Y0
+	VMOVUPS      (CX), Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	VCMPPS       $0x03, Y1, Y1, Y2
+	VBLENDVPS    Y2, Y0, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	ADDQ         $0x00000020, AX
+	ADDQ         $0x00000020, CX
+	SUBQ         $0x00000008, DX
+	JMP          loop
+
+underloop:
+	TESTQ        DX, DX
+	JZ           done
+	LEAQ         masks<>+0(SB), BX
+	NEGQ         DX
+	VMOVDQU      32(BX)(DX*4), Y0
+	VMASKMOVPS   (CX), Y0, Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y2
+	VCMPPS       $0x05, Y2, Y1, Y2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y3
+	VMINPS       Y1, Y3, Y1
+	VBROADCASTSS c8000000080000000<>+0(SB), Y3
+	VXORPS       Y3, Y1, Y1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y4
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y5
+	VFMADD231PS  Y5, Y1, Y4
+	VSUBPS       Y3, Y4, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y5
+	VFNMADD231PS Y5, Y3, Y1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y5
+	VFNMADD231PS Y5, Y3, Y1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y3
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VMULPS       Y1, Y3, Y3
+	VFMADD213PS  Y1, Y1, Y3
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y1
+	VFMADD213PS  Y1, Y4, Y3
+	VADDPS       Y4, Y3, Y3
+	VDIVPS       Y3, Y1, Y1
+	VANDPS       Y2, Y1, Y1
+	VMASKMOVPS   (CX), Y0, Y2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VMAXPS       Y2, Y3, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y2, Y2, Y3
+	VBLENDVPS    Y3, Y1, Y2, Y2
+	VMASKMOVPS   Y2, Y0, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func swish32GradVec256(dx []float32, dy []float32, x []float32)
+// Requires: AVX, AVX2, FMA3
+TEXT ·swish32GradVec256(SB), $0-72
+	MOVQ dx_base+0(FP), AX
+	MOVQ dy_base+24(FP), CX
+	MOVQ x_base+48(FP), DX
+	MOVQ x_len+56(FP), BX
+
+several:
+	CMPQ         BX, $0x00000018
+	JL           underseveral
+	VMOVUPS      (DX), Y0
+	VMOVUPS      32(DX), Y1
+	VMOVUPS      64(DX), Y2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VCMPPS       $0x05, Y3, Y0, Y3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y4
+	VMINPS       Y0, Y4, Y0
+	VBROADCASTSS c8000000080000000<>+0(SB), Y4
+	VXORPS       Y4, Y0, Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y4
+	VCMPPS       $0x05, Y4, Y1, Y4
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y5
+	VMINPS       Y1, Y5, Y1
+	VBROADCASTSS c8000000080000000<>+0(SB), Y5
+	VXORPS       Y5, Y1, Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y5
+	VCMPPS       $0x05, Y5, Y2, Y5
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y6
+	VMINPS       Y2, Y6, Y2
+	VBROADCASTSS c8000000080000000<>+0(SB), Y6
+	VXORPS       Y6, Y2, Y2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y6
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y7
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y8
+	VFMADD231PS  Y8, Y0, Y7
+	VSUBPS       Y6, Y7, Y6
+	VPSLLD       $0x17, Y7, Y7
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y8
+	VFNMADD231PS Y8, Y6, Y0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y8
+	VFNMADD231PS Y8, Y6, Y0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y6
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y8
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y9
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y10
+	VFMADD231PS  Y10, Y1, Y9
+	VSUBPS       Y8, Y9, Y8
+	VPSLLD       $0x17, Y9, Y9
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y10
+	VFNMADD231PS Y10, Y8, Y1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y10
+	VFNMADD231PS Y10, Y8, Y1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y8
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y10
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y11
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y12
+	VFMADD231PS  Y12, Y2, Y11
+	VSUBPS       Y10, Y11, Y10
+	VPSLLD       $0x17, Y11, Y11
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y12
+	VFNMADD231PS Y12, Y10, Y2
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y12
+	VFNMADD231PS Y12, Y10, Y2
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y10
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y6
+	VFMADD213PS  Y12, Y1, Y8
+	VFMADD213PS  Y12, Y2, Y10
+	VMULPS       Y0, Y6, Y6
+	VFMADD213PS  Y0, Y0, Y6
+	VMULPS       Y1, Y8, Y8
+	VFMADD213PS  Y1, Y1, Y8
+	VMULPS       Y2, Y10, Y10
+	VFMADD213PS  Y2, Y2, Y10
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y0
+	VFMADD213PS  Y0, Y7, Y6
+	VADDPS       Y7, Y6, Y6
+	VDIVPS       Y6, Y0, Y0
+	VANDPS       Y3, Y0, Y0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y1
+	VFMADD213PS  Y1, Y9, Y8
+	VADDPS       Y9, Y8, Y8
+	VDIVPS       Y8, Y1, Y1
+	VANDPS       Y4, Y1, Y1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y2
+	VFMADD213PS  Y2, Y11, Y10
+	VADDPS       Y11, Y10, Y10
+	VDIVPS       Y10, Y2, Y2
+	VANDPS       Y5, Y2, Y2
+	VMOVUPS      (DX), Y3
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y4
+	VMAXPS       Y3, Y4, Y3
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y4
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y5
+	VMINPS       Y3, Y5, Y3
+	VSUBPS       Y0, Y4, Y5
+	VFMADD213PS  Y4, Y5, Y3
+	VMULPS       Y0, Y3, Y3
+	VMOVUPS      (CX), Y0
+	VMULPS       Y0, Y3, Y3
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	VCMPPS       $0x03, Y3, Y3, Y4
+	VBLENDVPS    Y4, Y0, Y3, Y3
+	VMOVUPS      Y3, (AX)
+	VMOVUPS      32(DX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VMAXPS       Y0, Y3, Y0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y4
+	VMINPS       Y0, Y4, Y0
+	VSUBPS       Y1, Y3, Y4
+	VFMADD213PS  Y3, Y4, Y0
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      32(CX), Y1
+	VMULPS       Y1, Y0, Y0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y0, Y0, Y3
+	VBLENDVPS    Y3, Y1, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VMOVUPS      64(DX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y1
+	VMAXPS       Y0, Y1, Y0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y3
+	VMINPS       Y0, Y3, Y0
+	VSUBPS       Y2, Y1, Y3
+	VFMADD213PS  Y1, Y3, Y0
+	VMULPS       Y2, Y0, Y0
+	VMOVUPS      64(CX), Y1
+	VMULPS       Y1, Y0, Y0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y0, Y0, Y2
+	VBLENDVPS    Y2, Y1, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	ADDQ         $0x00000060, AX
+	ADDQ         $0x00000060, CX
+	ADDQ         $0x00000060, DX
+	SUBQ         $0x00000018, BX
+	JMP          several
+
+underseveral:
+loop:
+	CMPQ         BX, $0x00000008
+	JL           underloop
+	VMOVUPS      (DX), Y0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y1
+	VCMPPS       $0x05, Y1, Y0, Y1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y2
+	VMINPS       Y0, Y2, Y0
+	VBROADCASTSS c8000000080000000<>+0(SB), Y2
+	VXORPS       Y2, Y0, Y0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y3
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y4
+	VFMADD231PS  Y4, Y0, Y3
+	VSUBPS       Y2, Y3, Y2
+	VPSLLD       $0x17, Y3, Y3
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y4
+	VFNMADD231PS Y4, Y2, Y0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y4
+	VFNMADD231PS Y4, Y2, Y0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y2
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y4
+	VFMADD213PS  Y4, Y0, Y2
+	VMULPS       Y0, Y2, Y2
+	VFMADD213PS  Y0, Y0, Y2
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y0
+	VFMADD213PS  Y0, Y3, Y2
+	VADDPS       Y3, Y2, Y2
+	VDIVPS       Y2, Y0, Y0
+	VANDPS       Y1, Y0, Y0
+	VMOVUPS      (DX), Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y3
+	VMINPS       Y1, Y3, Y1
+	VSUBPS       Y0, Y2, Y3
+	VFMADD213PS  Y2, Y3, Y1
+	VMULPS       Y0, Y1, Y1
+	VMOVUPS      (CX), Y0
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	VCMPPS       $0x03, Y1, Y1, Y2
+	VBLENDVPS    Y2, Y0, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	ADDQ         $0x00000020, AX
+	ADDQ         $0x00000020, CX
+	ADDQ         $0x00000020, DX
+	SUBQ         $0x00000008, BX
+	JMP          loop
+
+underloop:
+	TESTQ        BX, BX
+	JZ           done
+	LEAQ         masks<>+0(SB), SI
+	NEGQ         BX
+	VMOVDQU      32(SI)(BX*4), Y0
+	VMASKMOVPS   (DX), Y0, Y1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y2
+	VCMPPS       $0x05, Y2, Y1, Y2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y3
+	VMINPS       Y1, Y3, Y1
+	VBROADCASTSS c8000000080000000<>+0(SB), Y3
+	VXORPS       Y3, Y1, Y1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Y4
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Y5
+	VFMADD231PS  Y5, Y1, Y4
+	VSUBPS       Y3, Y4, Y3
+	VPSLLD       $0x17, Y4, Y4
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Y5
+	VFNMADD231PS Y5, Y3, Y1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Y5
+	VFNMADD231PS Y5, Y3, Y1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Y3
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Y5
+	VFMADD213PS  Y5, Y1, Y3
+	VMULPS       Y1, Y3, Y3
+	VFMADD213PS  Y1, Y1, Y3
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y1
+	VFMADD213PS  Y1, Y4, Y3
+	VADDPS       Y4, Y3, Y3
+	VDIVPS       Y3, Y1, Y1
+	VANDPS       Y2, Y1, Y1
+	VMASKMOVPS   (DX), Y0, Y2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Y3
+	VMAXPS       Y2, Y3, Y2
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Y3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Y4
+	VMINPS       Y2, Y4, Y2
+	VSUBPS       Y1, Y3, Y4
+	VFMADD213PS  Y3, Y4, Y2
+	VMULPS       Y1, Y2, Y2
+	VMASKMOVPS   (CX), Y0, Y1
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y1
+	VCMPPS       $0x03, Y2, Y2, Y3
+	VBLENDVPS    Y3, Y1, Y2, Y2
+	VMASKMOVPS   Y2, Y0, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func rotaryVec256(x []float32, y []float32, cos []float32, sin []float32)
+// Requires: AVX
+TEXT ·rotaryVec256(SB), $0-96
+	MOVQ         x_base+0(FP), AX
+	MOVQ         y_base+24(FP), CX
+	MOVQ         cos_base+48(FP), DX
+	MOVQ         sin_base+72(FP), BX
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Y0
+	MOVQ         x_len+8(FP), SI
+
+loop:
+	CMPQ      SI, $0x00000008
+	JL        underloop
+	VMOVUPS   (AX), Y2
+	VMOVUPS   (CX), Y3
+	VMOVUPS   (DX), Y1
+	VMOVUPS   (BX), Y4
+	VMULPS    Y4, Y2, Y5
+	VMULPS    Y4, Y3, Y4
+	VMULPS    Y1, Y2, Y2
+	VMULPS    Y1, Y3, Y3
+	VSUBPS    Y4, Y2, Y2
+	VADDPS    Y5, Y3, Y3
+	VCMPPS    $0x03, Y2, Y2, Y1
+	VBLENDVPS Y1, Y0, Y2, Y2
+	VMOVUPS   Y2, (AX)
+	VCMPPS    $0x03, Y3, Y3, Y1
+	VBLENDVPS Y1, Y0, Y3, Y3
+	VMOVUPS   Y3, (CX)
+	ADDQ      $0x00000020, AX
+	ADDQ      $0x00000020, CX
+	ADDQ      $0x00000020, DX
+	ADDQ      $0x00000020, BX
+	SUBQ      $0x00000008, SI
+	JMP       loop
+
+underloop:
+	TESTQ      SI, SI
+	JZ         done
+	LEAQ       masks<>+0(SB), DI
+	NEGQ       SI
+	VMOVDQU    32(DI)(SI*4), Y2
+	VMASKMOVPS (AX), Y2, Y3
+	VMASKMOVPS (CX), Y2, Y4
+	VMASKMOVPS (DX), Y2, Y1
+	VMASKMOVPS (BX), Y2, Y5
+	VMULPS     Y5, Y3, Y6
+	VMULPS     Y5, Y4, Y5
+	VMULPS     Y1, Y3, Y3
+	VMULPS     Y1, Y4, Y4
+	VSUBPS     Y5, Y3, Y3
+	VADDPS     Y6, Y4, Y4
+	VCMPPS     $0x03, Y3, Y3, Y1
+	VBLENDVPS  Y1, Y0, Y3, Y3
+	VMASKMOVPS Y3, Y2, (AX)
+	VCMPPS     $0x03, Y4, Y4, Y1
+	VBLENDVPS  Y1, Y0, Y4, Y4
+	VMASKMOVPS Y4, Y2, (CX)
+
+done:
+	VZEROUPPER
+	RET
+
 // func softmaxRowsVec256(s []float32, stats []float32, rows int, stride int, seen int, slope int, end int, scale float32)
 // Requires: AVX, AVX2, CMOV, FMA3
 TEXT ·softmaxRowsVec256(SB), $0-92
@@ -28825,6 +29502,38 @@ loop:
 	ADDQ        $0x20, R8
 	DECQ        DX
 	JNZ         loop
+	VZEROUPPER
+	RET
+
+// func copyStepsVec256(dst *float32, src *float32, n int, dim int, dstStride int, srcStride int)
+// Requires: AVX
+TEXT ·copyStepsVec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ n+16(FP), DX
+	MOVQ dim+24(FP), BX
+	SHLQ $0x02, BX
+	MOVQ dstStride+32(FP), SI
+	SHLQ $0x02, SI
+	MOVQ srcStride+40(FP), DI
+	SHLQ $0x02, DI
+
+step:
+	XORQ R8, R8
+
+line:
+	VMOVUPS (CX)(R8*1), Y0
+	VMOVUPS Y0, (AX)(R8*1)
+	ADDQ    $0x20, R8
+	VMOVUPS (CX)(R8*1), Y0
+	VMOVUPS Y0, (AX)(R8*1)
+	ADDQ    $0x20, R8
+	CMPQ    R8, BX
+	JL      line
+	ADDQ    SI, AX
+	ADDQ    DI, CX
+	DECQ    DX
+	JNZ     step
 	VZEROUPPER
 	RET
 

@@ -88,6 +88,9 @@ var avx512Functions = map[string]any{
 	"rowGrad":            rowGradAVX512,
 	"gelu32":             gelu32AVX512,
 	"gelu32Grad":         gelu32GradAVX512,
+	"swish32":            swish32AVX512,
+	"swish32Grad":        swish32GradAVX512,
+	"rotary":             rotaryAVX512,
 	"softmaxRows":        softmaxRowsAVX512,
 	"softmaxRowsGrad":    softmaxRowsGradAVX512,
 	"drop":               dropAVX512,
@@ -189,6 +192,9 @@ func rowGradColumnsAVX512(sum, along []float64, dy, x []float32, mean, inv []flo
 func rowGradAVX512(dx, dy, x []float32, scale []float64, mean, inv, p, q float64)
 func gelu32AVX512(dst, x []float32)
 func gelu32GradAVX512(dx, dy, x []float32)
+func swish32AVX512(dst, x []float32)
+func swish32GradAVX512(dx, dy, x []float32)
+func rotaryAVX512(x, y, cos, sin []float32)
 func softmaxRowsAVX512(s, stats []float32, rows, stride, seen, slope, end int, scale float32)
 func softmaxRowsGradAVX512(s, d, stats []float32, rows, stride, seen, slope, end int, scale, factor float32)
 func dropAVX512(dst, x []float32, k0, k1 uint32, first uint64, least int32, scale float32)

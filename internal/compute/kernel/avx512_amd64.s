@@ -6,9 +6,11 @@
 // Requires: AVX, AVX512DQ, AVX512F, BMI2, MMX+
 TEXT ·productAVX512(SB), $8-8
 	MOVQ  w+0(FP), AX
-	MOVQ  168(AX), CX
-	MOVQ  184(AX), DX
-	MOVQ  232(AX), BX
+	MOVQ  192(AX), CX
+	MOVQ  208(AX), DX
+	MOVQ  24(AX), BX
+	MOVQ  BX, 168(AX)
+	MOVQ  256(AX), BX
 	TESTQ BX, BX
 	JNZ   packing
 	CMPQ  DX, $0x00000010
@@ -88,17 +90,17 @@ one1:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 one1tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one1zero
 	MOVQ      DX, R8
 	VMOVUPS.Z (R8), K1, Z0
@@ -109,8 +111,8 @@ one1zero:
 
 one1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -118,16 +120,16 @@ one1go:
 	ADDQ       DI, R10
 
 one1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -165,7 +167,7 @@ one1row3:
 	VFMADD231PS.BCST 12(R8), Z1, Z0
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	MOVQ             256(AX), R13
+	MOVQ             280(AX), R13
 	TESTQ            R13, R13
 	JZ               one1row4
 	MOVQ             (R13), R13
@@ -173,7 +175,7 @@ one1row3:
 	JZ               one1row4
 	PREFETCHT1       (R13)
 	PREFETCHT1       64(R13)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one1row4:
 	DECQ R10
@@ -219,7 +221,7 @@ one1column3:
 	VFMADD231PS.BCST (R8), Z1, Z0
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	MOVQ             256(AX), R12
+	MOVQ             280(AX), R12
 	TESTQ            R12, R12
 	JZ               one1column4
 	MOVQ             (R12), R12
@@ -227,25 +229,25 @@ one1column3:
 	JZ               one1column4
 	PREFETCHT1       (R12)
 	PREFETCHT1       64(R12)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one1column4:
 	DECQ R10
 	JNZ  one1column0
 
 one1ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one1run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        one1unbiased
 	VMOVUPS.Z (R8), K1, Z1
 	VADDPS    Z1, Z0, Z0
 
 one1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one1linear
 	VXORPS Z1, Z1, Z1
 	VMAXPS Z1, Z0, Z0
@@ -263,7 +265,12 @@ one1number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     one1tile
 	VZEROUPPER
 	RET
@@ -274,17 +281,17 @@ one2:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 one2tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one2zero
 	MOVQ      DX, R8
 	VMOVUPS.Z (R8), K1, Z0
@@ -298,8 +305,8 @@ one2zero:
 
 one2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -309,16 +316,16 @@ one2go:
 	ADDQ       DI, R10
 
 one2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -360,7 +367,7 @@ one2row3:
 	VFMADD231PS.BCST 12(R8)(BX*1), Z2, Z1
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	MOVQ             256(AX), R13
+	MOVQ             280(AX), R13
 	TESTQ            R13, R13
 	JZ               one2row4
 	MOVQ             (R13), R13
@@ -368,7 +375,7 @@ one2row3:
 	JZ               one2row4
 	PREFETCHT1       (R13)
 	PREFETCHT1       64(R13)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one2row4:
 	DECQ R10
@@ -418,7 +425,7 @@ one2column3:
 	VFMADD231PS.BCST 4(R8), Z2, Z1
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	MOVQ             256(AX), R12
+	MOVQ             280(AX), R12
 	TESTQ            R12, R12
 	JZ               one2column4
 	MOVQ             (R12), R12
@@ -426,18 +433,18 @@ one2column3:
 	JZ               one2column4
 	PREFETCHT1       (R12)
 	PREFETCHT1       64(R12)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one2column4:
 	DECQ R10
 	JNZ  one2column0
 
 one2ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one2run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        one2unbiased
 	VMOVUPS.Z (R8), K1, Z2
@@ -445,7 +452,7 @@ one2ran:
 	VADDPS    Z2, Z1, Z1
 
 one2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one2linear
 	VXORPS Z2, Z2, Z2
 	VMAXPS Z2, Z0, Z0
@@ -468,7 +475,12 @@ one2number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     one2tile
 	VZEROUPPER
 	RET
@@ -479,17 +491,17 @@ one3:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 one3tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one3zero
 	MOVQ      DX, R8
 	VMOVUPS.Z (R8), K1, Z0
@@ -506,8 +518,8 @@ one3zero:
 
 one3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         one3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -519,16 +531,16 @@ one3go:
 	ADDQ       DI, R10
 
 one3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 one3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   one3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -574,7 +586,7 @@ one3row3:
 	VFMADD231PS.BCST 12(R8)(BX*2), Z3, Z2
 	ADDQ             SI, R9
 	ADDQ             $0x10, R8
-	MOVQ             256(AX), R13
+	MOVQ             280(AX), R13
 	TESTQ            R13, R13
 	JZ               one3row4
 	MOVQ             (R13), R13
@@ -582,7 +594,7 @@ one3row3:
 	JZ               one3row4
 	PREFETCHT1       (R13)
 	PREFETCHT1       64(R13)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one3row4:
 	DECQ R10
@@ -636,7 +648,7 @@ one3column3:
 	VFMADD231PS.BCST 8(R8), Z3, Z2
 	ADDQ             SI, R9
 	ADDQ             R11, R8
-	MOVQ             256(AX), R12
+	MOVQ             280(AX), R12
 	TESTQ            R12, R12
 	JZ               one3column4
 	MOVQ             (R12), R12
@@ -644,18 +656,18 @@ one3column3:
 	JZ               one3column4
 	PREFETCHT1       (R12)
 	PREFETCHT1       64(R12)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one3column4:
 	DECQ R10
 	JNZ  one3column0
 
 one3ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one3run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        one3unbiased
 	VMOVUPS.Z (R8), K1, Z3
@@ -664,7 +676,7 @@ one3ran:
 	VADDPS    Z3, Z2, Z2
 
 one3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one3linear
 	VXORPS Z3, Z3, Z3
 	VMAXPS Z3, Z0, Z0
@@ -694,7 +706,12 @@ one3number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     one3tile
 	VZEROUPPER
 	RET
@@ -705,18 +722,18 @@ one4:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 
 one4tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one4zero
 	MOVQ      DX, R9
 	VMOVUPS.Z (R9), K1, Z0
@@ -736,8 +753,8 @@ one4zero:
 
 one4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         one4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -751,16 +768,16 @@ one4go:
 	ADDQ       DI, R11
 
 one4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 one4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   one4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -810,7 +827,7 @@ one4row3:
 	VFMADD231PS.BCST 12(R9)(R8*1), Z4, Z3
 	ADDQ             SI, R10
 	ADDQ             $0x10, R9
-	MOVQ             256(AX), R14
+	MOVQ             280(AX), R14
 	TESTQ            R14, R14
 	JZ               one4row4
 	MOVQ             (R14), R14
@@ -818,7 +835,7 @@ one4row3:
 	JZ               one4row4
 	PREFETCHT1       (R14)
 	PREFETCHT1       64(R14)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one4row4:
 	DECQ R11
@@ -876,7 +893,7 @@ one4column3:
 	VFMADD231PS.BCST 12(R9), Z4, Z3
 	ADDQ             SI, R10
 	ADDQ             R12, R9
-	MOVQ             256(AX), R13
+	MOVQ             280(AX), R13
 	TESTQ            R13, R13
 	JZ               one4column4
 	MOVQ             (R13), R13
@@ -884,18 +901,18 @@ one4column3:
 	JZ               one4column4
 	PREFETCHT1       (R13)
 	PREFETCHT1       64(R13)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one4column4:
 	DECQ R11
 	JNZ  one4column0
 
 one4ran:
-	MOVQ      128(AX), R11
+	MOVQ      144(AX), R11
 	LEAQ      (R9)(R11*4), R9
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one4run
-	MOVQ      208(AX), R9
+	MOVQ      232(AX), R9
 	TESTQ     R9, R9
 	JZ        one4unbiased
 	VMOVUPS.Z (R9), K1, Z4
@@ -905,7 +922,7 @@ one4ran:
 	VADDPS    Z4, Z3, Z3
 
 one4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one4linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -940,7 +957,12 @@ one4number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     one4tile
 	VZEROUPPER
 	RET
@@ -951,18 +973,18 @@ one5:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 
 one5tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one5zero
 	MOVQ      DX, R9
 	VMOVUPS.Z (R9), K1, Z0
@@ -985,8 +1007,8 @@ one5zero:
 
 one5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         one5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -1002,16 +1024,16 @@ one5go:
 	ADDQ       DI, R11
 
 one5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 one5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   one5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -1067,7 +1089,7 @@ one5row3:
 	VFMADD231PS.BCST 12(R9)(BX*4), Z5, Z4
 	ADDQ             SI, R10
 	ADDQ             $0x10, R9
-	MOVQ             256(AX), R14
+	MOVQ             280(AX), R14
 	TESTQ            R14, R14
 	JZ               one5row4
 	MOVQ             (R14), R14
@@ -1075,7 +1097,7 @@ one5row3:
 	JZ               one5row4
 	PREFETCHT1       (R14)
 	PREFETCHT1       64(R14)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one5row4:
 	DECQ R11
@@ -1137,7 +1159,7 @@ one5column3:
 	VFMADD231PS.BCST 16(R9), Z5, Z4
 	ADDQ             SI, R10
 	ADDQ             R12, R9
-	MOVQ             256(AX), R13
+	MOVQ             280(AX), R13
 	TESTQ            R13, R13
 	JZ               one5column4
 	MOVQ             (R13), R13
@@ -1145,18 +1167,18 @@ one5column3:
 	JZ               one5column4
 	PREFETCHT1       (R13)
 	PREFETCHT1       64(R13)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one5column4:
 	DECQ R11
 	JNZ  one5column0
 
 one5ran:
-	MOVQ      128(AX), R11
+	MOVQ      144(AX), R11
 	LEAQ      (R9)(R11*4), R9
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one5run
-	MOVQ      208(AX), R9
+	MOVQ      232(AX), R9
 	TESTQ     R9, R9
 	JZ        one5unbiased
 	VMOVUPS.Z (R9), K1, Z5
@@ -1167,7 +1189,7 @@ one5ran:
 	VADDPS    Z5, Z4, Z4
 
 one5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one5linear
 	VXORPS Z5, Z5, Z5
 	VMAXPS Z5, Z0, Z0
@@ -1209,7 +1231,12 @@ one5number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     one5tile
 	VZEROUPPER
 	RET
@@ -1220,19 +1247,19 @@ one6:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one6tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one6zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -1258,8 +1285,8 @@ one6zero:
 
 one6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -1277,16 +1304,16 @@ one6go:
 	ADDQ       DI, R12
 
 one6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -1346,7 +1373,7 @@ one6row3:
 	VFMADD231PS.BCST 12(R10)(R9*1), Z6, Z5
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one6row4
 	MOVQ             (R15), R15
@@ -1354,7 +1381,7 @@ one6row3:
 	JZ               one6row4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one6row4:
 	DECQ R12
@@ -1420,7 +1447,7 @@ one6column3:
 	VFMADD231PS.BCST 20(R10), Z6, Z5
 	ADDQ             SI, R11
 	ADDQ             R13, R10
-	MOVQ             256(AX), R14
+	MOVQ             280(AX), R14
 	TESTQ            R14, R14
 	JZ               one6column4
 	MOVQ             (R14), R14
@@ -1428,18 +1455,18 @@ one6column3:
 	JZ               one6column4
 	PREFETCHT1       (R14)
 	PREFETCHT1       64(R14)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one6column4:
 	DECQ R12
 	JNZ  one6column0
 
 one6ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one6run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one6unbiased
 	VMOVUPS.Z (R10), K1, Z6
@@ -1451,7 +1478,7 @@ one6ran:
 	VADDPS    Z6, Z5, Z5
 
 one6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one6linear
 	VXORPS Z6, Z6, Z6
 	VMAXPS Z6, Z0, Z0
@@ -1498,7 +1525,12 @@ one6number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one6tile
 	VZEROUPPER
 	RET
@@ -1509,19 +1541,19 @@ one7:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one7tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one7zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -1550,8 +1582,8 @@ one7zero:
 
 one7go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one7last
 	IMUL3Q     $0x07, DI, R12
 	ADDQ       DX, R12
@@ -1571,16 +1603,16 @@ one7go:
 	ADDQ       DI, R12
 
 one7last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one7run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one7columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -1644,7 +1676,7 @@ one7row3:
 	VFMADD231PS.BCST 12(R10)(R8*2), Z7, Z6
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one7row4
 	MOVQ             (R15), R15
@@ -1652,7 +1684,7 @@ one7row3:
 	JZ               one7row4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one7row4:
 	DECQ R12
@@ -1722,7 +1754,7 @@ one7column3:
 	VFMADD231PS.BCST 24(R10), Z7, Z6
 	ADDQ             SI, R11
 	ADDQ             R13, R10
-	MOVQ             256(AX), R14
+	MOVQ             280(AX), R14
 	TESTQ            R14, R14
 	JZ               one7column4
 	MOVQ             (R14), R14
@@ -1730,18 +1762,18 @@ one7column3:
 	JZ               one7column4
 	PREFETCHT1       (R14)
 	PREFETCHT1       64(R14)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one7column4:
 	DECQ R12
 	JNZ  one7column0
 
 one7ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one7run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one7unbiased
 	VMOVUPS.Z (R10), K1, Z7
@@ -1754,7 +1786,7 @@ one7ran:
 	VADDPS    Z7, Z6, Z6
 
 one7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one7linear
 	VXORPS Z7, Z7, Z7
 	VMAXPS Z7, Z0, Z0
@@ -1808,7 +1840,12 @@ one7number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one7tile
 	VZEROUPPER
 	RET
@@ -1819,19 +1856,19 @@ one8:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one8tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one8zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -1865,8 +1902,8 @@ one8go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one8last
 	IMUL3Q     $0x08, DI, R12
 	ADDQ       DX, R12
@@ -1888,16 +1925,16 @@ one8go:
 	ADDQ       DI, R12
 
 one8last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one8run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one8columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x01, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -1967,7 +2004,7 @@ one8row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one8row4
 	MOVQ             (BP), BP
@@ -1975,7 +2012,7 @@ one8row3:
 	JZ               one8row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one8row4:
 	DECQ R12
@@ -2049,7 +2086,7 @@ one8column3:
 	VFMADD231PS.BCST 28(R10), Z8, Z7
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one8column4
 	MOVQ             (R15), R15
@@ -2057,19 +2094,19 @@ one8column3:
 	JZ               one8column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one8column4:
 	DECQ R12
 	JNZ  one8column0
 
 one8ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one8run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one8unbiased
 	VMOVUPS.Z (R10), K1, Z8
@@ -2083,7 +2120,7 @@ one8ran:
 	VADDPS    Z8, Z7, Z7
 
 one8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one8linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -2142,7 +2179,12 @@ one8number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one8tile
 	VZEROUPPER
 	RET
@@ -2153,19 +2195,19 @@ one9:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one9tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one9zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -2202,8 +2244,8 @@ one9go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one9last
 	IMUL3Q     $0x09, DI, R12
 	ADDQ       DX, R12
@@ -2227,16 +2269,16 @@ one9go:
 	ADDQ       DI, R12
 
 one9last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one9run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one9columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -2314,7 +2356,7 @@ one9row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one9row4
 	MOVQ             (BP), BP
@@ -2322,7 +2364,7 @@ one9row3:
 	JZ               one9row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one9row4:
 	DECQ R12
@@ -2400,7 +2442,7 @@ one9column3:
 	VFMADD231PS.BCST 32(R10), Z9, Z8
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one9column4
 	MOVQ             (R15), R15
@@ -2408,19 +2450,19 @@ one9column3:
 	JZ               one9column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one9column4:
 	DECQ R12
 	JNZ  one9column0
 
 one9ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one9run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one9unbiased
 	VMOVUPS.Z (R10), K1, Z9
@@ -2435,7 +2477,7 @@ one9ran:
 	VADDPS    Z9, Z8, Z8
 
 one9unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one9linear
 	VXORPS Z9, Z9, Z9
 	VMAXPS Z9, Z0, Z0
@@ -2501,7 +2543,12 @@ one9number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one9tile
 	VZEROUPPER
 	RET
@@ -2512,19 +2559,19 @@ one10:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one10tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one10zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -2564,8 +2611,8 @@ one10go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one10last
 	IMUL3Q     $0x0a, DI, R12
 	ADDQ       DX, R12
@@ -2591,16 +2638,16 @@ one10go:
 	ADDQ       DI, R12
 
 one10last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one10run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one10columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -2682,7 +2729,7 @@ one10row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one10row4
 	MOVQ             (BP), BP
@@ -2690,7 +2737,7 @@ one10row3:
 	JZ               one10row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one10row4:
 	DECQ R12
@@ -2772,7 +2819,7 @@ one10column3:
 	VFMADD231PS.BCST 36(R10), Z10, Z9
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one10column4
 	MOVQ             (R15), R15
@@ -2780,19 +2827,19 @@ one10column3:
 	JZ               one10column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one10column4:
 	DECQ R12
 	JNZ  one10column0
 
 one10ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one10run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one10unbiased
 	VMOVUPS.Z (R10), K1, Z10
@@ -2808,7 +2855,7 @@ one10ran:
 	VADDPS    Z10, Z9, Z9
 
 one10unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one10linear
 	VXORPS Z10, Z10, Z10
 	VMAXPS Z10, Z0, Z0
@@ -2879,7 +2926,12 @@ one10number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one10tile
 	VZEROUPPER
 	RET
@@ -2890,19 +2942,19 @@ one11:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one11tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one11zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -2945,8 +2997,8 @@ one11go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one11last
 	IMUL3Q     $0x0b, DI, R12
 	ADDQ       DX, R12
@@ -2974,16 +3026,16 @@ one11go:
 	ADDQ       DI, R12
 
 one11last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one11run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one11columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -3069,7 +3121,7 @@ one11row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one11row4
 	MOVQ             (BP), BP
@@ -3077,7 +3129,7 @@ one11row3:
 	JZ               one11row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one11row4:
 	DECQ R12
@@ -3163,7 +3215,7 @@ one11column3:
 	VFMADD231PS.BCST 40(R10), Z11, Z10
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one11column4
 	MOVQ             (R15), R15
@@ -3171,19 +3223,19 @@ one11column3:
 	JZ               one11column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one11column4:
 	DECQ R12
 	JNZ  one11column0
 
 one11ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one11run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one11unbiased
 	VMOVUPS.Z (R10), K1, Z11
@@ -3200,7 +3252,7 @@ one11ran:
 	VADDPS    Z11, Z10, Z10
 
 one11unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one11linear
 	VXORPS Z11, Z11, Z11
 	VMAXPS Z11, Z0, Z0
@@ -3278,7 +3330,12 @@ one11number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one11tile
 	VZEROUPPER
 	RET
@@ -3289,19 +3346,19 @@ one12:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one12tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one12zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -3347,8 +3404,8 @@ one12go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one12last
 	IMUL3Q     $0x0c, DI, R12
 	ADDQ       DX, R12
@@ -3378,16 +3435,16 @@ one12go:
 	ADDQ       DI, R12
 
 one12last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one12run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one12columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -3477,7 +3534,7 @@ one12row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one12row4
 	MOVQ             (BP), BP
@@ -3485,7 +3542,7 @@ one12row3:
 	JZ               one12row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one12row4:
 	DECQ R12
@@ -3575,7 +3632,7 @@ one12column3:
 	VFMADD231PS.BCST 44(R10), Z12, Z11
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one12column4
 	MOVQ             (R15), R15
@@ -3583,19 +3640,19 @@ one12column3:
 	JZ               one12column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one12column4:
 	DECQ R12
 	JNZ  one12column0
 
 one12ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one12run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one12unbiased
 	VMOVUPS.Z (R10), K1, Z12
@@ -3613,7 +3670,7 @@ one12ran:
 	VADDPS    Z12, Z11, Z11
 
 one12unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one12linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -3696,7 +3753,12 @@ one12number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one12tile
 	VZEROUPPER
 	RET
@@ -3707,19 +3769,19 @@ one13:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one13tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one13zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -3768,8 +3830,8 @@ one13go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one13last
 	IMUL3Q     $0x0d, DI, R12
 	ADDQ       DX, R12
@@ -3801,16 +3863,16 @@ one13go:
 	ADDQ       DI, R12
 
 one13last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one13run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one13columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -3904,7 +3966,7 @@ one13row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one13row4
 	MOVQ             (BP), BP
@@ -3912,7 +3974,7 @@ one13row3:
 	JZ               one13row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one13row4:
 	DECQ R12
@@ -4006,7 +4068,7 @@ one13column3:
 	VFMADD231PS.BCST 48(R10), Z13, Z12
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one13column4
 	MOVQ             (R15), R15
@@ -4014,19 +4076,19 @@ one13column3:
 	JZ               one13column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one13column4:
 	DECQ R12
 	JNZ  one13column0
 
 one13ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one13run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one13unbiased
 	VMOVUPS.Z (R10), K1, Z13
@@ -4045,7 +4107,7 @@ one13ran:
 	VADDPS    Z13, Z12, Z12
 
 one13unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one13linear
 	VXORPS Z13, Z13, Z13
 	VMAXPS Z13, Z0, Z0
@@ -4135,7 +4197,12 @@ one13number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one13tile
 	VZEROUPPER
 	RET
@@ -4146,19 +4213,19 @@ one14:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 one14tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        one14zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -4210,8 +4277,8 @@ one14go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         one14last
 	IMUL3Q     $0x0e, DI, R12
 	ADDQ       DX, R12
@@ -4245,16 +4312,16 @@ one14go:
 	ADDQ       DI, R12
 
 one14last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 one14run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   one14columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -4352,7 +4419,7 @@ one14row3:
 	ADDQ             SI, R11
 	ADDQ             $0x10, R10
 	ADDQ             $0x10, R13
-	MOVQ             256(AX), BP
+	MOVQ             280(AX), BP
 	TESTQ            BP, BP
 	JZ               one14row4
 	MOVQ             (BP), BP
@@ -4360,7 +4427,7 @@ one14row3:
 	JZ               one14row4
 	PREFETCHT1       (BP)
 	PREFETCHT1       64(BP)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one14row4:
 	DECQ R12
@@ -4458,7 +4525,7 @@ one14column3:
 	VFMADD231PS.BCST 52(R10), Z14, Z13
 	ADDQ             SI, R11
 	ADDQ             R14, R10
-	MOVQ             256(AX), R15
+	MOVQ             280(AX), R15
 	TESTQ            R15, R15
 	JZ               one14column4
 	MOVQ             (R15), R15
@@ -4466,19 +4533,19 @@ one14column3:
 	JZ               one14column4
 	PREFETCHT1       (R15)
 	PREFETCHT1       64(R15)
-	ADDQ             $0x08, 256(AX)
+	ADDQ             $0x08, 280(AX)
 
 one14column4:
 	DECQ R12
 	JNZ  one14column0
 
 one14ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       one14run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        one14unbiased
 	VMOVUPS.Z (R10), K1, Z14
@@ -4498,7 +4565,7 @@ one14ran:
 	VADDPS    Z14, Z13, Z13
 
 one14unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     one14linear
 	VXORPS Z14, Z14, Z14
 	VMAXPS Z14, Z0, Z0
@@ -4593,7 +4660,12 @@ one14number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     one14tile
 	VZEROUPPER
 	RET
@@ -4604,17 +4676,17 @@ both1:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 both1tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both1zero
 	MOVQ      DX, R8
 	VMOVUPS   (R8), Z0
@@ -4627,8 +4699,8 @@ both1zero:
 
 both1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -4637,16 +4709,16 @@ both1go:
 	ADDQ       DI, R10
 
 both1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -4696,7 +4768,7 @@ both1row3:
 	VFMADD231PS  Z4, Z3, Z1
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both1row4
 	MOVQ         (R13), R13
@@ -4704,7 +4776,7 @@ both1row3:
 	JZ           both1row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both1row4:
 	DECQ R10
@@ -4762,7 +4834,7 @@ both1column3:
 	VFMADD231PS  Z4, Z3, Z1
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both1column4
 	MOVQ         (R12), R12
@@ -4770,18 +4842,18 @@ both1column3:
 	JZ           both1column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both1column4:
 	DECQ R10
 	JNZ  both1column0
 
 both1ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both1run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        both1unbiased
 	VMOVUPS   (R8), Z2
@@ -4790,7 +4862,7 @@ both1ran:
 	VADDPS    Z2, Z1, Z1
 
 both1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both1linear
 	VXORPS Z2, Z2, Z2
 	VMAXPS Z2, Z0, Z0
@@ -4812,7 +4884,12 @@ both1number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     both1tile
 	VZEROUPPER
 	RET
@@ -4823,17 +4900,17 @@ both2:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 both2tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both2zero
 	MOVQ      DX, R8
 	VMOVUPS   (R8), Z0
@@ -4851,8 +4928,8 @@ both2zero:
 
 both2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -4864,16 +4941,16 @@ both2go:
 	ADDQ       DI, R10
 
 both2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -4935,7 +5012,7 @@ both2row3:
 	VFMADD231PS  Z6, Z5, Z3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both2row4
 	MOVQ         (R13), R13
@@ -4943,7 +5020,7 @@ both2row3:
 	JZ           both2row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both2row4:
 	DECQ R10
@@ -5013,7 +5090,7 @@ both2column3:
 	VFMADD231PS  Z6, Z5, Z3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both2column4
 	MOVQ         (R12), R12
@@ -5021,18 +5098,18 @@ both2column3:
 	JZ           both2column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both2column4:
 	DECQ R10
 	JNZ  both2column0
 
 both2ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both2run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        both2unbiased
 	VMOVUPS   (R8), Z4
@@ -5043,7 +5120,7 @@ both2ran:
 	VADDPS    Z4, Z3, Z3
 
 both2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both2linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -5076,7 +5153,12 @@ both2number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     both2tile
 	VZEROUPPER
 	RET
@@ -5087,17 +5169,17 @@ both3:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 
 both3tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both3zero
 	MOVQ      DX, R8
 	VMOVUPS   (R8), Z0
@@ -5120,8 +5202,8 @@ both3zero:
 
 both3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         both3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -5136,16 +5218,16 @@ both3go:
 	ADDQ       DI, R10
 
 both3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 both3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   both3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -5219,7 +5301,7 @@ both3row3:
 	VFMADD231PS  Z8, Z7, Z5
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both3row4
 	MOVQ         (R13), R13
@@ -5227,7 +5309,7 @@ both3row3:
 	JZ           both3row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both3row4:
 	DECQ R10
@@ -5309,7 +5391,7 @@ both3column3:
 	VFMADD231PS  Z8, Z7, Z5
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           both3column4
 	MOVQ         (R12), R12
@@ -5317,18 +5399,18 @@ both3column3:
 	JZ           both3column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both3column4:
 	DECQ R10
 	JNZ  both3column0
 
 both3ran:
-	MOVQ      128(AX), R10
+	MOVQ      144(AX), R10
 	LEAQ      (R8)(R10*4), R8
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both3run
-	MOVQ      208(AX), R8
+	MOVQ      232(AX), R8
 	TESTQ     R8, R8
 	JZ        both3unbiased
 	VMOVUPS   (R8), Z6
@@ -5341,7 +5423,7 @@ both3ran:
 	VADDPS    Z6, Z5, Z5
 
 both3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both3linear
 	VXORPS Z6, Z6, Z6
 	VMAXPS Z6, Z0, Z0
@@ -5385,7 +5467,12 @@ both3number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     both3tile
 	VZEROUPPER
 	RET
@@ -5396,18 +5483,18 @@ both4:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 
 both4tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both4zero
 	MOVQ      DX, R9
 	VMOVUPS   (R9), Z0
@@ -5435,8 +5522,8 @@ both4zero:
 
 both4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         both4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -5454,16 +5541,16 @@ both4go:
 	ADDQ       DI, R11
 
 both4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 both4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   both4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -5549,7 +5636,7 @@ both4row3:
 	VFMADD231PS  Z10, Z9, Z7
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both4row4
 	MOVQ         (R14), R14
@@ -5557,7 +5644,7 @@ both4row3:
 	JZ           both4row4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both4row4:
 	DECQ R11
@@ -5651,7 +5738,7 @@ both4column3:
 	VFMADD231PS  Z10, Z9, Z7
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both4column4
 	MOVQ         (R13), R13
@@ -5659,18 +5746,18 @@ both4column3:
 	JZ           both4column4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both4column4:
 	DECQ R11
 	JNZ  both4column0
 
 both4ran:
-	MOVQ      128(AX), R11
+	MOVQ      144(AX), R11
 	LEAQ      (R9)(R11*4), R9
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both4run
-	MOVQ      208(AX), R9
+	MOVQ      232(AX), R9
 	TESTQ     R9, R9
 	JZ        both4unbiased
 	VMOVUPS   (R9), Z8
@@ -5685,7 +5772,7 @@ both4ran:
 	VADDPS    Z8, Z7, Z7
 
 both4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both4linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -5740,7 +5827,12 @@ both4number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     both4tile
 	VZEROUPPER
 	RET
@@ -5751,18 +5843,18 @@ both5:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 
 both5tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both5zero
 	MOVQ      DX, R9
 	VMOVUPS   (R9), Z0
@@ -5795,8 +5887,8 @@ both5zero:
 
 both5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         both5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -5817,16 +5909,16 @@ both5go:
 	ADDQ       DI, R11
 
 both5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 both5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   both5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -5926,7 +6018,7 @@ both5row3:
 	VFMADD231PS  Z12, Z11, Z9
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both5row4
 	MOVQ         (R14), R14
@@ -5934,7 +6026,7 @@ both5row3:
 	JZ           both5row4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both5row4:
 	DECQ R11
@@ -6040,7 +6132,7 @@ both5column3:
 	VFMADD231PS  Z12, Z11, Z9
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           both5column4
 	MOVQ         (R13), R13
@@ -6048,18 +6140,18 @@ both5column3:
 	JZ           both5column4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both5column4:
 	DECQ R11
 	JNZ  both5column0
 
 both5ran:
-	MOVQ      128(AX), R11
+	MOVQ      144(AX), R11
 	LEAQ      (R9)(R11*4), R9
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both5run
-	MOVQ      208(AX), R9
+	MOVQ      232(AX), R9
 	TESTQ     R9, R9
 	JZ        both5unbiased
 	VMOVUPS   (R9), Z10
@@ -6076,7 +6168,7 @@ both5ran:
 	VADDPS    Z10, Z9, Z9
 
 both5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both5linear
 	VXORPS Z10, Z10, Z10
 	VMAXPS Z10, Z0, Z0
@@ -6142,7 +6234,12 @@ both5number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     both5tile
 	VZEROUPPER
 	RET
@@ -6153,19 +6250,19 @@ both6:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both6tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both6zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -6203,8 +6300,8 @@ both6zero:
 
 both6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -6228,16 +6325,16 @@ both6go:
 	ADDQ       DI, R12
 
 both6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -6349,7 +6446,7 @@ both6row3:
 	VFMADD231PS  Z14, Z13, Z11
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both6row4
 	MOVQ         (R15), R15
@@ -6357,7 +6454,7 @@ both6row3:
 	JZ           both6row4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both6row4:
 	DECQ R12
@@ -6475,7 +6572,7 @@ both6column3:
 	VFMADD231PS  Z14, Z13, Z11
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both6column4
 	MOVQ         (R14), R14
@@ -6483,18 +6580,18 @@ both6column3:
 	JZ           both6column4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both6column4:
 	DECQ R12
 	JNZ  both6column0
 
 both6ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both6run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both6unbiased
 	VMOVUPS   (R10), Z12
@@ -6513,7 +6610,7 @@ both6ran:
 	VADDPS    Z12, Z11, Z11
 
 both6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both6linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -6590,7 +6687,12 @@ both6number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both6tile
 	VZEROUPPER
 	RET
@@ -6601,19 +6703,19 @@ both7:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both7tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both7zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -6656,8 +6758,8 @@ both7zero:
 
 both7go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both7last
 	IMUL3Q     $0x07, DI, R12
 	ADDQ       DX, R12
@@ -6684,16 +6786,16 @@ both7go:
 	ADDQ       DI, R12
 
 both7last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both7run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both7columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -6817,7 +6919,7 @@ both7row3:
 	VFMADD231PS  Z16, Z15, Z13
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both7row4
 	MOVQ         (R15), R15
@@ -6825,7 +6927,7 @@ both7row3:
 	JZ           both7row4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both7row4:
 	DECQ R12
@@ -6955,7 +7057,7 @@ both7column3:
 	VFMADD231PS  Z16, Z15, Z13
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           both7column4
 	MOVQ         (R14), R14
@@ -6963,18 +7065,18 @@ both7column3:
 	JZ           both7column4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both7column4:
 	DECQ R12
 	JNZ  both7column0
 
 both7ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both7run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both7unbiased
 	VMOVUPS   (R10), Z14
@@ -6995,7 +7097,7 @@ both7ran:
 	VADDPS    Z14, Z13, Z13
 
 both7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both7linear
 	VXORPS Z14, Z14, Z14
 	VMAXPS Z14, Z0, Z0
@@ -7083,7 +7185,12 @@ both7number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both7tile
 	VZEROUPPER
 	RET
@@ -7094,19 +7201,19 @@ both8:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both8tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both8zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -7156,8 +7263,8 @@ both8go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both8last
 	IMUL3Q     $0x08, DI, R12
 	ADDQ       DX, R12
@@ -7187,16 +7294,16 @@ both8go:
 	ADDQ       DI, R12
 
 both8last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both8run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both8columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x01, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -7334,7 +7441,7 @@ both8row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           both8row4
 	MOVQ         (BP), BP
@@ -7342,7 +7449,7 @@ both8row3:
 	JZ           both8row4
 	PREFETCHT1   (BP)
 	PREFETCHT1   64(BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both8row4:
 	DECQ R12
@@ -7484,7 +7591,7 @@ both8column3:
 	VFMADD231PS  Z18, Z17, Z15
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both8column4
 	MOVQ         (R15), R15
@@ -7492,19 +7599,19 @@ both8column3:
 	JZ           both8column4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both8column4:
 	DECQ R12
 	JNZ  both8column0
 
 both8ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both8run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both8unbiased
 	VMOVUPS   (R10), Z16
@@ -7527,7 +7634,7 @@ both8ran:
 	VADDPS    Z16, Z15, Z15
 
 both8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both8linear
 	VXORPS Z16, Z16, Z16
 	VMAXPS Z16, Z0, Z0
@@ -7626,7 +7733,12 @@ both8number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both8tile
 	VZEROUPPER
 	RET
@@ -7637,19 +7749,19 @@ both9:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both9tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both9zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -7704,8 +7816,8 @@ both9go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both9last
 	IMUL3Q     $0x09, DI, R12
 	ADDQ       DX, R12
@@ -7738,16 +7850,16 @@ both9go:
 	ADDQ       DI, R12
 
 both9last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both9run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both9columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -7901,7 +8013,7 @@ both9row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           both9row4
 	MOVQ         (BP), BP
@@ -7909,7 +8021,7 @@ both9row3:
 	JZ           both9row4
 	PREFETCHT1   (BP)
 	PREFETCHT1   64(BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both9row4:
 	DECQ R12
@@ -8063,7 +8175,7 @@ both9column3:
 	VFMADD231PS  Z20, Z19, Z17
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both9column4
 	MOVQ         (R15), R15
@@ -8071,19 +8183,19 @@ both9column3:
 	JZ           both9column4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both9column4:
 	DECQ R12
 	JNZ  both9column0
 
 both9ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both9run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both9unbiased
 	VMOVUPS   (R10), Z18
@@ -8108,7 +8220,7 @@ both9ran:
 	VADDPS    Z18, Z17, Z17
 
 both9unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both9linear
 	VXORPS Z18, Z18, Z18
 	VMAXPS Z18, Z0, Z0
@@ -8218,7 +8330,12 @@ both9number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both9tile
 	VZEROUPPER
 	RET
@@ -8229,19 +8346,19 @@ both10:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both10tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both10zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -8301,8 +8418,8 @@ both10go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both10last
 	IMUL3Q     $0x0a, DI, R12
 	ADDQ       DX, R12
@@ -8338,16 +8455,16 @@ both10go:
 	ADDQ       DI, R12
 
 both10last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both10run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both10columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -8513,7 +8630,7 @@ both10row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           both10row4
 	MOVQ         (BP), BP
@@ -8521,7 +8638,7 @@ both10row3:
 	JZ           both10row4
 	PREFETCHT1   (BP)
 	PREFETCHT1   64(BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both10row4:
 	DECQ R12
@@ -8687,7 +8804,7 @@ both10column3:
 	VFMADD231PS  Z22, Z21, Z19
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both10column4
 	MOVQ         (R15), R15
@@ -8695,19 +8812,19 @@ both10column3:
 	JZ           both10column4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both10column4:
 	DECQ R12
 	JNZ  both10column0
 
 both10ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both10run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both10unbiased
 	VMOVUPS   (R10), Z20
@@ -8734,7 +8851,7 @@ both10ran:
 	VADDPS    Z20, Z19, Z19
 
 both10unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both10linear
 	VXORPS Z20, Z20, Z20
 	VMAXPS Z20, Z0, Z0
@@ -8855,7 +8972,12 @@ both10number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both10tile
 	VZEROUPPER
 	RET
@@ -8866,19 +8988,19 @@ both11:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both11tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both11zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -8943,8 +9065,8 @@ both11go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both11last
 	IMUL3Q     $0x0b, DI, R12
 	ADDQ       DX, R12
@@ -8983,16 +9105,16 @@ both11go:
 	ADDQ       DI, R12
 
 both11last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both11run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both11columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -9170,7 +9292,7 @@ both11row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           both11row4
 	MOVQ         (BP), BP
@@ -9178,7 +9300,7 @@ both11row3:
 	JZ           both11row4
 	PREFETCHT1   (BP)
 	PREFETCHT1   64(BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both11row4:
 	DECQ R12
@@ -9356,7 +9478,7 @@ both11column3:
 	VFMADD231PS  Z24, Z23, Z21
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both11column4
 	MOVQ         (R15), R15
@@ -9364,19 +9486,19 @@ both11column3:
 	JZ           both11column4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both11column4:
 	DECQ R12
 	JNZ  both11column0
 
 both11ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both11run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both11unbiased
 	VMOVUPS   (R10), Z22
@@ -9405,7 +9527,7 @@ both11ran:
 	VADDPS    Z22, Z21, Z21
 
 both11unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both11linear
 	VXORPS Z22, Z22, Z22
 	VMAXPS Z22, Z0, Z0
@@ -9537,7 +9659,12 @@ both11number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both11tile
 	VZEROUPPER
 	RET
@@ -9548,19 +9675,19 @@ both12:
 	KMOVW CX, K1
 	MOVQ  (AX), CX
 	MOVQ  48(AX), DX
-	MOVQ  176(AX), BX
-	MOVQ  BX, 144(AX)
+	MOVQ  200(AX), BX
+	MOVQ  BX, 160(AX)
 	MOVQ  72(AX), BX
 	SHLQ  $0x02, BX
 	MOVQ  96(AX), SI
 	SHLQ  $0x02, SI
-	MOVQ  104(AX), DI
+	MOVQ  112(AX), DI
 	SHLQ  $0x02, DI
 	LEAQ  (BX)(BX*2), R8
 	LEAQ  (BX)(BX*4), R9
 
 both12tile:
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        both12zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -9630,8 +9757,8 @@ both12go:
 	MOVQ       CX, R10
 	LEAQ       (R10)(R8*2), R13
 	ADDQ       BX, R13
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         both12last
 	IMUL3Q     $0x0c, DI, R12
 	ADDQ       DX, R12
@@ -9673,16 +9800,16 @@ both12go:
 	ADDQ       DI, R12
 
 both12last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 both12run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   both12columns
-	MOVQ 152(AX), R14
+	MOVQ 176(AX), R14
 	ADDQ CX, R14
-	MOVQ 160(AX), R15
+	MOVQ 184(AX), R15
 	SHLQ $0x00, R15
 	MOVQ R12, BP
 	NEGQ BP
@@ -9872,7 +9999,7 @@ both12row3:
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
 	ADDQ         $0x10, R13
-	MOVQ         256(AX), BP
+	MOVQ         280(AX), BP
 	TESTQ        BP, BP
 	JZ           both12row4
 	MOVQ         (BP), BP
@@ -9880,7 +10007,7 @@ both12row3:
 	JZ           both12row4
 	PREFETCHT1   (BP)
 	PREFETCHT1   64(BP)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both12row4:
 	DECQ R12
@@ -10070,7 +10197,7 @@ both12column3:
 	VFMADD231PS  Z26, Z25, Z23
 	ADDQ         SI, R11
 	ADDQ         R14, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           both12column4
 	MOVQ         (R15), R15
@@ -10078,19 +10205,19 @@ both12column3:
 	JZ           both12column4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 both12column4:
 	DECQ R12
 	JNZ  both12column0
 
 both12ran:
-	MOVQ      128(AX), R12
+	MOVQ      144(AX), R12
 	LEAQ      (R10)(R12*4), R10
 	LEAQ      (R13)(R12*4), R13
-	DECQ      136(AX)
+	DECQ      152(AX)
 	JNZ       both12run
-	MOVQ      208(AX), R10
+	MOVQ      232(AX), R10
 	TESTQ     R10, R10
 	JZ        both12unbiased
 	VMOVUPS   (R10), Z24
@@ -10121,7 +10248,7 @@ both12ran:
 	VADDPS    Z24, Z23, Z23
 
 both12unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     both12linear
 	VXORPS Z24, Z24, Z24
 	VMAXPS Z24, Z0, Z0
@@ -10264,7 +10391,12 @@ both12number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     both12tile
 	VZEROUPPER
 	RET
@@ -10272,17 +10404,17 @@ both12number:
 four1:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 four1tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four1zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Z0
@@ -10299,8 +10431,8 @@ four1zero:
 
 four1go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         four1last
 	IMUL3Q     $0x01, DI, R10
 	ADDQ       DX, R10
@@ -10311,16 +10443,16 @@ four1go:
 	ADDQ       DI, R10
 
 four1last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 four1run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   four1columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -10386,7 +10518,7 @@ four1row3:
 	VFMADD231PS  Z8, Z7, Z3
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four1row4
 	MOVQ         (R13), R13
@@ -10394,7 +10526,7 @@ four1row3:
 	JZ           four1row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four1row4:
 	DECQ R10
@@ -10468,7 +10600,7 @@ four1column3:
 	VFMADD231PS  Z8, Z7, Z3
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           four1column4
 	MOVQ         (R12), R12
@@ -10476,18 +10608,18 @@ four1column3:
 	JZ           four1column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four1column4:
 	DECQ R10
 	JNZ  four1column0
 
 four1ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four1run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      four1unbiased
 	VMOVUPS (R8), Z4
@@ -10500,7 +10632,7 @@ four1ran:
 	VADDPS  Z4, Z3, Z3
 
 four1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four1linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -10532,7 +10664,12 @@ four1number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     four1tile
 	VZEROUPPER
 	RET
@@ -10540,17 +10677,17 @@ four1number:
 four2:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 four2tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Z0
@@ -10576,8 +10713,8 @@ four2zero:
 
 four2go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         four2last
 	IMUL3Q     $0x02, DI, R10
 	ADDQ       DX, R10
@@ -10593,16 +10730,16 @@ four2go:
 	ADDQ       DI, R10
 
 four2last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 four2run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   four2columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -10688,7 +10825,7 @@ four2row3:
 	VFMADD231PS  Z12, Z11, Z7
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four2row4
 	MOVQ         (R13), R13
@@ -10696,7 +10833,7 @@ four2row3:
 	JZ           four2row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four2row4:
 	DECQ R10
@@ -10790,7 +10927,7 @@ four2column3:
 	VFMADD231PS  Z12, Z11, Z7
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           four2column4
 	MOVQ         (R12), R12
@@ -10798,18 +10935,18 @@ four2column3:
 	JZ           four2column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four2column4:
 	DECQ R10
 	JNZ  four2column0
 
 four2ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four2run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      four2unbiased
 	VMOVUPS (R8), Z8
@@ -10826,7 +10963,7 @@ four2ran:
 	VADDPS  Z8, Z7, Z7
 
 four2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four2linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -10879,7 +11016,12 @@ four2number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     four2tile
 	VZEROUPPER
 	RET
@@ -10887,17 +11029,17 @@ four2number:
 four3:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 
 four3tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four3zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Z0
@@ -10932,8 +11074,8 @@ four3zero:
 
 four3go:
 	MOVQ       CX, R8
-	MOVQ       24(AX), R9
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R9
+	CMPQ       160(AX), $0x01
 	JE         four3last
 	IMUL3Q     $0x03, DI, R10
 	ADDQ       DX, R10
@@ -10954,16 +11096,16 @@ four3go:
 	ADDQ       DI, R10
 
 four3last:
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 four3run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	CMPQ BX, $0x04
 	JE   four3columns
-	MOVQ 152(AX), R11
+	MOVQ 176(AX), R11
 	ADDQ CX, R11
-	MOVQ 160(AX), R12
+	MOVQ 184(AX), R12
 	SHLQ $0x02, R12
 	MOVQ R10, R13
 	NEGQ R13
@@ -11069,7 +11211,7 @@ four3row3:
 	VFMADD231PS  Z16, Z15, Z11
 	ADDQ         SI, R9
 	ADDQ         $0x10, R8
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four3row4
 	MOVQ         (R13), R13
@@ -11077,7 +11219,7 @@ four3row3:
 	JZ           four3row4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four3row4:
 	DECQ R10
@@ -11191,7 +11333,7 @@ four3column3:
 	VFMADD231PS  Z16, Z15, Z11
 	ADDQ         SI, R9
 	ADDQ         R11, R8
-	MOVQ         256(AX), R12
+	MOVQ         280(AX), R12
 	TESTQ        R12, R12
 	JZ           four3column4
 	MOVQ         (R12), R12
@@ -11199,18 +11341,18 @@ four3column3:
 	JZ           four3column4
 	PREFETCHT1   (R12)
 	PREFETCHT1   64(R12)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four3column4:
 	DECQ R10
 	JNZ  four3column0
 
 four3ran:
-	MOVQ    128(AX), R10
+	MOVQ    144(AX), R10
 	LEAQ    (R8)(R10*4), R8
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four3run
-	MOVQ    208(AX), R8
+	MOVQ    232(AX), R8
 	TESTQ   R8, R8
 	JZ      four3unbiased
 	VMOVUPS (R8), Z12
@@ -11231,7 +11373,7 @@ four3ran:
 	VADDPS  Z12, Z11, Z11
 
 four3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four3linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -11305,7 +11447,12 @@ four3number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R8
 	LEAQ    (CX)(R8*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R8
+	LEAQ    (DX)(R8*4), DX
+	MOVQ    104(AX), R8
+	SHLQ    $0x02, R8
+	ADDQ    R8, 168(AX)
+	DECQ    160(AX)
 	JNZ     four3tile
 	VZEROUPPER
 	RET
@@ -11313,18 +11460,18 @@ four3number:
 four4:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 
 four4tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four4zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Z0
@@ -11368,8 +11515,8 @@ four4zero:
 
 four4go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         four4last
 	IMUL3Q     $0x04, DI, R11
 	ADDQ       DX, R11
@@ -11395,16 +11542,16 @@ four4go:
 	ADDQ       DI, R11
 
 four4last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 four4run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   four4columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x02, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -11530,7 +11677,7 @@ four4row3:
 	VFMADD231PS  Z20, Z19, Z15
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           four4row4
 	MOVQ         (R14), R14
@@ -11538,7 +11685,7 @@ four4row3:
 	JZ           four4row4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four4row4:
 	DECQ R11
@@ -11672,7 +11819,7 @@ four4column3:
 	VFMADD231PS  Z20, Z19, Z15
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four4column4
 	MOVQ         (R13), R13
@@ -11680,18 +11827,18 @@ four4column3:
 	JZ           four4column4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four4column4:
 	DECQ R11
 	JNZ  four4column0
 
 four4ran:
-	MOVQ    128(AX), R11
+	MOVQ    144(AX), R11
 	LEAQ    (R9)(R11*4), R9
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four4run
-	MOVQ    208(AX), R9
+	MOVQ    232(AX), R9
 	TESTQ   R9, R9
 	JZ      four4unbiased
 	VMOVUPS (R9), Z16
@@ -11716,7 +11863,7 @@ four4ran:
 	VADDPS  Z16, Z15, Z15
 
 four4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four4linear
 	VXORPS Z16, Z16, Z16
 	VMAXPS Z16, Z0, Z0
@@ -11811,7 +11958,12 @@ four4number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     four4tile
 	VZEROUPPER
 	RET
@@ -11819,18 +11971,18 @@ four4number:
 four5:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 
 four5tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four5zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Z0
@@ -11883,8 +12035,8 @@ four5zero:
 
 four5go:
 	MOVQ       CX, R9
-	MOVQ       24(AX), R10
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R10
+	CMPQ       160(AX), $0x01
 	JE         four5last
 	IMUL3Q     $0x05, DI, R11
 	ADDQ       DX, R11
@@ -11915,16 +12067,16 @@ four5go:
 	ADDQ       DI, R11
 
 four5last:
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 four5run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	CMPQ BX, $0x04
 	JE   four5columns
-	MOVQ 152(AX), R12
+	MOVQ 176(AX), R12
 	ADDQ CX, R12
-	MOVQ 160(AX), R13
+	MOVQ 184(AX), R13
 	SHLQ $0x01, R13
 	MOVQ R11, R14
 	NEGQ R14
@@ -12072,7 +12224,7 @@ four5row3:
 	VFMADD231PS  Z24, Z23, Z19
 	ADDQ         SI, R10
 	ADDQ         $0x10, R9
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           four5row4
 	MOVQ         (R14), R14
@@ -12080,7 +12232,7 @@ four5row3:
 	JZ           four5row4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four5row4:
 	DECQ R11
@@ -12234,7 +12386,7 @@ four5column3:
 	VFMADD231PS  Z24, Z23, Z19
 	ADDQ         SI, R10
 	ADDQ         R12, R9
-	MOVQ         256(AX), R13
+	MOVQ         280(AX), R13
 	TESTQ        R13, R13
 	JZ           four5column4
 	MOVQ         (R13), R13
@@ -12242,18 +12394,18 @@ four5column3:
 	JZ           four5column4
 	PREFETCHT1   (R13)
 	PREFETCHT1   64(R13)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four5column4:
 	DECQ R11
 	JNZ  four5column0
 
 four5ran:
-	MOVQ    128(AX), R11
+	MOVQ    144(AX), R11
 	LEAQ    (R9)(R11*4), R9
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four5run
-	MOVQ    208(AX), R9
+	MOVQ    232(AX), R9
 	TESTQ   R9, R9
 	JZ      four5unbiased
 	VMOVUPS (R9), Z20
@@ -12282,7 +12434,7 @@ four5ran:
 	VADDPS  Z20, Z19, Z19
 
 four5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four5linear
 	VXORPS Z20, Z20, Z20
 	VMAXPS Z20, Z0, Z0
@@ -12398,7 +12550,12 @@ four5number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R9
 	LEAQ    (CX)(R9*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R9
+	LEAQ    (DX)(R9*4), DX
+	MOVQ    104(AX), R9
+	SHLQ    $0x02, R9
+	ADDQ    R9, 168(AX)
+	DECQ    160(AX)
 	JNZ     four5tile
 	VZEROUPPER
 	RET
@@ -12406,19 +12563,19 @@ four5number:
 four6:
 	MOVQ (AX), CX
 	MOVQ 48(AX), DX
-	MOVQ 176(AX), BX
-	MOVQ BX, 144(AX)
+	MOVQ 200(AX), BX
+	MOVQ BX, 160(AX)
 	MOVQ 72(AX), BX
 	SHLQ $0x02, BX
 	MOVQ 96(AX), SI
 	SHLQ $0x02, SI
-	MOVQ 104(AX), DI
+	MOVQ 112(AX), DI
 	SHLQ $0x02, DI
 	LEAQ (BX)(BX*2), R8
 	LEAQ (BX)(BX*4), R9
 
 four6tile:
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      four6zero
 	MOVQ    DX, R10
 	VMOVUPS (R10), Z0
@@ -12480,8 +12637,8 @@ four6zero:
 
 four6go:
 	MOVQ       CX, R10
-	MOVQ       24(AX), R11
-	CMPQ       144(AX), $0x01
+	MOVQ       168(AX), R11
+	CMPQ       160(AX), $0x01
 	JE         four6last
 	IMUL3Q     $0x06, DI, R12
 	ADDQ       DX, R12
@@ -12517,16 +12674,16 @@ four6go:
 	ADDQ       DI, R12
 
 four6last:
-	MOVQ 120(AX), R12
-	MOVQ R12, 136(AX)
+	MOVQ 136(AX), R12
+	MOVQ R12, 152(AX)
 
 four6run:
-	MOVQ 112(AX), R12
+	MOVQ 128(AX), R12
 	CMPQ BX, $0x04
 	JE   four6columns
-	MOVQ 152(AX), R13
+	MOVQ 176(AX), R13
 	ADDQ CX, R13
-	MOVQ 160(AX), R14
+	MOVQ 184(AX), R14
 	SHLQ $0x01, R14
 	MOVQ R12, R15
 	NEGQ R15
@@ -12694,7 +12851,7 @@ four6row3:
 	VFMADD231PS  Z28, Z27, Z23
 	ADDQ         SI, R11
 	ADDQ         $0x10, R10
-	MOVQ         256(AX), R15
+	MOVQ         280(AX), R15
 	TESTQ        R15, R15
 	JZ           four6row4
 	MOVQ         (R15), R15
@@ -12702,7 +12859,7 @@ four6row3:
 	JZ           four6row4
 	PREFETCHT1   (R15)
 	PREFETCHT1   64(R15)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four6row4:
 	DECQ R12
@@ -12876,7 +13033,7 @@ four6column3:
 	VFMADD231PS  Z28, Z27, Z23
 	ADDQ         SI, R11
 	ADDQ         R13, R10
-	MOVQ         256(AX), R14
+	MOVQ         280(AX), R14
 	TESTQ        R14, R14
 	JZ           four6column4
 	MOVQ         (R14), R14
@@ -12884,18 +13041,18 @@ four6column3:
 	JZ           four6column4
 	PREFETCHT1   (R14)
 	PREFETCHT1   64(R14)
-	ADDQ         $0x08, 256(AX)
+	ADDQ         $0x08, 280(AX)
 
 four6column4:
 	DECQ R12
 	JNZ  four6column0
 
 four6ran:
-	MOVQ    128(AX), R12
+	MOVQ    144(AX), R12
 	LEAQ    (R10)(R12*4), R10
-	DECQ    136(AX)
+	DECQ    152(AX)
 	JNZ     four6run
-	MOVQ    208(AX), R10
+	MOVQ    232(AX), R10
 	TESTQ   R10, R10
 	JZ      four6unbiased
 	VMOVUPS (R10), Z24
@@ -12928,7 +13085,7 @@ four6ran:
 	VADDPS  Z24, Z23, Z23
 
 four6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     four6linear
 	VXORPS Z24, Z24, Z24
 	VMAXPS Z24, Z0, Z0
@@ -13065,7 +13222,12 @@ four6number:
 	ADDQ    DI, DX
 	MOVQ    88(AX), R10
 	LEAQ    (CX)(R10*4), CX
-	DECQ    144(AX)
+	MOVQ    120(AX), R10
+	LEAQ    (DX)(R10*4), DX
+	MOVQ    104(AX), R10
+	SHLQ    $0x02, R10
+	ADDQ    R10, 168(AX)
+	DECQ    160(AX)
 	JNZ     four6tile
 	VZEROUPPER
 	RET
@@ -13152,9 +13314,9 @@ packone1:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), BX
 	SHLQ      $0x02, BX
-	MOVQ      104(AX), SI
+	MOVQ      112(AX), SI
 	SHLQ      $0x02, SI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone1zero
 	MOVQ      DX, DI
 	VMOVUPS.Z (DI), K1, Z0
@@ -13164,13 +13326,13 @@ packone1zero:
 	VXORPS Z0, Z0, Z0
 
 packone1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packone1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -13185,18 +13347,18 @@ packone1k:
 	ADDQ             $0x00000080, R9
 	DECQ             R8
 	JNZ              packone1k
-	MOVQ             128(AX), R8
+	MOVQ             144(AX), R8
 	LEAQ             (CX)(R8*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone1run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone1unbiased
 	VMOVUPS.Z        (CX), K1, Z1
 	VADDPS           Z1, Z0, Z0
 
 packone1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone1linear
 	VXORPS Z1, Z1, Z1
 	VMAXPS Z1, Z0, Z0
@@ -13225,9 +13387,9 @@ packone2:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone2zero
 	MOVQ      DX, R8
 	VMOVUPS.Z (R8), K1, Z0
@@ -13240,13 +13402,13 @@ packone2zero:
 	VXORPS Z1, Z1, Z1
 
 packone2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packone2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -13262,11 +13424,11 @@ packone2k:
 	ADDQ             $0x00000080, R10
 	DECQ             R9
 	JNZ              packone2k
-	MOVQ             128(AX), R9
+	MOVQ             144(AX), R9
 	LEAQ             (CX)(R9*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone2run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone2unbiased
 	VMOVUPS.Z        (CX), K1, Z2
@@ -13274,7 +13436,7 @@ packone2k:
 	VADDPS           Z2, Z1, Z1
 
 packone2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone2linear
 	VXORPS Z2, Z2, Z2
 	VMAXPS Z2, Z0, Z0
@@ -13308,9 +13470,9 @@ packone3:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone3zero
 	MOVQ      DX, R8
 	VMOVUPS.Z (R8), K1, Z0
@@ -13326,13 +13488,13 @@ packone3zero:
 	VXORPS Z2, Z2, Z2
 
 packone3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packone3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -13349,11 +13511,11 @@ packone3k:
 	ADDQ             $0x00000080, R10
 	DECQ             R9
 	JNZ              packone3k
-	MOVQ             128(AX), R9
+	MOVQ             144(AX), R9
 	LEAQ             (CX)(R9*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone3run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone3unbiased
 	VMOVUPS.Z        (CX), K1, Z3
@@ -13362,7 +13524,7 @@ packone3k:
 	VADDPS           Z3, Z2, Z2
 
 packone3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone3linear
 	VXORPS Z3, Z3, Z3
 	VMAXPS Z3, Z0, Z0
@@ -13403,10 +13565,10 @@ packone4:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone4zero
 	MOVQ      DX, R9
 	VMOVUPS.Z (R9), K1, Z0
@@ -13425,13 +13587,13 @@ packone4zero:
 	VXORPS Z3, Z3, Z3
 
 packone4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packone4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -13449,11 +13611,11 @@ packone4k:
 	ADDQ             $0x00000080, R11
 	DECQ             R10
 	JNZ              packone4k
-	MOVQ             128(AX), R10
+	MOVQ             144(AX), R10
 	LEAQ             (CX)(R10*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone4run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone4unbiased
 	VMOVUPS.Z        (CX), K1, Z4
@@ -13463,7 +13625,7 @@ packone4k:
 	VADDPS           Z4, Z3, Z3
 
 packone4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone4linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -13509,10 +13671,10 @@ packone5:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone5zero
 	MOVQ      DX, R9
 	VMOVUPS.Z (R9), K1, Z0
@@ -13534,13 +13696,13 @@ packone5zero:
 	VXORPS Z4, Z4, Z4
 
 packone5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packone5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -13559,11 +13721,11 @@ packone5k:
 	ADDQ             $0x00000080, R11
 	DECQ             R10
 	JNZ              packone5k
-	MOVQ             128(AX), R10
+	MOVQ             144(AX), R10
 	LEAQ             (CX)(R10*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone5run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone5unbiased
 	VMOVUPS.Z        (CX), K1, Z5
@@ -13574,7 +13736,7 @@ packone5k:
 	VADDPS           Z5, Z4, Z4
 
 packone5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone5linear
 	VXORPS Z5, Z5, Z5
 	VMAXPS Z5, Z0, Z0
@@ -13627,11 +13789,11 @@ packone6:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone6zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -13656,13 +13818,13 @@ packone6zero:
 	VXORPS Z5, Z5, Z5
 
 packone6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -13682,11 +13844,11 @@ packone6k:
 	ADDQ             $0x00000080, R12
 	DECQ             R11
 	JNZ              packone6k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone6run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone6unbiased
 	VMOVUPS.Z        (CX), K1, Z6
@@ -13698,7 +13860,7 @@ packone6k:
 	VADDPS           Z6, Z5, Z5
 
 packone6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone6linear
 	VXORPS Z6, Z6, Z6
 	VMAXPS Z6, Z0, Z0
@@ -13756,11 +13918,11 @@ packone7:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone7zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -13788,13 +13950,13 @@ packone7zero:
 	VXORPS Z6, Z6, Z6
 
 packone7go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone7run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -13815,11 +13977,11 @@ packone7k:
 	ADDQ             $0x00000080, R12
 	DECQ             R11
 	JNZ              packone7k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone7run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone7unbiased
 	VMOVUPS.Z        (CX), K1, Z7
@@ -13832,7 +13994,7 @@ packone7k:
 	VADDPS           Z7, Z6, Z6
 
 packone7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone7linear
 	VXORPS Z7, Z7, Z7
 	VMAXPS Z7, Z0, Z0
@@ -13897,11 +14059,11 @@ packone8:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone8zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -13934,13 +14096,13 @@ packone8zero:
 packone8go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone8run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -13963,12 +14125,12 @@ packone8k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone8k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone8run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone8unbiased
 	VMOVUPS.Z        (CX), K1, Z8
@@ -13982,7 +14144,7 @@ packone8k:
 	VADDPS           Z8, Z7, Z7
 
 packone8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone8linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -14052,11 +14214,11 @@ packone9:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone9zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -14092,13 +14254,13 @@ packone9zero:
 packone9go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone9run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -14122,12 +14284,12 @@ packone9k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone9k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone9run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone9unbiased
 	VMOVUPS.Z        (CX), K1, Z9
@@ -14142,7 +14304,7 @@ packone9k:
 	VADDPS           Z9, Z8, Z8
 
 packone9unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone9linear
 	VXORPS Z9, Z9, Z9
 	VMAXPS Z9, Z0, Z0
@@ -14219,11 +14381,11 @@ packone10:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone10zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -14262,13 +14424,13 @@ packone10zero:
 packone10go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone10run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -14293,12 +14455,12 @@ packone10k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone10k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone10run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone10unbiased
 	VMOVUPS.Z        (CX), K1, Z10
@@ -14314,7 +14476,7 @@ packone10k:
 	VADDPS           Z10, Z9, Z9
 
 packone10unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone10linear
 	VXORPS Z10, Z10, Z10
 	VMAXPS Z10, Z0, Z0
@@ -14396,11 +14558,11 @@ packone11:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone11zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -14442,13 +14604,13 @@ packone11zero:
 packone11go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone11run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -14474,12 +14636,12 @@ packone11k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone11k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone11run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone11unbiased
 	VMOVUPS.Z        (CX), K1, Z11
@@ -14496,7 +14658,7 @@ packone11k:
 	VADDPS           Z11, Z10, Z10
 
 packone11unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone11linear
 	VXORPS Z11, Z11, Z11
 	VMAXPS Z11, Z0, Z0
@@ -14585,11 +14747,11 @@ packone12:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone12zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -14634,13 +14796,13 @@ packone12zero:
 packone12go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone12run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -14667,12 +14829,12 @@ packone12k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone12k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone12run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone12unbiased
 	VMOVUPS.Z        (CX), K1, Z12
@@ -14690,7 +14852,7 @@ packone12k:
 	VADDPS           Z12, Z11, Z11
 
 packone12unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone12linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -14784,11 +14946,11 @@ packone13:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone13zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -14836,13 +14998,13 @@ packone13zero:
 packone13go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone13run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -14870,12 +15032,12 @@ packone13k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone13k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone13run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone13unbiased
 	VMOVUPS.Z        (CX), K1, Z13
@@ -14894,7 +15056,7 @@ packone13k:
 	VADDPS           Z13, Z12, Z12
 
 packone13unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone13linear
 	VXORPS Z13, Z13, Z13
 	VMAXPS Z13, Z0, Z0
@@ -14995,11 +15157,11 @@ packone14:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packone14zero
 	MOVQ      DX, R10
 	VMOVUPS.Z (R10), K1, Z0
@@ -15050,13 +15212,13 @@ packone14zero:
 packone14go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packone14run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -15085,12 +15247,12 @@ packone14k:
 	ADDQ             $0x00000080, R13
 	DECQ             R11
 	JNZ              packone14k
-	MOVQ             128(AX), R11
+	MOVQ             144(AX), R11
 	LEAQ             (CX)(R11*4), CX
 	LEAQ             (R12)(R11*4), R12
-	DECQ             136(AX)
+	DECQ             152(AX)
 	JNZ              packone14run
-	MOVQ             208(AX), CX
+	MOVQ             232(AX), CX
 	TESTQ            CX, CX
 	JZ               packone14unbiased
 	VMOVUPS.Z        (CX), K1, Z14
@@ -15110,7 +15272,7 @@ packone14k:
 	VADDPS           Z14, Z13, Z13
 
 packone14unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packone14linear
 	VXORPS Z14, Z14, Z14
 	VMAXPS Z14, Z0, Z0
@@ -15216,9 +15378,9 @@ packboth1:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), BX
 	SHLQ      $0x02, BX
-	MOVQ      104(AX), SI
+	MOVQ      112(AX), SI
 	SHLQ      $0x02, SI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth1zero
 	MOVQ      DX, DI
 	VMOVUPS   (DI), Z0
@@ -15230,13 +15392,13 @@ packboth1zero:
 	VXORPS Z1, Z1, Z1
 
 packboth1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packboth1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -15256,11 +15418,11 @@ packboth1k:
 	ADDQ         $0x00000080, R9
 	DECQ         R8
 	JNZ          packboth1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth1unbiased
 	VMOVUPS      (CX), Z2
@@ -15269,7 +15431,7 @@ packboth1k:
 	VADDPS       Z2, Z1, Z1
 
 packboth1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth1linear
 	VXORPS Z2, Z2, Z2
 	VMAXPS Z2, Z0, Z0
@@ -15302,9 +15464,9 @@ packboth2:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth2zero
 	MOVQ      DX, R8
 	VMOVUPS   (R8), Z0
@@ -15321,13 +15483,13 @@ packboth2zero:
 	VXORPS Z3, Z3, Z3
 
 packboth2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packboth2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -15350,11 +15512,11 @@ packboth2k:
 	ADDQ         $0x00000080, R10
 	DECQ         R9
 	JNZ          packboth2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth2unbiased
 	VMOVUPS      (CX), Z4
@@ -15365,7 +15527,7 @@ packboth2k:
 	VADDPS       Z4, Z3, Z3
 
 packboth2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth2linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -15409,9 +15571,9 @@ packboth3:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth3zero
 	MOVQ      DX, R8
 	VMOVUPS   (R8), Z0
@@ -15433,13 +15595,13 @@ packboth3zero:
 	VXORPS Z5, Z5, Z5
 
 packboth3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packboth3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -15465,11 +15627,11 @@ packboth3k:
 	ADDQ         $0x00000080, R10
 	DECQ         R9
 	JNZ          packboth3k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth3run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth3unbiased
 	VMOVUPS      (CX), Z6
@@ -15482,7 +15644,7 @@ packboth3k:
 	VADDPS       Z6, Z5, Z5
 
 packboth3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth3linear
 	VXORPS Z6, Z6, Z6
 	VMAXPS Z6, Z0, Z0
@@ -15537,10 +15699,10 @@ packboth4:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth4zero
 	MOVQ      DX, R9
 	VMOVUPS   (R9), Z0
@@ -15567,13 +15729,13 @@ packboth4zero:
 	VXORPS Z7, Z7, Z7
 
 packboth4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packboth4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -15602,11 +15764,11 @@ packboth4k:
 	ADDQ         $0x00000080, R11
 	DECQ         R10
 	JNZ          packboth4k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth4run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth4unbiased
 	VMOVUPS      (CX), Z8
@@ -15621,7 +15783,7 @@ packboth4k:
 	VADDPS       Z8, Z7, Z7
 
 packboth4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth4linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -15687,10 +15849,10 @@ packboth5:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth5zero
 	MOVQ      DX, R9
 	VMOVUPS   (R9), Z0
@@ -15722,13 +15884,13 @@ packboth5zero:
 	VXORPS Z9, Z9, Z9
 
 packboth5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packboth5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -15760,11 +15922,11 @@ packboth5k:
 	ADDQ         $0x00000080, R11
 	DECQ         R10
 	JNZ          packboth5k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth5run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth5unbiased
 	VMOVUPS      (CX), Z10
@@ -15781,7 +15943,7 @@ packboth5k:
 	VADDPS       Z10, Z9, Z9
 
 packboth5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth5linear
 	VXORPS Z10, Z10, Z10
 	VMAXPS Z10, Z0, Z0
@@ -15858,11 +16020,11 @@ packboth6:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth6zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -15899,13 +16061,13 @@ packboth6zero:
 	VXORPS Z11, Z11, Z11
 
 packboth6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -15940,11 +16102,11 @@ packboth6k:
 	ADDQ         $0x00000080, R12
 	DECQ         R11
 	JNZ          packboth6k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth6run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth6unbiased
 	VMOVUPS      (CX), Z12
@@ -15963,7 +16125,7 @@ packboth6k:
 	VADDPS       Z12, Z11, Z11
 
 packboth6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth6linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -16051,11 +16213,11 @@ packboth7:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth7zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -16097,13 +16259,13 @@ packboth7zero:
 	VXORPS Z13, Z13, Z13
 
 packboth7go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth7run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -16141,11 +16303,11 @@ packboth7k:
 	ADDQ         $0x00000080, R12
 	DECQ         R11
 	JNZ          packboth7k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth7run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth7unbiased
 	VMOVUPS      (CX), Z14
@@ -16166,7 +16328,7 @@ packboth7k:
 	VADDPS       Z14, Z13, Z13
 
 packboth7unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth7linear
 	VXORPS Z14, Z14, Z14
 	VMAXPS Z14, Z0, Z0
@@ -16265,11 +16427,11 @@ packboth8:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth8zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -16318,13 +16480,13 @@ packboth8zero:
 packboth8go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth8run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -16366,12 +16528,12 @@ packboth8k:
 	ADDQ         $0x00000080, R13
 	DECQ         R11
 	JNZ          packboth8k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth8run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth8unbiased
 	VMOVUPS      (CX), Z16
@@ -16394,7 +16556,7 @@ packboth8k:
 	VADDPS       Z16, Z15, Z15
 
 packboth8unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth8linear
 	VXORPS Z16, Z16, Z16
 	VMAXPS Z16, Z0, Z0
@@ -16504,11 +16666,11 @@ packboth9:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth9zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -16562,13 +16724,13 @@ packboth9zero:
 packboth9go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth9run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -16613,12 +16775,12 @@ packboth9k:
 	ADDQ         $0x00000080, R13
 	DECQ         R11
 	JNZ          packboth9k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth9run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth9unbiased
 	VMOVUPS      (CX), Z18
@@ -16643,7 +16805,7 @@ packboth9k:
 	VADDPS       Z18, Z17, Z17
 
 packboth9unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth9linear
 	VXORPS Z18, Z18, Z18
 	VMAXPS Z18, Z0, Z0
@@ -16764,11 +16926,11 @@ packboth10:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth10zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -16827,13 +16989,13 @@ packboth10zero:
 packboth10go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth10run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -16881,12 +17043,12 @@ packboth10k:
 	ADDQ         $0x00000080, R13
 	DECQ         R11
 	JNZ          packboth10k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth10run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth10unbiased
 	VMOVUPS      (CX), Z20
@@ -16913,7 +17075,7 @@ packboth10k:
 	VADDPS       Z20, Z19, Z19
 
 packboth10unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth10linear
 	VXORPS Z20, Z20, Z20
 	VMAXPS Z20, Z0, Z0
@@ -17045,11 +17207,11 @@ packboth11:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth11zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -17113,13 +17275,13 @@ packboth11zero:
 packboth11go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth11run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -17170,12 +17332,12 @@ packboth11k:
 	ADDQ         $0x00000080, R13
 	DECQ         R11
 	JNZ          packboth11k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth11run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth11unbiased
 	VMOVUPS      (CX), Z22
@@ -17204,7 +17366,7 @@ packboth11k:
 	VADDPS       Z22, Z21, Z21
 
 packboth11unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth11linear
 	VXORPS Z22, Z22, Z22
 	VMAXPS Z22, Z0, Z0
@@ -17347,11 +17509,11 @@ packboth12:
 	SHLQ      $0x02, BX
 	MOVQ      96(AX), SI
 	SHLQ      $0x02, SI
-	MOVQ      104(AX), DI
+	MOVQ      112(AX), DI
 	SHLQ      $0x02, DI
 	LEAQ      (BX)(BX*2), R8
 	LEAQ      (BX)(BX*4), R9
-	CMPQ      192(AX), $0x00
+	CMPQ      216(AX), $0x00
 	JE        packboth12zero
 	MOVQ      DX, R10
 	VMOVUPS   (R10), Z0
@@ -17420,13 +17582,13 @@ packboth12zero:
 packboth12go:
 	LEAQ (CX)(R8*2), R12
 	ADDQ BX, R12
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R13
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R13
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packboth12run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R14
 	SHLQ $0x02, R14
 	LEAQ (SI)(SI*1), R15
@@ -17480,12 +17642,12 @@ packboth12k:
 	ADDQ         $0x00000080, R13
 	DECQ         R11
 	JNZ          packboth12k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
 	LEAQ         (R12)(R11*4), R12
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packboth12run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packboth12unbiased
 	VMOVUPS      (CX), Z24
@@ -17516,7 +17678,7 @@ packboth12k:
 	VADDPS       Z24, Z23, Z23
 
 packboth12unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packboth12linear
 	VXORPS Z24, Z24, Z24
 	VMAXPS Z24, Z0, Z0
@@ -17667,9 +17829,9 @@ packfour1:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), BX
 	SHLQ    $0x02, BX
-	MOVQ    104(AX), SI
+	MOVQ    112(AX), SI
 	SHLQ    $0x02, SI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour1zero
 	MOVQ    DX, DI
 	VMOVUPS (DI), Z0
@@ -17685,13 +17847,13 @@ packfour1zero:
 	VXORPS Z3, Z3, Z3
 
 packfour1go:
-	MOVQ 24(AX), DI
-	MOVQ 232(AX), R9
-	MOVQ 120(AX), R8
-	MOVQ R8, 136(AX)
+	MOVQ 168(AX), DI
+	MOVQ 256(AX), R9
+	MOVQ 136(AX), R8
+	MOVQ R8, 152(AX)
 
 packfour1run:
-	MOVQ 112(AX), R8
+	MOVQ 128(AX), R8
 	MOVQ 80(AX), R10
 	SHLQ $0x02, R10
 	LEAQ (BX)(BX*1), R11
@@ -17719,11 +17881,11 @@ packfour1k:
 	ADDQ         $0x00000100, R9
 	DECQ         R8
 	JNZ          packfour1k
-	MOVQ         128(AX), R8
+	MOVQ         144(AX), R8
 	LEAQ         (CX)(R8*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour1run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour1unbiased
 	VMOVUPS      (CX), Z4
@@ -17736,7 +17898,7 @@ packfour1k:
 	VADDPS       Z4, Z3, Z3
 
 packfour1unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour1linear
 	VXORPS Z4, Z4, Z4
 	VMAXPS Z4, Z0, Z0
@@ -17776,9 +17938,9 @@ packfour2:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour2zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Z0
@@ -17803,13 +17965,13 @@ packfour2zero:
 	VXORPS Z7, Z7, Z7
 
 packfour2go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packfour2run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -17842,11 +18004,11 @@ packfour2k:
 	ADDQ         $0x00000100, R10
 	DECQ         R9
 	JNZ          packfour2k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour2run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour2unbiased
 	VMOVUPS      (CX), Z8
@@ -17863,7 +18025,7 @@ packfour2k:
 	VADDPS       Z8, Z7, Z7
 
 packfour2unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour2linear
 	VXORPS Z8, Z8, Z8
 	VMAXPS Z8, Z0, Z0
@@ -17924,9 +18086,9 @@ packfour3:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour3zero
 	MOVQ    DX, R8
 	VMOVUPS (R8), Z0
@@ -17960,13 +18122,13 @@ packfour3zero:
 	VXORPS Z11, Z11, Z11
 
 packfour3go:
-	MOVQ 24(AX), R8
-	MOVQ 232(AX), R10
-	MOVQ 120(AX), R9
-	MOVQ R9, 136(AX)
+	MOVQ 168(AX), R8
+	MOVQ 256(AX), R10
+	MOVQ 136(AX), R9
+	MOVQ R9, 152(AX)
 
 packfour3run:
-	MOVQ 112(AX), R9
+	MOVQ 128(AX), R9
 	MOVQ 80(AX), R11
 	SHLQ $0x02, R11
 	LEAQ (SI)(SI*1), R12
@@ -18004,11 +18166,11 @@ packfour3k:
 	ADDQ         $0x00000100, R10
 	DECQ         R9
 	JNZ          packfour3k
-	MOVQ         128(AX), R9
+	MOVQ         144(AX), R9
 	LEAQ         (CX)(R9*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour3run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour3unbiased
 	VMOVUPS      (CX), Z12
@@ -18029,7 +18191,7 @@ packfour3k:
 	VADDPS       Z12, Z11, Z11
 
 packfour3unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour3linear
 	VXORPS Z12, Z12, Z12
 	VMAXPS Z12, Z0, Z0
@@ -18111,10 +18273,10 @@ packfour4:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour4zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Z0
@@ -18157,13 +18319,13 @@ packfour4zero:
 	VXORPS Z15, Z15, Z15
 
 packfour4go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packfour4run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -18206,11 +18368,11 @@ packfour4k:
 	ADDQ         $0x00000100, R11
 	DECQ         R10
 	JNZ          packfour4k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour4run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour4unbiased
 	VMOVUPS      (CX), Z16
@@ -18235,7 +18397,7 @@ packfour4k:
 	VADDPS       Z16, Z15, Z15
 
 packfour4unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour4linear
 	VXORPS Z16, Z16, Z16
 	VMAXPS Z16, Z0, Z0
@@ -18338,10 +18500,10 @@ packfour5:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour5zero
 	MOVQ    DX, R9
 	VMOVUPS (R9), Z0
@@ -18393,13 +18555,13 @@ packfour5zero:
 	VXORPS Z19, Z19, Z19
 
 packfour5go:
-	MOVQ 24(AX), R9
-	MOVQ 232(AX), R11
-	MOVQ 120(AX), R10
-	MOVQ R10, 136(AX)
+	MOVQ 168(AX), R9
+	MOVQ 256(AX), R11
+	MOVQ 136(AX), R10
+	MOVQ R10, 152(AX)
 
 packfour5run:
-	MOVQ 112(AX), R10
+	MOVQ 128(AX), R10
 	MOVQ 80(AX), R12
 	SHLQ $0x02, R12
 	LEAQ (SI)(SI*1), R13
@@ -18447,11 +18609,11 @@ packfour5k:
 	ADDQ         $0x00000100, R11
 	DECQ         R10
 	JNZ          packfour5k
-	MOVQ         128(AX), R10
+	MOVQ         144(AX), R10
 	LEAQ         (CX)(R10*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour5run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour5unbiased
 	VMOVUPS      (CX), Z20
@@ -18480,7 +18642,7 @@ packfour5k:
 	VADDPS       Z20, Z19, Z19
 
 packfour5unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour5linear
 	VXORPS Z20, Z20, Z20
 	VMAXPS Z20, Z0, Z0
@@ -18604,11 +18766,11 @@ packfour6:
 	SHLQ    $0x02, BX
 	MOVQ    96(AX), SI
 	SHLQ    $0x02, SI
-	MOVQ    104(AX), DI
+	MOVQ    112(AX), DI
 	SHLQ    $0x02, DI
 	LEAQ    (BX)(BX*2), R8
 	LEAQ    (BX)(BX*4), R9
-	CMPQ    192(AX), $0x00
+	CMPQ    216(AX), $0x00
 	JE      packfour6zero
 	MOVQ    DX, R10
 	VMOVUPS (R10), Z0
@@ -18669,13 +18831,13 @@ packfour6zero:
 	VXORPS Z23, Z23, Z23
 
 packfour6go:
-	MOVQ 24(AX), R10
-	MOVQ 232(AX), R12
-	MOVQ 120(AX), R11
-	MOVQ R11, 136(AX)
+	MOVQ 168(AX), R10
+	MOVQ 256(AX), R12
+	MOVQ 136(AX), R11
+	MOVQ R11, 152(AX)
 
 packfour6run:
-	MOVQ 112(AX), R11
+	MOVQ 128(AX), R11
 	MOVQ 80(AX), R13
 	SHLQ $0x02, R13
 	LEAQ (SI)(SI*1), R14
@@ -18728,11 +18890,11 @@ packfour6k:
 	ADDQ         $0x00000100, R12
 	DECQ         R11
 	JNZ          packfour6k
-	MOVQ         128(AX), R11
+	MOVQ         144(AX), R11
 	LEAQ         (CX)(R11*4), CX
-	DECQ         136(AX)
+	DECQ         152(AX)
 	JNZ          packfour6run
-	MOVQ         208(AX), CX
+	MOVQ         232(AX), CX
 	TESTQ        CX, CX
 	JZ           packfour6unbiased
 	VMOVUPS      (CX), Z24
@@ -18765,7 +18927,7 @@ packfour6k:
 	VADDPS       Z24, Z23, Z23
 
 packfour6unbiased:
-	CMPQ   200(AX), $0x00
+	CMPQ   224(AX), $0x00
 	JE     packfour6linear
 	VXORPS Z24, Z24, Z24
 	VMAXPS Z24, Z0, Z0
@@ -35282,6 +35444,561 @@ done:
 
 DATA c3ecc422a3ecc422a<>+0(SB)/8, $0x3ecc422a3ecc422a
 GLOBL c3ecc422a3ecc422a<>(SB), RODATA|NOPTR, $8
+
+// func swish32AVX512(dst []float32, x []float32)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2
+TEXT ·swish32AVX512(SB), $0-48
+	MOVQ dst_base+0(FP), AX
+	MOVQ x_base+24(FP), CX
+	MOVQ x_len+32(FP), DX
+
+several:
+	CMPQ         DX, $0x00000030
+	JL           underseveral
+	VMOVUPS      (CX), Z0
+	VMOVUPS      64(CX), Z1
+	VMOVUPS      128(CX), Z2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z0, K1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z0, Z3, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z0, Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z1, K2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z1, Z3, Z1
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z1, Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z2, K3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z2, Z3, Z2
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z2, Z2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z4
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z5
+	VFMADD231PS  Z5, Z0, Z4
+	VSUBPS       Z3, Z4, Z3
+	VPSLLD       $0x17, Z4, Z4
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z5
+	VFNMADD231PS Z5, Z3, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z5
+	VFNMADD231PS Z5, Z3, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z5
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z6
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z7
+	VFMADD231PS  Z7, Z1, Z6
+	VSUBPS       Z5, Z6, Z5
+	VPSLLD       $0x17, Z6, Z6
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z7
+	VFNMADD231PS Z7, Z5, Z1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z7
+	VFNMADD231PS Z7, Z5, Z1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z5
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z7
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z8
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z9
+	VFMADD231PS  Z9, Z2, Z8
+	VSUBPS       Z7, Z8, Z7
+	VPSLLD       $0x17, Z8, Z8
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z9
+	VFNMADD231PS Z9, Z7, Z2
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z9
+	VFNMADD231PS Z9, Z7, Z2
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z7
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VMULPS       Z0, Z3, Z3
+	VFMADD213PS  Z0, Z0, Z3
+	VMULPS       Z1, Z5, Z5
+	VFMADD213PS  Z1, Z1, Z5
+	VMULPS       Z2, Z7, Z7
+	VFMADD213PS  Z2, Z2, Z7
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z4, Z3
+	VADDPS       Z4, Z3, Z3
+	VDIVPS.Z     Z3, Z0, K1, Z0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z1
+	VFMADD213PS  Z1, Z6, Z5
+	VADDPS       Z6, Z5, Z5
+	VDIVPS.Z     Z5, Z1, K2, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z2
+	VFMADD213PS  Z2, Z8, Z7
+	VADDPS       Z8, Z7, Z7
+	VDIVPS.Z     Z7, Z2, K3, Z2
+	VMOVUPS      (CX), Z3
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z4
+	VMAXPS       Z3, Z4, Z3
+	VMULPS       Z0, Z3, Z3
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z3, Z3, K1
+	VMOVAPS      Z0, K1, Z3
+	VMOVUPS      Z3, (AX)
+	VMOVUPS      64(CX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VMAXPS       Z0, Z3, Z0
+	VMULPS       Z1, Z0, Z0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z1
+	VCMPPS       $0x03, Z0, Z0, K1
+	VMOVAPS      Z1, K1, Z0
+	VMOVUPS      Z0, 64(AX)
+	VMOVUPS      128(CX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VMULPS       Z2, Z0, Z0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z1
+	VCMPPS       $0x03, Z0, Z0, K1
+	VMOVAPS      Z1, K1, Z0
+	VMOVUPS      Z0, 128(AX)
+	ADDQ         $0x000000c0, AX
+	ADDQ         $0x000000c0, CX
+	SUBQ         $0x00000030, DX
+	JMP          several
+
+underseveral:
+loop:
+	CMPQ         DX, $0x00000010
+	JL           underloop
+	VMOVUPS      (CX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VCMPPS       $0x05, Z1, Z0, K1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z1
+	VXORPS       Z1, Z0, Z0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z2
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z3
+	VFMADD231PS  Z3, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z1
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z0, Z1, Z1
+	VFMADD213PS  Z0, Z0, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z2, Z1
+	VADDPS       Z2, Z1, Z1
+	VDIVPS.Z     Z1, Z0, K1, Z0
+	VMOVUPS      (CX), Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z1, Z1, K1
+	VMOVAPS      Z0, K1, Z1
+	VMOVUPS      Z1, (AX)
+	ADDQ         $0x00000040, AX
+	ADDQ         $0x00000040, CX
+	SUBQ         $0x00000010, DX
+	JMP          loop
+
+underloop:
+	TESTQ        DX, DX
+	JZ           done
+	MOVL         $-1, BX
+	BZHIL        DX, BX, BX
+	KMOVW        BX, K1
+	VMOVUPS.Z    (CX), K1, Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VCMPPS       $0x05, Z1, Z0, K2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z1
+	VXORPS       Z1, Z0, Z0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z2
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z3
+	VFMADD231PS  Z3, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z1
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z0, Z1, Z1
+	VFMADD213PS  Z0, Z0, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z2, Z1
+	VADDPS       Z2, Z1, Z1
+	VDIVPS.Z     Z1, Z0, K2, Z0
+	VMOVUPS.Z    (CX), K1, Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VMULPS       Z0, Z1, Z1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z1, Z1, K2
+	VMOVAPS      Z0, K2, Z1
+	VMOVUPS      Z1, K1, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func swish32GradAVX512(dx []float32, dy []float32, x []float32)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2
+TEXT ·swish32GradAVX512(SB), $0-72
+	MOVQ dx_base+0(FP), AX
+	MOVQ dy_base+24(FP), CX
+	MOVQ x_base+48(FP), DX
+	MOVQ x_len+56(FP), BX
+
+several:
+	CMPQ         BX, $0x00000030
+	JL           underseveral
+	VMOVUPS      (DX), Z0
+	VMOVUPS      64(DX), Z1
+	VMOVUPS      128(DX), Z2
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z0, K1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z0, Z3, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z0, Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z1, K2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z1, Z3, Z1
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z1, Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VCMPPS       $0x05, Z3, Z2, K3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z2, Z3, Z2
+	VBROADCASTSS c8000000080000000<>+0(SB), Z3
+	VXORPS       Z3, Z2, Z2
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z4
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z5
+	VFMADD231PS  Z5, Z0, Z4
+	VSUBPS       Z3, Z4, Z3
+	VPSLLD       $0x17, Z4, Z4
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z5
+	VFNMADD231PS Z5, Z3, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z5
+	VFNMADD231PS Z5, Z3, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z3
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z5
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z6
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z7
+	VFMADD231PS  Z7, Z1, Z6
+	VSUBPS       Z5, Z6, Z5
+	VPSLLD       $0x17, Z6, Z6
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z7
+	VFNMADD231PS Z7, Z5, Z1
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z7
+	VFNMADD231PS Z7, Z5, Z1
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z5
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z7
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z8
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z9
+	VFMADD231PS  Z9, Z2, Z8
+	VSUBPS       Z7, Z8, Z7
+	VPSLLD       $0x17, Z8, Z8
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z9
+	VFNMADD231PS Z9, Z7, Z2
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z9
+	VFNMADD231PS Z9, Z7, Z2
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z7
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z9
+	VFMADD213PS  Z9, Z0, Z3
+	VFMADD213PS  Z9, Z1, Z5
+	VFMADD213PS  Z9, Z2, Z7
+	VMULPS       Z0, Z3, Z3
+	VFMADD213PS  Z0, Z0, Z3
+	VMULPS       Z1, Z5, Z5
+	VFMADD213PS  Z1, Z1, Z5
+	VMULPS       Z2, Z7, Z7
+	VFMADD213PS  Z2, Z2, Z7
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z4, Z3
+	VADDPS       Z4, Z3, Z3
+	VDIVPS.Z     Z3, Z0, K1, Z0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z1
+	VFMADD213PS  Z1, Z6, Z5
+	VADDPS       Z6, Z5, Z5
+	VDIVPS.Z     Z5, Z1, K2, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z2
+	VFMADD213PS  Z2, Z8, Z7
+	VADDPS       Z8, Z7, Z7
+	VDIVPS.Z     Z7, Z2, K3, Z2
+	VMOVUPS      (DX), Z3
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z4
+	VMAXPS       Z3, Z4, Z3
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z4
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z5
+	VMINPS       Z3, Z5, Z3
+	VSUBPS       Z0, Z4, Z5
+	VFMADD213PS  Z4, Z5, Z3
+	VMULPS       Z0, Z3, Z3
+	VMOVUPS      (CX), Z0
+	VMULPS       Z0, Z3, Z3
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z3, Z3, K1
+	VMOVAPS      Z0, K1, Z3
+	VMOVUPS      Z3, (AX)
+	VMOVUPS      64(DX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z3
+	VMAXPS       Z0, Z3, Z0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z3
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z4
+	VMINPS       Z0, Z4, Z0
+	VSUBPS       Z1, Z3, Z4
+	VFMADD213PS  Z3, Z4, Z0
+	VMULPS       Z1, Z0, Z0
+	VMOVUPS      64(CX), Z1
+	VMULPS       Z1, Z0, Z0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z1
+	VCMPPS       $0x03, Z0, Z0, K1
+	VMOVAPS      Z1, K1, Z0
+	VMOVUPS      Z0, 64(AX)
+	VMOVUPS      128(DX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z0, Z3, Z0
+	VSUBPS       Z2, Z1, Z3
+	VFMADD213PS  Z1, Z3, Z0
+	VMULPS       Z2, Z0, Z0
+	VMOVUPS      128(CX), Z1
+	VMULPS       Z1, Z0, Z0
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z1
+	VCMPPS       $0x03, Z0, Z0, K1
+	VMOVAPS      Z1, K1, Z0
+	VMOVUPS      Z0, 128(AX)
+	ADDQ         $0x000000c0, AX
+	ADDQ         $0x000000c0, CX
+	ADDQ         $0x000000c0, DX
+	SUBQ         $0x00000030, BX
+	JMP          several
+
+underseveral:
+loop:
+	CMPQ         BX, $0x00000010
+	JL           underloop
+	VMOVUPS      (DX), Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VCMPPS       $0x05, Z1, Z0, K1
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z1
+	VXORPS       Z1, Z0, Z0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z2
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z3
+	VFMADD231PS  Z3, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z1
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z0, Z1, Z1
+	VFMADD213PS  Z0, Z0, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z2, Z1
+	VADDPS       Z2, Z1, Z1
+	VDIVPS.Z     Z1, Z0, K1, Z0
+	VMOVUPS      (DX), Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z1, Z3, Z1
+	VSUBPS       Z0, Z2, Z3
+	VFMADD213PS  Z2, Z3, Z1
+	VMULPS       Z0, Z1, Z1
+	VMOVUPS      (CX), Z0
+	VMULPS       Z0, Z1, Z1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z1, Z1, K1
+	VMOVAPS      Z0, K1, Z1
+	VMOVUPS      Z1, (AX)
+	ADDQ         $0x00000040, AX
+	ADDQ         $0x00000040, CX
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x00000010, BX
+	JMP          loop
+
+underloop:
+	TESTQ        BX, BX
+	JZ           done
+	MOVL         $-1, SI
+	BZHIL        BX, SI, SI
+	KMOVW        SI, K1
+	VMOVUPS.Z    (DX), K1, Z0
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z1
+	VCMPPS       $0x05, Z1, Z0, K2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS c8000000080000000<>+0(SB), Z1
+	VXORPS       Z1, Z0, Z0
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z1
+	VBROADCASTSS c4b40007f4b40007f<>+0(SB), Z2
+	VBROADCASTSS c3fb8aa3b3fb8aa3b<>+0(SB), Z3
+	VFMADD231PS  Z3, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS c3f3172183f317218<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS cb102e308b102e308<>+0(SB), Z3
+	VFNMADD231PS Z3, Z1, Z0
+	VBROADCASTSS c3ab72ce93ab72ce9<>+0(SB), Z1
+	VBROADCASTSS c3c091a383c091a38<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3d2aaa233d2aaa23<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3e2aaa503e2aaa50<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS c3f0000003f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z0, Z1, Z1
+	VFMADD213PS  Z0, Z0, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z0
+	VFMADD213PS  Z0, Z2, Z1
+	VADDPS       Z2, Z1, Z1
+	VDIVPS.Z     Z1, Z0, K2, Z0
+	VMOVUPS.Z    (DX), K1, Z1
+	VBROADCASTSS cc2ae0000c2ae0000<>+0(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VBROADCASTSS c3f8000003f800000<>+0(SB), Z2
+	VBROADCASTSS c42ae000042ae0000<>+0(SB), Z3
+	VMINPS       Z1, Z3, Z1
+	VSUBPS       Z0, Z2, Z3
+	VFMADD213PS  Z2, Z3, Z1
+	VMULPS       Z0, Z1, Z1
+	VMOVUPS.Z    (CX), K1, Z0
+	VMULPS       Z0, Z1, Z1
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	VCMPPS       $0x03, Z1, Z1, K2
+	VMOVAPS      Z0, K2, Z1
+	VMOVUPS      Z1, K1, (AX)
+
+done:
+	VZEROUPPER
+	RET
+
+// func rotaryAVX512(x []float32, y []float32, cos []float32, sin []float32)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·rotaryAVX512(SB), $0-96
+	MOVQ         x_base+0(FP), AX
+	MOVQ         y_base+24(FP), CX
+	MOVQ         cos_base+48(FP), DX
+	MOVQ         sin_base+72(FP), BX
+	VBROADCASTSS c7fc000007fc00000<>+0(SB), Z0
+	MOVQ         x_len+8(FP), SI
+
+loop:
+	CMPQ    SI, $0x00000010
+	JL      underloop
+	VMOVUPS (AX), Z1
+	VMOVUPS (CX), Z2
+	VMOVUPS (DX), Z3
+	VMOVUPS (BX), Z4
+	VMULPS  Z4, Z1, Z5
+	VMULPS  Z4, Z2, Z4
+	VMULPS  Z3, Z1, Z1
+	VMULPS  Z3, Z2, Z2
+	VSUBPS  Z4, Z1, Z1
+	VADDPS  Z5, Z2, Z2
+	VCMPPS  $0x03, Z1, Z1, K1
+	VMOVAPS Z0, K1, Z1
+	VMOVUPS Z1, (AX)
+	VCMPPS  $0x03, Z2, Z2, K1
+	VMOVAPS Z0, K1, Z2
+	VMOVUPS Z2, (CX)
+	ADDQ    $0x00000040, AX
+	ADDQ    $0x00000040, CX
+	ADDQ    $0x00000040, DX
+	ADDQ    $0x00000040, BX
+	SUBQ    $0x00000010, SI
+	JMP     loop
+
+underloop:
+	TESTQ     SI, SI
+	JZ        done
+	MOVL      $-1, DI
+	BZHIL     SI, DI, DI
+	KMOVW     DI, K1
+	VMOVUPS.Z (AX), K1, Z1
+	VMOVUPS.Z (CX), K1, Z2
+	VMOVUPS.Z (DX), K1, Z3
+	VMOVUPS.Z (BX), K1, Z4
+	VMULPS    Z4, Z1, Z5
+	VMULPS    Z4, Z2, Z4
+	VMULPS    Z3, Z1, Z1
+	VMULPS    Z3, Z2, Z2
+	VSUBPS    Z4, Z1, Z1
+	VADDPS    Z5, Z2, Z2
+	VCMPPS    $0x03, Z1, Z1, K2
+	VMOVAPS   Z0, K2, Z1
+	VMOVUPS   Z1, K1, (AX)
+	VCMPPS    $0x03, Z2, Z2, K2
+	VMOVAPS   Z0, K2, Z2
+	VMOVUPS   Z2, K1, (CX)
+
+done:
+	VZEROUPPER
+	RET
 
 // func softmaxRowsAVX512(s []float32, stats []float32, rows int, stride int, seen int, slope int, end int, scale float32)
 // Requires: AVX, AVX2, AVX512DQ, AVX512F, BMI2

@@ -23,7 +23,7 @@ func elementary(t *testing.T) map[string]func(dst, x []float32) {
 	all := map[string]func(dst, x []float32){}
 	for _, e := range entries() {
 		f, ok := e.run.Interface().(func(dst, x []float32))
-		if !ok || e.name == "add" || e.name == "relu" || e.name == "gelu32" { // relu makes 0 of NaN, gelu32 is less exact
+		if !ok || e.name == "add" || e.name == "relu" || e.name == "gelu32" || e.name == "swish32" { // relu makes 0 of NaN, the last two are less exact
 			continue
 		}
 		all[e.name] = f

@@ -8,6 +8,7 @@ type Scratch struct {
 	packed        []float32 // a column of b as wide as a tile, kBlock rows high
 	packedA       []float32 // a block of a
 	wide          []float32 // a part of a 16-bit b
+	thin          []float32 // the small matrix of a low-rank product
 	int8          int8Buffers
 	turn          *turnBuffers
 	image         []float32 // of a convolution, with its border
@@ -31,17 +32,17 @@ type Scratch struct {
 	wideRoom []float64
 }
 
-// panel is one call of a variant: a column of tiles of c.
+// panel is one call of a variant: a column of tiles of c, or with bts and shift a row of them.
 //
 //	for t in 0..tile, i in 0..rows, j in 0..cols:
-//		s := +0, or c[(t*rows+i)*crs+j] if load != 0
+//		s := +0, or c[(t*rows+i)*crs+t*shift+j] if load != 0
 //		for q in 0..runs, p in 0..k:
-//			s = fma(a[t*ats+i*ars+q*(k*acs+jump)+p*acs], b[(q*k+p)*brs+j], s)
+//			s = fma(a[t*ats+i*ars+q*(k*acs+jump)+p*acs], b[t*bts+(q*k+p)*brs+j], s)
 //		if bias != nil:
 //			s = s + bias[j]
 //		if relu != 0:
 //			s = s if s > 0, +0 otherwise
-//		c[(t*rows+i)*crs+j] = s, or the canonical NaN
+//		c[(t*rows+i)*crs+t*shift+j] = s, or the canonical NaN
 //
 // With pack, which is for one tile only, b[p*brs+j] is also copied to pack[p*width+j], where
 // width is the greater of cols and variant.cols, for the tiles below. The rest of pack's row is
@@ -49,26 +50,30 @@ type Scratch struct {
 //
 // Strides count elements. Assembly reads the fields: after a change, run go generate.
 type panel struct {
-	a    []float32
-	b    []float32
-	c    []float32
-	ars  int // between rows of a
-	acs  int // between columns of a; this or ars is 1
-	ats  int // between tiles of a
-	brs  int // between rows of b
-	crs  int // between rows of c
-	k    int // > 0
-	runs int // of k steps each, > 0
-	jump int // in a from the end of a run to the beginning of the next
+	a     []float32
+	b     []float32
+	c     []float32
+	ars   int // between rows of a
+	acs   int // between columns of a; this or ars is 1
+	ats   int // between tiles of a
+	brs   int // between rows of b
+	bts   int // between tiles of b
+	crs   int // between rows of c
+	shift int // in c from the row below a tile to the next tile
+	k     int // > 0
+	runs  int // of k steps each, > 0
+	jump  int // in a from the end of a run to the beginning of the next
 	//lint:ignore U1000 assembly counts here
 	left int // runs still to do
 	//lint:ignore U1000 assembly counts here
 	todo int // tiles still to do
+	//lint:ignore U1000 assembly counts here
+	strip uintptr // the address of the current tile of b
 	// While a tile multiplies, it prefetches lines of a for later tiles, because the hardware prefetcher misses short rows. These are
 	// the offset of the first line from the tile's a, and the increment per step, in bytes.
 	ahead, pace int
 	rows        int // of one tile, 1 to variant.rows, or rowsOne if a tile is half as wide
-	tile        int // how many tiles, one below the other, > 0
+	tile        int // how many tiles, > 0
 	cols        int // of each tile, 1 to variant.cols, or twice that if rows <= variant.rowsFour
 	load        int // 1 to start from what c holds, 0 to start from +0
 	relu        int // 1 to end with relu

@@ -40,11 +40,14 @@ func productGeneric(w *panel) {
 
 // product is productGeneric for one run.
 func (w *panel) product() {
-	if w.cols == 8 {
-		w.widen()
-	}
+	b := w.b
 	for i := range w.rows * w.tile {
-		a, c := w.a[i/w.rows*w.ats+i%w.rows*w.ars:], w.c[i*w.crs:][:w.cols]
+		t, r := i/w.rows, i%w.rows
+		w.b = b[t*w.bts:]
+		if w.cols == 8 && r == 0 && (t == 0 || w.bts != 0) {
+			w.widen()
+		}
+		a, c := w.a[t*w.ats+r*w.ars:], w.c[i*w.crs+t*w.shift:][:w.cols]
 		if w.load == 0 {
 			clear(c)
 		}

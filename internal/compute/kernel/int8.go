@@ -48,7 +48,8 @@ type int8Buffers struct {
 	codeOf *variant
 }
 
-// Quantized is a factor b that is packed for 8-bit products, as strips of all its blocks.
+// Quantized is a factor b that is packed for 8-bit products, in the order in which they read it: for each part of k, the strips
+// of all columns.
 type Quantized struct {
 	words []uint32
 	cols  int // of a strip
@@ -56,15 +57,23 @@ type Quantized struct {
 
 // QuantizedBytes returns the most memory that [Scratch.Quantize] allocates.
 func QuantizedBytes(k, n int) int {
-	return 4 * stripWords * ((k + Int8Block - 1) / Int8Block) * ((n + maxCols - 1) / maxCols * maxCols)
+	return 4 * stripWords * ((k + Int8Block - 1) / Int8Block) * wholeStrips(n)
 }
 
 // Quantize packs b[k,n] for [Product.Quantized].
 func (s *Scratch) Quantize(b Factor, k, n int) Quantized {
 	q := Quantized{pages.Make[uint32](QuantizedBytes(k, n) / 4), s.int8Code().cols}
-	s.int8.code.pack(s, q.words, &b, patch{0, k, 0, n}, q.cols, false)
+	for p := 0; p < k; p += int8Depth(k) {
+		s.int8.code.pack(s, q.part(p, n), &b, patch{p, min(p+int8Depth(k), k), 0, n}, q.cols, false)
+	}
 	return q
 }
+
+// int8Depth returns the size of the parts of k.
+func int8Depth(k int) int { return even(k, int8Deep, Int8Block) }
+
+// part returns the strips that begin at row p, of a factor with n columns.
+func (q Quantized) part(p, n int) []uint32 { return q.words[QuantizedBytes(p, n)/4:] }
 
 // int8Part is a part of a product whose rows of a are packed by one loop and multiplied by the next.
 type int8Part struct {
@@ -75,13 +84,25 @@ type int8Part struct {
 	packed []uint32
 }
 
+// int8Product divides a product among threads by rows, if there are many and b is quantized. A thread then reads only what it has packed
+// itself, and writes the rows that it has in the passes before and after. Otherwise the threads share the columns.
 func (s *Scratch) int8Product(p Product) {
+	const leastStrips = 3 // of a part, which reads all of b
+	strips, d := (p.M+stripRows-1)/stripRows, s.Dynamic(ProductCost(p.M, p.N, p.K)/3)
+	if p.Quantized.words == nil || strips < leastStrips*d.Parts() {
+		d = Division{}
+	}
+	Share(s, d, strips, p, func(p Product, s *Scratch, lo, hi int) { s.int8Band(p, lo*stripRows, min(hi*stripRows, p.M)) })
+}
+
+// int8Band computes rows lo to hi of c.
+func (s *Scratch) int8Band(p Product, lo, hi int) {
 	part := int8Part{Product: p, code: s.int8Code()}
 	part.A.Transposed = !p.A.Transposed // its lanes are columns, as those of b
-	high, deep := even(p.M, int8Rows, stripRows), even(p.K, int8Deep, Int8Block)
-	for i := 0; i < p.M; i += high {
+	high, deep := even(hi-lo, int8Rows, stripRows), int8Depth(p.K)
+	for i := lo; i < hi; i += high {
 		for q := 0; q < p.K; q += deep {
-			m, k := min(high, p.M-i), min(deep, p.K-q)
+			m, k := min(high, hi-i), min(deep, p.K-q)
 			strips := (m + stripRows - 1) / stripRows
 			part.rows, part.blocks = patch{i, i + m, q, q + k}, (k+Int8Block-1)/Int8Block
 			part.packed = grow(&s.int8.a, strips*part.blocks*stripWords*stripRows)
@@ -105,14 +126,19 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 	t.blocks, t.sums = p.blocks, grow(&s.int8.sums, maxTileRows*maxCols)
 	for j0 := lo; j0 < hi; j0 += int8Columns {
 		j1 := min(j0+int8Columns, hi)
-		b, stride, next := p.columns(s, j0, j1, hi)
+		b, next, end := p.columns(s, j0, j1, hi)
 		for i0 := p.rows.i0; i0 < p.rows.i1; i0 += stripRows {
 			a, i1 := p.packed[(i0-p.rows.i0)*size:], min(i0+stripRows, p.rows.i1)
+			tiles := (i1 - i0) / p.code.rows
 			for j := j0; j < j1; j += cols {
-				t.b = b[(j-j0)*stride:]
-				for i := i0; i < i1; i += p.code.rows {
-					t.a = a[i-i0:]
-					next.step()
+				t.b, t.ahead = b[(j-j0)*size:], min(t.ahead, end)
+				for i := i0; i < i1; i += t.tiles * p.code.rows {
+					t.a, t.tiles = a[i-i0:], 1
+					if next.rows > 0 {
+						next.step()
+					} else if i == i0 && j+cols <= j1 {
+						t.tiles = max(1, tiles)
+					}
 					p.tile(s, i, j, min(p.code.rows, i1-i), min(cols, j1-j))
 				}
 			}
@@ -125,26 +151,25 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 	*t = int8Tile{} // drop the references to the caller's memory
 }
 
-// columns returns the strips of b from column j0 to j1, the words per column between them, and what prefetches the following ones.
-func (p *int8Part) columns(s *Scratch, j0, j1, end int) (b []uint32, stride int, next lookahead) {
-	cols, size, end := p.code.cols, p.blocks*stripWords, min(j1+int8Columns, end)
-	if q := p.Quantized; q.cols == cols {
-		stride = (p.K + Int8Block - 1) / Int8Block * stripWords
-		b = q.words[j0*stride+p.rows.j0/Int8Block*stripWords*cols:]
-		if end > j1 {
-			next = lookahead{bytes: bytesOf(b[(j1-j0)*stride:]), rows: (end - j1 + cols - 1) / cols, length: 4 * size * cols, stride: 4 * stride * cols}
-		}
-		return b, stride, next
+// columns returns the strips of b from column j0 to j1, and arranges that the following ones are prefetched. If b is quantized, the
+// tiles do that, up to the address end. Otherwise next does, up to column hi.
+func (p *int8Part) columns(s *Scratch, j0, j1, hi int) (b []uint32, next lookahead, end uintptr) {
+	t, size := &s.int8.tile, p.blocks*stripWords
+	if p.Quantized.cols == p.code.cols {
+		b = p.Quantized.part(p.rows.j0, p.N)[j0*size:]
+		t.ahead = addressOf(b, (j1-j0)*size)
+		return b, lookahead{}, addressOf(b, 2*(j1-j0)*size)
 	}
 	b = grow(&s.int8.b, size*int8Columns)
-	p.code.pack(s, b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, cols, false)
-	return b, size, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, end})
+	p.code.pack(s, b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, p.code.cols, false)
+	t.ahead = addressOf(b, 0)
+	return b, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, min(j1+int8Columns, hi)}), t.ahead
 }
 
-// zeroRow is the row from which a product without a bias starts.
-var zeroRow [maxCols]float32
+// zeroRow is never written. A product without a bias starts from it.
+var zeroRow [4 * maxCols]float32
 
-// tile computes the tile of c at (i, j), of which the given rows and columns exist.
+// tile computes the tiles of c from (i, j) down. Of a single one, only the given rows and columns need exist.
 func (p *int8Part) tile(s *Scratch, i, j, rows, cols int) {
 	t, c := &s.int8.tile, p.C[i*p.Stride+j:]
 	switch {
@@ -161,13 +186,9 @@ func (p *int8Part) tile(s *Scratch, i, j, rows, cols int) {
 		return
 	}
 	edge := grow(&s.int8.edge, maxTileRows*maxCols)
-	clear(edge)
-	for r := range rows {
-		copy(edge[r*maxCols:], t.from[r*t.fromStride:][:cols])
-	}
+	clear(edge[:p.code.rows*maxCols])
+	CopySteps(Steps{edge, maxCols}, Steps{t.from, t.fromStride}, rows, cols)
 	t.from, t.fromStride, t.c, t.stride = edge, maxCols, edge, maxCols
 	p.code.run(t)
-	for r := range rows {
-		copy(c[r*p.Stride:][:cols], edge[r*maxCols:])
-	}
+	CopySteps(Steps{c, p.Stride}, Steps{edge, maxCols}, rows, cols)
 }

@@ -12,15 +12,23 @@ DATA ones<>+0(SB)/8, $0x0001000100010001
 DATA ones<>+8(SB)/8, $0x0001000100010001
 DATA ones<>+16(SB)/8, $0x0001000100010001
 DATA ones<>+24(SB)/8, $0x0001000100010001
-GLOBL ones<>(SB), RODATA|NOPTR, $32
+DATA ones<>+32(SB)/8, $0x0001000100010001
+DATA ones<>+40(SB)/8, $0x0001000100010001
+DATA ones<>+48(SB)/8, $0x0001000100010001
+DATA ones<>+56(SB)/8, $0x0001000100010001
+GLOBL ones<>(SB), RODATA|NOPTR, $64
 DATA offset<>+0(SB)/4, $0x00800080
 DATA offset<>+4(SB)/4, $(-2*4096*128)
 GLOBL offset<>(SB), RODATA|NOPTR, $8
 
-// ROWS applies a macro to each row of the tile: to its number, and to the registers of its sums.
-#define SIX(F, row) \
-	F(row, 0, V0, V1); F(row, 1, V2, V3); F(row, 2, V4, V5); F(row, 3, V6, V7); F(row, 4, V8, V9); F(row, 5, V10, V11)
-#define ROWS(F, row) SIX(F, row)
+// ROWS applies a macro to each row of the tile: to its number, and to the registers of its sums. V10 and V11 come last: see START.
+#define FIVE(F, row) F(row, 0, V0, V1); F(row, 1, V2, V3); F(row, 2, V4, V5); F(row, 3, V6, V7); F(row, 4, V8, V9)
+#define ROWS(F, row) FIVE(F, row); F(row, 5, V10, V11)
+#define HEIGHT 6
+
+// PREFETCH asks for as much as it takes to have the next columns of b after 54 rows.
+#define TWO_LINES PREFETCHT1 (R12); PREFETCHT1 64(R12); ADDQ $128, R12
+#define PREFETCH TWO_LINES
 
 #define LOAD(row, i, left, right) \
 	PREFETCHT0 (DX);                \
@@ -32,19 +40,19 @@ GLOBL offset<>(SB), RODATA|NOPTR, $8
 	LEAQ    (R8)(R9*4), R8;         \
 	LEAQ    (DX)(R11*4), DX
 
-#define START(row, i, left, right) VMOVAPS V12, left; VMOVAPS V13, right
+#define WORD_OF_A(row, i) VPBROADCASTD (4*((row)*const_stripRows+i))(SI), V14
 
-#define MULTIPLY(row, i, left, right) \
-	VPBROADCASTD (4*((row)*const_stripRows+i))(SI), V14; \
-	DOT(V12, 12, left, 2*i);                             \
-	DOT(V13, 13, right, 2*i+1)
+// PAIRS leaves the products of a word of a and a row of b in V15 and V14. On Zen 3, two multiplications followed by two additions are
+// faster than alternating ones.
+#define PAIRS(row, i) WORD_OF_A(row, i); VPMADDUBSW V12, V14, V15; VPMADDUBSW V13, V14, V14
 
-#define STEP(row) \
+// STEP multiplies a row of b. Its macro is MULTIPLY, which adds to the sums, or START, which adds to the offsets in V10 and V11.
+#define STEP(F, row) \
 	VMOVUPS (2*(row)*BYTES)(DI), V12;     \
 	VMOVUPS ((2*(row)+1)*BYTES)(DI), V13; \
-	ROWS(MULTIPLY, row)
+	ROWS(F, row)
 
-#define STEPS(row) STEP(row); STEP(row+1); STEP(row+2); STEP(row+3)
+#define STEPS(row) STEP(MULTIPLY, row); STEP(MULTIPLY, row+1); STEP(MULTIPLY, row+2); STEP(MULTIPLY, row+3)
 
 // ADD adds the integers in sum, times the scales of a and b, to the float32 sum at an offset, and leaves the result in both.
 #define ADD(sum, scale, at) \
@@ -85,24 +93,11 @@ GLOBL offset<>(SB), RODATA|NOPTR, $8
 #define V15 Y15
 #define QUIET(x) VCMPPS $3, x, x, V15; VBLENDVPS V15, V14, x, x
 
-// AVX2 sums each half of a block in a 16-bit lane. The sums wrap around, but the true ones fit.
-#define OFFSET(sums) VPSLLW $7, sums, sums
-#define DOT(b, bNumber, sum, sumNumber) VPMADDUBSW b, V14, V15; VPADDW V15, sum, sum
-#define WIDEN(sum) VPMADDWD ones<>(SB), sum, sum
-
 TEXT ·int8TileAVX2(SB), NOSPLIT, $0-8
 	MOVQ t+0(FP), AX
 #include "int8_tile_amd64.h"
 
-#undef OFFSET
-#undef DOT
-#undef WIDEN
-#define OFFSET(sums) \
-	VPBROADCASTD offset<>+0(SB), V15; \
-	VPMADDWD     V15, sums, sums;     \
-	VPBROADCASTD offset<>+4(SB), V15; \
-	VPADDD       V15, sums, sums
-#define WIDEN(sum)
+#define VNNI
 
 // Go's assembler lacks the VEX form of VPDPBUSD b, Y14, sum.
 #define DOT(b, bNumber, sum, sumNumber) \
@@ -150,12 +145,23 @@ TEXT ·int8TileAVXVNNI(SB), NOSPLIT, $0-8
 // Twice the registers hold twice the rows, which covers the latency of VPDPBUSD on two ports.
 #undef ROWS
 #define ROWS(F, row) \
-	SIX(F, row); F(row, 6, Z16, Z17); F(row, 7, Z18, Z19); F(row, 8, Z20, Z21); F(row, 9, Z22, Z23); F(row, 10, Z24, Z25); F(row, 11, Z26, Z27)
+	FIVE(F, row); F(row, 5, Z16, Z17); F(row, 6, Z18, Z19); F(row, 7, Z20, Z21); F(row, 8, Z22, Z23); F(row, 9, Z24, Z25); F(row, 10, Z26, Z27); \
+	F(row, 11, V10, V11)
+#undef HEIGHT
+#define HEIGHT 12
+#undef PREFETCH
+#define PREFETCH TWO_LINES; TWO_LINES; TWO_LINES; TWO_LINES
 #undef QUIET
 #define QUIET(x) VCMPPS $3, x, x, K1; VMOVAPS V14, K1, x
 #undef DOT
 #define DOT(b, bNumber, sum, sumNumber) VPDPBUSD b, V14, sum
 
 TEXT ·int8TileAVX512VNNI(SB), NOSPLIT, $0-8
+	MOVQ t+0(FP), AX
+#include "int8_tile_amd64.h"
+
+#undef VNNI
+
+TEXT ·int8TileAVX512(SB), NOSPLIT, $0-8
 	MOVQ t+0(FP), AX
 #include "int8_tile_amd64.h"

@@ -3,6 +3,7 @@
 //	V0 to V23    the integer sums of a block     R1  a        R4  c
 //	V24 to V27   a row of b                      R2  b        R5  its stride in bytes
 //	V28 to V30   words of a                      R3  blocks   R6  a row of c
+//	R10          the remaining tiles             R11 their a  R12 what to prefetch
 
 #include "go_asm.h"
 #include "textflag.h"
@@ -28,15 +29,19 @@
 
 // BEGIN loads the arguments, and copies the rows of from to c.
 #define BEGIN(rows) \
-	MOVD int8Tile_a(R0), R1;          \
-	MOVD int8Tile_b(R0), R2;          \
-	MOVD int8Tile_blocks(R0), R3;     \
+	MOVD int8Tile_tiles(R0), R10;     \
+	MOVD int8Tile_a(R0), R11;         \
+	MOVD int8Tile_ahead(R0), R12;     \
 	MOVD int8Tile_c(R0), R4;          \
 	MOVD int8Tile_stride(R0), R5;     \
 	MOVD int8Tile_from(R0), R7;       \
 	MOVD int8Tile_fromStride(R0), R8; \
 	LSL  $2, R5;                      \
 	LSL  $2, R8;                      \
+tile:                                 \
+	MOVD R11, R1;                     \
+	MOVD int8Tile_b(R0), R2;          \
+	MOVD int8Tile_blocks(R0), R3;     \
 	MOVD R4, R6;                      \
 	MOVD $rows, R9;                   \
 first:                                \
@@ -45,6 +50,9 @@ first:                                \
 	SUB  $1, R9;                      \
 	CBNZ R9, first;                   \
 block:                                \
+	PRFM (R12), PLDL2KEEP;            \
+	PRFM 64(R12), PLDL2KEEP;          \
+	ADD  $128, R12;                   \
 	ZERO8(0); ZERO8(8); ZERO8(16);    \
 	MOVD $const_quadRows, R9
 
@@ -68,7 +76,7 @@ block:                                \
 
 #define QUIET(x) FCMEQ(31, x, x); BIF(x, 30, 31)
 
-// END repeats the block, and then makes each NaN the canonical one.
+// END repeats the block, makes each NaN the canonical one, and continues with the next tile.
 #define END(rows) \
 	SUB  $1, R3;              \
 	CBNZ R3, block;           \
@@ -81,6 +89,10 @@ last:                         \
 	VST1.P [V0.S4, V1.S4, V2.S4, V3.S4], (R4)(R5); \
 	SUB  $1, R9;              \
 	CBNZ R9, last;            \
+	ADD  $(4*rows), R11;      \
+	SUB  $1, R10;             \
+	CBNZ R10, tile;           \
+	MOVD R12, int8Tile_ahead(R0); \
 	RET
 
 #define DOT_ROW(sums, a, lane) SDOT(sums, 24, a, lane); SDOT(sums+1, 25, a, lane); SDOT(sums+2, 26, a, lane); SDOT(sums+3, 27, a, lane)

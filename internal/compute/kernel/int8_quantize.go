@@ -36,6 +36,9 @@ const signedBytes = 0x80808080
 // pack packs a part of a factor, whose columns are the lanes, into strips. Their bytes are signed, or their values plus 128.
 func (c *int8Code) pack(s *Scratch, dst []uint32, f *Factor, p patch, width int, unsigned bool) {
 	flip, group, quantize := uint32(signedBytes), 64/width*width, quantizeInt8Kernel.run
+	if f.Transposed && width == stripRows { // the hardware prefetcher follows only so many rows
+		group = width
+	}
 	if unsigned {
 		flip = 0
 	}
@@ -75,9 +78,7 @@ func (s *Scratch) stage(f *Factor, p patch) []float32 {
 	case f.Transposed:
 		transposeSteps(x, f.Float32[at:], n, k, stagedStride, f.Stride)
 	default:
-		for i := range k {
-			copy(x[i*stagedStride:], f.Float32[at+i*f.Stride:][:n])
-		}
+		CopySteps(Steps{x, stagedStride}, Steps{f.Float32[at:], f.Stride}, k, n)
 	}
 	return x
 }

@@ -151,3 +151,12 @@ func TestQuantizingInAdvanceChangesNoBit(t *testing.T) {
 		}
 	})
 }
+
+func TestThreadsThatShareTheRowsOfAnInt8ProductChangeNoBit(t *testing.T) {
+	src := source(58)
+	for _, kind := range []int{0, 5, 12} {
+		p, _ := randomProduct(t, &src, 25*stripRows+7, 40, 70, kind)
+		p.Int8, p.Quantized = true, new(Scratch).Quantize(p.B, p.K, p.N)
+		sameShared(t, kind, func(s *Scratch) []float32 { return multiplied(t, s, p) })
+	}
+}

@@ -14,7 +14,9 @@ type int8Tile struct {
 	from, c            []float32
 	sums               []float32 // room for the tile
 	fromStride, stride int
-	blocks             int // > 0
+	blocks             int     // > 0
+	tiles              int     // one below the other in the same strip of a, > 0
+	ahead              uintptr // assembly prefetches a few lines for each block from this address on, and advances it
 }
 
 // int8Code computes tiles with one set of instructions. They differ too much for one description, so their assembly is written by hand.
@@ -33,7 +35,7 @@ var int8Codes = append(nativeInt8(), int8Code{name: "generic", rows: 2, cols: 8,
 
 func int8TileGeneric(t *int8Tile) {
 	const rows, cols = 2, 8
-	for i := range rows {
+	for i := range rows * t.tiles {
 		for j := range cols {
 			s := t.from[i*t.fromStride+j]
 			for block := range t.blocks {

@@ -56,6 +56,9 @@ func nativeInt8() (codes []int8Code) {
 	if cpu.X86.HasAVXVNNI {
 		codes = append(codes, int8Code{"avxvnni", []string{"avx512", "avx2"}, 6, 16, true, int8TileAVXVNNI})
 	}
+	if cpu.X86.HasAVX512BW {
+		codes = append(codes, int8Code{"avx512", []string{"avx512"}, 12, 32, true, int8TileAVX512})
+	}
 	if lacks() == "" {
 		codes = append(codes, int8Code{"avx2", []string{"avx512", "avx2"}, 6, 16, true, int8TileAVX2})
 	}
@@ -64,4 +67,5 @@ func nativeInt8() (codes []int8Code) {
 
 func int8TileAVX512VNNI(t *int8Tile)
 func int8TileAVXVNNI(t *int8Tile)
+func int8TileAVX512(t *int8Tile)
 func int8TileAVX2(t *int8Tile)

@@ -5,9 +5,11 @@
 TEXT ·productVec256(SB), $16-8
 	MOVD $constants<>(SB), R0
 	MOVD w+0(FP), R1
-	MOVD 168(R1), R2
-	MOVD 184(R1), R3
-	MOVD 232(R1), R4
+	MOVD 192(R1), R2
+	MOVD 208(R1), R3
+	MOVD 24(R1), R4
+	MOVD R4, 168(R1)
+	MOVD 256(R1), R4
 	CBNZ R4, packing
 	CMP $8, R3
 	BGT two
@@ -73,17 +75,17 @@ one1:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 one1tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, one1zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -97,8 +99,8 @@ one1zero:
 
 one1go:
 	MOVD R2, R7
-	MOVD 24(R1), R25
-	MOVD 144(R1), R8
+	MOVD 168(R1), R25
+	MOVD 160(R1), R8
 	CMP $1, R8
 	BEQ one1last
 	MOVD $1, R8
@@ -107,16 +109,16 @@ one1go:
 	PRFM 0(R8), PLDL1KEEP
 
 one1last:
-	MOVD 120(R1), R8
-	MOVD R8, 136(R1)
+	MOVD 136(R1), R8
+	MOVD R8, 152(R1)
 
 one1run:
-	MOVD 112(R1), R8
+	MOVD 128(R1), R8
 	CMP $4, R4
 	BEQ one1columns
-	MOVD 152(R1), R9
+	MOVD 176(R1), R9
 	ADD R2, R9, R9
-	MOVD 160(R1), R10
+	MOVD 184(R1), R10
 	LSL $2, R10, R10
 	NEG R8, R11
 	AND $3, R11, R11
@@ -178,14 +180,14 @@ one1row0:
 	ADD $16, R7, R7
 
 one1row0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, one1row4
 	MOVD 0(R11), R11
 	CBZ R11, one1row4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 one1row4:
 	SUBS $1, R8, R8
@@ -260,34 +262,34 @@ one1column0:
 	ADD R9, R7, R7
 
 one1column0end:
-	MOVD 256(R1), R10
+	MOVD 280(R1), R10
 	CBZ R10, one1column4
 	MOVD 0(R10), R10
 	CBZ R10, one1column4
 	PRFM 0(R10), PLDL2KEEP
-	MOVD 256(R1), R10
+	MOVD 280(R1), R10
 	ADD $8, R10, R10
-	MOVD R10, 256(R1)
+	MOVD R10, 280(R1)
 
 one1column4:
 	SUBS $1, R8, R8
 	BNE one1column0
 
 one1ran:
-	MOVD 128(R1), R8
+	MOVD 144(R1), R8
 	ADD R8<<2, R7, R7
-	MOVD 136(R1), R8
+	MOVD 152(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 136(R1)
+	MOVD R8, 152(R1)
 	BNE one1run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one1unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
 
 one1unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, one1linear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
@@ -318,9 +320,16 @@ one1number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE one1tile
 	RET
 
@@ -334,17 +343,17 @@ one2:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 one2tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, one2zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -364,8 +373,8 @@ one2zero:
 
 one2go:
 	MOVD R2, R7
-	MOVD 24(R1), R25
-	MOVD 144(R1), R8
+	MOVD 168(R1), R25
+	MOVD 160(R1), R8
 	CMP $1, R8
 	BEQ one2last
 	MOVD $2, R8
@@ -376,16 +385,16 @@ one2go:
 	PRFM 0(R8), PLDL1KEEP
 
 one2last:
-	MOVD 120(R1), R8
-	MOVD R8, 136(R1)
+	MOVD 136(R1), R8
+	MOVD R8, 152(R1)
 
 one2run:
-	MOVD 112(R1), R8
+	MOVD 128(R1), R8
 	CMP $4, R4
 	BEQ one2columns
-	MOVD 152(R1), R9
+	MOVD 176(R1), R9
 	ADD R2, R9, R9
-	MOVD 160(R1), R10
+	MOVD 184(R1), R10
 	LSL $2, R10, R10
 	NEG R8, R11
 	AND $3, R11, R11
@@ -469,14 +478,14 @@ one2row0:
 	ADD $16, R7, R7
 
 one2row0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, one2row4
 	MOVD 0(R11), R11
 	CBZ R11, one2row4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 one2row4:
 	SUBS $1, R8, R8
@@ -568,27 +577,27 @@ one2column0:
 	ADD R9, R7, R7
 
 one2column0end:
-	MOVD 256(R1), R10
+	MOVD 280(R1), R10
 	CBZ R10, one2column4
 	MOVD 0(R10), R10
 	CBZ R10, one2column4
 	PRFM 0(R10), PLDL2KEEP
-	MOVD 256(R1), R10
+	MOVD 280(R1), R10
 	ADD $8, R10, R10
-	MOVD R10, 256(R1)
+	MOVD R10, 280(R1)
 
 one2column4:
 	SUBS $1, R8, R8
 	BNE one2column0
 
 one2ran:
-	MOVD 128(R1), R8
+	MOVD 144(R1), R8
 	ADD R8<<2, R7, R7
-	MOVD 136(R1), R8
+	MOVD 152(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 136(R1)
+	MOVD R8, 152(R1)
 	BNE one2run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one2unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -597,7 +606,7 @@ one2ran:
 	WORD $0x4e3fd463 // fadd v3.4s, v3.4s, v31.4s
 
 one2unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, one2linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -644,9 +653,16 @@ one2number:
 	ADD R6, R25, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE one2tile
 	RET
 
@@ -660,18 +676,18 @@ one3:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 
 one3tile:
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, one3zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -697,8 +713,8 @@ one3zero:
 
 one3go:
 	MOVD R2, R8
-	MOVD 24(R1), R25
-	MOVD 144(R1), R9
+	MOVD 168(R1), R25
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ one3last
 	MOVD $3, R9
@@ -711,16 +727,16 @@ one3go:
 	PRFM 0(R9), PLDL1KEEP
 
 one3last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 one3run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ one3columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -823,14 +839,14 @@ one3row0:
 	ADD $16, R8, R8
 
 one3row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, one3row4
 	MOVD 0(R12), R12
 	CBZ R12, one3row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 one3row4:
 	SUBS $1, R9, R9
@@ -943,27 +959,27 @@ one3column0:
 	ADD R10, R8, R8
 
 one3column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, one3column4
 	MOVD 0(R11), R11
 	CBZ R11, one3column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 one3column4:
 	SUBS $1, R9, R9
 	BNE one3column0
 
 one3ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R8, R8
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE one3run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one3unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -974,7 +990,7 @@ one3ran:
 	WORD $0x4e3fd4a5 // fadd v5.4s, v5.4s, v31.4s
 
 one3unbiased:
-	MOVD 200(R1), R8
+	MOVD 224(R1), R8
 	CBZ R8, one3linear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
@@ -1033,9 +1049,16 @@ one3number:
 	ADD R7, R25, R3
 	MOVD 88(R1), R8
 	ADD R8<<2, R2, R2
-	MOVD 144(R1), R8
+	MOVD 120(R1), R8
+	ADD R8<<2, R3, R3
+	MOVD 104(R1), R8
+	LSL $2, R8, R8
+	MOVD 168(R1), R9
+	ADD R8, R9, R8
+	MOVD R8, 168(R1)
+	MOVD 160(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 144(R1)
+	MOVD R8, 160(R1)
 	BNE one3tile
 	RET
 
@@ -1049,19 +1072,19 @@ one4:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 
 one4tile:
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, one4zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1093,8 +1116,8 @@ one4zero:
 
 one4go:
 	MOVD R2, R9
-	MOVD 24(R1), R25
-	MOVD 144(R1), R10
+	MOVD 168(R1), R25
+	MOVD 160(R1), R10
 	CMP $1, R10
 	BEQ one4last
 	MOVD $4, R10
@@ -1109,16 +1132,16 @@ one4go:
 	PRFM 0(R10), PLDL1KEEP
 
 one4last:
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 one4run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	CMP $4, R4
 	BEQ one4columns
-	MOVD 152(R1), R11
+	MOVD 176(R1), R11
 	ADD R2, R11, R11
-	MOVD 160(R1), R12
+	MOVD 184(R1), R12
 	LSL $2, R12, R12
 	NEG R10, R13
 	AND $3, R13, R13
@@ -1240,14 +1263,14 @@ one4row0:
 	ADD $16, R9, R9
 
 one4row0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, one4row4
 	MOVD 0(R13), R13
 	CBZ R13, one4row4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 one4row4:
 	SUBS $1, R10, R10
@@ -1373,27 +1396,27 @@ one4column0:
 	ADD R11, R9, R9
 
 one4column0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, one4column4
 	MOVD 0(R12), R12
 	CBZ R12, one4column4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 one4column4:
 	SUBS $1, R10, R10
 	BNE one4column0
 
 one4ran:
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R9, R9
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE one4run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one4unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -1406,7 +1429,7 @@ one4ran:
 	WORD $0x4e3fd4e7 // fadd v7.4s, v7.4s, v31.4s
 
 one4unbiased:
-	MOVD 200(R1), R9
+	MOVD 224(R1), R9
 	CBZ R9, one4linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -1481,9 +1504,16 @@ one4number:
 	ADD R7, R25, R3
 	MOVD 88(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 144(R1), R9
+	MOVD 120(R1), R9
+	ADD R9<<2, R3, R3
+	MOVD 104(R1), R9
+	LSL $2, R9, R9
+	MOVD 168(R1), R10
+	ADD R9, R10, R9
+	MOVD R9, 168(R1)
+	MOVD 160(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 144(R1)
+	MOVD R9, 160(R1)
 	BNE one4tile
 	RET
 
@@ -1497,20 +1527,20 @@ one5:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 
 one5tile:
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, one5zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -1548,8 +1578,8 @@ one5zero:
 
 one5go:
 	MOVD R2, R10
-	MOVD 24(R1), R25
-	MOVD 144(R1), R11
+	MOVD 168(R1), R25
+	MOVD 160(R1), R11
 	CMP $1, R11
 	BEQ one5last
 	MOVD $5, R11
@@ -1566,16 +1596,16 @@ one5go:
 	PRFM 0(R11), PLDL1KEEP
 
 one5last:
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 one5run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	CMP $4, R4
 	BEQ one5columns
-	MOVD 152(R1), R12
+	MOVD 176(R1), R12
 	ADD R2, R12, R12
-	MOVD 160(R1), R13
+	MOVD 184(R1), R13
 	LSL $1, R13, R13
 	NEG R11, R14
 	AND $3, R14, R14
@@ -1720,14 +1750,14 @@ one5row0:
 	ADD $16, R10, R10
 
 one5row0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, one5row4
 	MOVD 0(R14), R14
 	CBZ R14, one5row4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 one5row4:
 	SUBS $1, R11, R11
@@ -1874,27 +1904,27 @@ one5column0:
 	ADD R12, R10, R10
 
 one5column0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, one5column4
 	MOVD 0(R13), R13
 	CBZ R13, one5column4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 one5column4:
 	SUBS $1, R11, R11
 	BNE one5column0
 
 one5ran:
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R10, R10
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE one5run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one5unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -1909,7 +1939,7 @@ one5ran:
 	WORD $0x4e3fd529 // fadd v9.4s, v9.4s, v31.4s
 
 one5unbiased:
-	MOVD 200(R1), R10
+	MOVD 224(R1), R10
 	CBZ R10, one5linear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
@@ -1998,9 +2028,16 @@ one5number:
 	ADD R8, R25, R3
 	MOVD 88(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 144(R1), R10
+	MOVD 120(R1), R10
+	ADD R10<<2, R3, R3
+	MOVD 104(R1), R10
+	LSL $2, R10, R10
+	MOVD 168(R1), R11
+	ADD R10, R11, R10
+	MOVD R10, 168(R1)
+	MOVD 160(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 144(R1)
+	MOVD R10, 160(R1)
 	BNE one5tile
 	RET
 
@@ -2014,21 +2051,21 @@ one6:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 
 one6tile:
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, one6zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2072,8 +2109,8 @@ one6zero:
 
 one6go:
 	MOVD R2, R11
-	MOVD 24(R1), R25
-	MOVD 144(R1), R12
+	MOVD 168(R1), R25
+	MOVD 160(R1), R12
 	CMP $1, R12
 	BEQ one6last
 	MOVD $6, R12
@@ -2092,16 +2129,16 @@ one6go:
 	PRFM 0(R12), PLDL1KEEP
 
 one6last:
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 one6run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	CMP $4, R4
 	BEQ one6columns
-	MOVD 152(R1), R13
+	MOVD 176(R1), R13
 	ADD R2, R13, R13
-	MOVD 160(R1), R14
+	MOVD 184(R1), R14
 	LSL $1, R14, R14
 	NEG R12, R15
 	AND $3, R15, R15
@@ -2265,14 +2302,14 @@ one6row0:
 	ADD $16, R11, R11
 
 one6row0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, one6row4
 	MOVD 0(R15), R15
 	CBZ R15, one6row4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 one6row4:
 	SUBS $1, R12, R12
@@ -2436,27 +2473,27 @@ one6column0:
 	ADD R13, R11, R11
 
 one6column0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, one6column4
 	MOVD 0(R14), R14
 	CBZ R14, one6column4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 one6column4:
 	SUBS $1, R12, R12
 	BNE one6column0
 
 one6ran:
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R11, R11
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE one6run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one6unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -2473,7 +2510,7 @@ one6ran:
 	WORD $0x4e3fd56b // fadd v11.4s, v11.4s, v31.4s
 
 one6unbiased:
-	MOVD 200(R1), R11
+	MOVD 224(R1), R11
 	CBZ R11, one6linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -2578,9 +2615,16 @@ one6number:
 	ADD R8, R25, R3
 	MOVD 88(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 144(R1), R11
+	MOVD 120(R1), R11
+	ADD R11<<2, R3, R3
+	MOVD 104(R1), R11
+	LSL $2, R11, R11
+	MOVD 168(R1), R12
+	ADD R11, R12, R11
+	MOVD R11, 168(R1)
+	MOVD 160(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 144(R1)
+	MOVD R11, 160(R1)
 	BNE one6tile
 	RET
 
@@ -2594,22 +2638,22 @@ one7:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
 
 one7tile:
-	MOVD 192(R1), R12
+	MOVD 216(R1), R12
 	CBZ R12, one7zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -2659,8 +2703,8 @@ one7zero:
 
 one7go:
 	MOVD R2, R12
-	MOVD 24(R1), R25
-	MOVD 144(R1), R13
+	MOVD 168(R1), R25
+	MOVD 160(R1), R13
 	CMP $1, R13
 	BEQ one7last
 	MOVD $7, R13
@@ -2681,16 +2725,16 @@ one7go:
 	PRFM 0(R13), PLDL1KEEP
 
 one7last:
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 one7run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	CMP $4, R4
 	BEQ one7columns
-	MOVD 152(R1), R14
+	MOVD 176(R1), R14
 	ADD R2, R14, R14
-	MOVD 160(R1), R15
+	MOVD 184(R1), R15
 	LSL $1, R15, R15
 	NEG R13, R19
 	AND $3, R19, R19
@@ -2873,14 +2917,14 @@ one7row0:
 	ADD $16, R12, R12
 
 one7row0end:
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	CBZ R19, one7row4
 	MOVD 0(R19), R19
 	CBZ R19, one7row4
 	PRFM 0(R19), PLDL2KEEP
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	ADD $8, R19, R19
-	MOVD R19, 256(R1)
+	MOVD R19, 280(R1)
 
 one7row4:
 	SUBS $1, R13, R13
@@ -3065,27 +3109,27 @@ one7column0:
 	ADD R14, R12, R12
 
 one7column0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, one7column4
 	MOVD 0(R15), R15
 	CBZ R15, one7column4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 one7column4:
 	SUBS $1, R13, R13
 	BNE one7column0
 
 one7ran:
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R12, R12
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE one7run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one7unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -3104,7 +3148,7 @@ one7ran:
 	WORD $0x4e3fd5ad // fadd v13.4s, v13.4s, v31.4s
 
 one7unbiased:
-	MOVD 200(R1), R12
+	MOVD 224(R1), R12
 	CBZ R12, one7linear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
@@ -3223,9 +3267,16 @@ one7number:
 	ADD R8, R25, R3
 	MOVD 88(R1), R12
 	ADD R12<<2, R2, R2
-	MOVD 144(R1), R12
+	MOVD 120(R1), R12
+	ADD R12<<2, R3, R3
+	MOVD 104(R1), R12
+	LSL $2, R12, R12
+	MOVD 168(R1), R13
+	ADD R12, R13, R12
+	MOVD R12, 168(R1)
+	MOVD 160(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 144(R1)
+	MOVD R12, 160(R1)
 	BNE one7tile
 	RET
 
@@ -3239,22 +3290,22 @@ one8:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
 
 one8tile:
-	MOVD 192(R1), R12
+	MOVD 216(R1), R12
 	CBZ R12, one8zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -3312,8 +3363,8 @@ one8go:
 	MOVD R2, R12
 	ADD R9<<1, R2, R13
 	ADD R4, R13, R13
-	MOVD 24(R1), R25
-	MOVD 144(R1), R14
+	MOVD 168(R1), R25
+	MOVD 160(R1), R14
 	CMP $1, R14
 	BEQ one8last
 	MOVD $8, R14
@@ -3336,16 +3387,16 @@ one8go:
 	PRFM 0(R14), PLDL1KEEP
 
 one8last:
-	MOVD 120(R1), R14
-	MOVD R14, 136(R1)
+	MOVD 136(R1), R14
+	MOVD R14, 152(R1)
 
 one8run:
-	MOVD 112(R1), R14
+	MOVD 128(R1), R14
 	CMP $4, R4
 	BEQ one8columns
-	MOVD 152(R1), R15
+	MOVD 176(R1), R15
 	ADD R2, R15, R15
-	MOVD 160(R1), R19
+	MOVD 184(R1), R19
 	LSL $1, R19, R19
 	NEG R14, R20
 	AND $3, R20, R20
@@ -3549,14 +3600,14 @@ one8row0:
 	ADD $16, R13, R13
 
 one8row0end:
-	MOVD 256(R1), R20
+	MOVD 280(R1), R20
 	CBZ R20, one8row4
 	MOVD 0(R20), R20
 	CBZ R20, one8row4
 	PRFM 0(R20), PLDL2KEEP
-	MOVD 256(R1), R20
+	MOVD 280(R1), R20
 	ADD $8, R20, R20
-	MOVD R20, 256(R1)
+	MOVD R20, 280(R1)
 
 one8row4:
 	SUBS $1, R14, R14
@@ -3754,28 +3805,28 @@ one8column0:
 	ADD R15, R12, R12
 
 one8column0end:
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	CBZ R19, one8column4
 	MOVD 0(R19), R19
 	CBZ R19, one8column4
 	PRFM 0(R19), PLDL2KEEP
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	ADD $8, R19, R19
-	MOVD R19, 256(R1)
+	MOVD R19, 280(R1)
 
 one8column4:
 	SUBS $1, R14, R14
 	BNE one8column0
 
 one8ran:
-	MOVD 128(R1), R14
+	MOVD 144(R1), R14
 	ADD R14<<2, R12, R12
 	ADD R14<<2, R13, R13
-	MOVD 136(R1), R14
+	MOVD 152(R1), R14
 	SUBS $1, R14, R14
-	MOVD R14, 136(R1)
+	MOVD R14, 152(R1)
 	BNE one8run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, one8unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -3796,7 +3847,7 @@ one8ran:
 	WORD $0x4e3fd5ef // fadd v15.4s, v15.4s, v31.4s
 
 one8unbiased:
-	MOVD 200(R1), R12
+	MOVD 224(R1), R12
 	CBZ R12, one8linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -3931,9 +3982,16 @@ one8number:
 	ADD R8, R25, R3
 	MOVD 88(R1), R12
 	ADD R12<<2, R2, R2
-	MOVD 144(R1), R12
+	MOVD 120(R1), R12
+	ADD R12<<2, R3, R3
+	MOVD 104(R1), R12
+	LSL $2, R12, R12
+	MOVD 168(R1), R13
+	ADD R12, R13, R12
+	MOVD R12, 168(R1)
+	MOVD 160(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 144(R1)
+	MOVD R12, 160(R1)
 	BNE one8tile
 	RET
 
@@ -3947,17 +4005,17 @@ both1:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 both1tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, both1zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -3974,8 +4032,8 @@ both1zero:
 
 both1go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ both1last
 	MOVD $1, R9
@@ -3984,16 +4042,16 @@ both1go:
 	PRFM 0(R9), PLDL1KEEP
 
 both1last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 both1run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ both1columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -4083,14 +4141,14 @@ both1row0:
 	ADD $16, R7, R7
 
 both1row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, both1row4
 	MOVD 0(R12), R12
 	CBZ R12, both1row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 both1row4:
 	SUBS $1, R9, R9
@@ -4193,27 +4251,27 @@ both1column0:
 	ADD R10, R7, R7
 
 both1column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, both1column4
 	MOVD 0(R11), R11
 	CBZ R11, both1column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 both1column4:
 	SUBS $1, R9, R9
 	BNE both1column0
 
 both1ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE both1run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, both1unbiased
 	FLDPQ 0(R7), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
@@ -4224,7 +4282,7 @@ both1ran:
 	WORD $0x4e3fd463 // fadd v3.4s, v3.4s, v31.4s
 
 both1unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, both1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -4268,9 +4326,16 @@ both1number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE both1tile
 	RET
 
@@ -4284,17 +4349,17 @@ both2:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 both2tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, both2zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -4321,8 +4386,8 @@ both2zero:
 
 both2go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ both2last
 	MOVD $2, R9
@@ -4333,16 +4398,16 @@ both2go:
 	PRFM 0(R9), PLDL1KEEP
 
 both2last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 both2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ both2columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -4468,14 +4533,14 @@ both2row0:
 	ADD $16, R7, R7
 
 both2row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, both2row4
 	MOVD 0(R12), R12
 	CBZ R12, both2row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 both2row4:
 	SUBS $1, R9, R9
@@ -4609,27 +4674,27 @@ both2column0:
 	ADD R10, R7, R7
 
 both2column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, both2column4
 	MOVD 0(R11), R11
 	CBZ R11, both2column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 both2column4:
 	SUBS $1, R9, R9
 	BNE both2column0
 
 both2ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE both2run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, both2unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -4644,7 +4709,7 @@ both2ran:
 	WORD $0x4e3fd4e7 // fadd v7.4s, v7.4s, v31.4s
 
 both2unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, both2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -4714,9 +4779,16 @@ both2number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE both2tile
 	RET
 
@@ -4730,18 +4802,18 @@ both3:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 
 both3tile:
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, both3zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -4778,8 +4850,8 @@ both3zero:
 
 both3go:
 	MOVD R2, R8
-	MOVD 24(R1), R9
-	MOVD 144(R1), R10
+	MOVD 168(R1), R9
+	MOVD 160(R1), R10
 	CMP $1, R10
 	BEQ both3last
 	MOVD $3, R10
@@ -4792,16 +4864,16 @@ both3go:
 	PRFM 0(R10), PLDL1KEEP
 
 both3last:
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 both3run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	CMP $4, R4
 	BEQ both3columns
-	MOVD 152(R1), R11
+	MOVD 176(R1), R11
 	ADD R2, R11, R11
-	MOVD 160(R1), R12
+	MOVD 184(R1), R12
 	LSL $2, R12, R12
 	NEG R10, R13
 	AND $3, R13, R13
@@ -4960,14 +5032,14 @@ both3row0:
 	ADD $16, R8, R8
 
 both3row0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, both3row4
 	MOVD 0(R13), R13
 	CBZ R13, both3row4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 both3row4:
 	SUBS $1, R10, R10
@@ -5136,27 +5208,27 @@ both3column0:
 	ADD R11, R8, R8
 
 both3column0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, both3column4
 	MOVD 0(R12), R12
 	CBZ R12, both3column4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 both3column4:
 	SUBS $1, R10, R10
 	BNE both3column0
 
 both3ran:
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R8, R8
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE both3run
-	MOVD 208(R1), R8
+	MOVD 232(R1), R8
 	CBZ R8, both3unbiased
 	FLDPQ 0(R8), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
@@ -5175,7 +5247,7 @@ both3ran:
 	WORD $0x4e3fd56b // fadd v11.4s, v11.4s, v31.4s
 
 both3unbiased:
-	MOVD 200(R1), R8
+	MOVD 224(R1), R8
 	CBZ R8, both3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -5273,9 +5345,16 @@ both3number:
 	ADD R7, R3, R3
 	MOVD 88(R1), R8
 	ADD R8<<2, R2, R2
-	MOVD 144(R1), R8
+	MOVD 120(R1), R8
+	ADD R8<<2, R3, R3
+	MOVD 104(R1), R8
+	LSL $2, R8, R8
+	MOVD 168(R1), R9
+	ADD R8, R9, R8
+	MOVD R8, 168(R1)
+	MOVD 160(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 144(R1)
+	MOVD R8, 160(R1)
 	BNE both3tile
 	RET
 
@@ -5289,19 +5368,19 @@ both4:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 
 both4tile:
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, both4zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -5348,8 +5427,8 @@ both4zero:
 
 both4go:
 	MOVD R2, R9
-	MOVD 24(R1), R10
-	MOVD 144(R1), R11
+	MOVD 168(R1), R10
+	MOVD 160(R1), R11
 	CMP $1, R11
 	BEQ both4last
 	MOVD $4, R11
@@ -5364,16 +5443,16 @@ both4go:
 	PRFM 0(R11), PLDL1KEEP
 
 both4last:
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 both4run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	CMP $4, R4
 	BEQ both4columns
-	MOVD 152(R1), R12
+	MOVD 176(R1), R12
 	ADD R2, R12, R12
-	MOVD 160(R1), R13
+	MOVD 184(R1), R13
 	LSL $2, R13, R13
 	NEG R11, R14
 	AND $3, R14, R14
@@ -5565,14 +5644,14 @@ both4row0:
 	ADD $16, R9, R9
 
 both4row0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, both4row4
 	MOVD 0(R14), R14
 	CBZ R14, both4row4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 both4row4:
 	SUBS $1, R11, R11
@@ -5768,27 +5847,27 @@ both4column0:
 	ADD R12, R9, R9
 
 both4column0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, both4column4
 	MOVD 0(R13), R13
 	CBZ R13, both4column4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 both4column4:
 	SUBS $1, R11, R11
 	BNE both4column0
 
 both4ran:
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R9, R9
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE both4run
-	MOVD 208(R1), R9
+	MOVD 232(R1), R9
 	CBZ R9, both4unbiased
 	FLDPQ 0(R9), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -5811,7 +5890,7 @@ both4ran:
 	WORD $0x4e3fd5ef // fadd v15.4s, v15.4s, v31.4s
 
 both4unbiased:
-	MOVD 200(R1), R9
+	MOVD 224(R1), R9
 	CBZ R9, both4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -5937,9 +6016,16 @@ both4number:
 	ADD R7, R3, R3
 	MOVD 88(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 144(R1), R9
+	MOVD 120(R1), R9
+	ADD R9<<2, R3, R3
+	MOVD 104(R1), R9
+	LSL $2, R9, R9
+	MOVD 168(R1), R10
+	ADD R9, R10, R9
+	MOVD R9, 168(R1)
+	MOVD 160(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 144(R1)
+	MOVD R9, 160(R1)
 	BNE both4tile
 	RET
 
@@ -5953,20 +6039,20 @@ both5:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 
 both5tile:
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, both5zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -6023,8 +6109,8 @@ both5zero:
 
 both5go:
 	MOVD R2, R10
-	MOVD 24(R1), R11
-	MOVD 144(R1), R12
+	MOVD 168(R1), R11
+	MOVD 160(R1), R12
 	CMP $1, R12
 	BEQ both5last
 	MOVD $5, R12
@@ -6041,16 +6127,16 @@ both5go:
 	PRFM 0(R12), PLDL1KEEP
 
 both5last:
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 both5run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	CMP $4, R4
 	BEQ both5columns
-	MOVD 152(R1), R13
+	MOVD 176(R1), R13
 	ADD R2, R13, R13
-	MOVD 160(R1), R14
+	MOVD 184(R1), R14
 	LSL $1, R14, R14
 	NEG R12, R15
 	AND $3, R15, R15
@@ -6279,14 +6365,14 @@ both5row0:
 	ADD $16, R10, R10
 
 both5row0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, both5row4
 	MOVD 0(R15), R15
 	CBZ R15, both5row4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 both5row4:
 	SUBS $1, R12, R12
@@ -6517,27 +6603,27 @@ both5column0:
 	ADD R13, R10, R10
 
 both5column0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, both5column4
 	MOVD 0(R14), R14
 	CBZ R14, both5column4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 both5column4:
 	SUBS $1, R12, R12
 	BNE both5column0
 
 both5ran:
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R10, R10
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE both5run
-	MOVD 208(R1), R10
+	MOVD 232(R1), R10
 	CBZ R10, both5unbiased
 	FLDPQ 0(R10), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
@@ -6564,7 +6650,7 @@ both5ran:
 	WORD $0x4e3fd673 // fadd v19.4s, v19.4s, v31.4s
 
 both5unbiased:
-	MOVD 200(R1), R10
+	MOVD 224(R1), R10
 	CBZ R10, both5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
@@ -6718,9 +6804,16 @@ both5number:
 	ADD R8, R3, R3
 	MOVD 88(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 144(R1), R10
+	MOVD 120(R1), R10
+	ADD R10<<2, R3, R3
+	MOVD 104(R1), R10
+	LSL $2, R10, R10
+	MOVD 168(R1), R11
+	ADD R10, R11, R10
+	MOVD R10, 168(R1)
+	MOVD 160(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 144(R1)
+	MOVD R10, 160(R1)
 	BNE both5tile
 	RET
 
@@ -6734,21 +6827,21 @@ both6:
 	NEGW R2, R26
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 
 both6tile:
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, both6zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -6815,8 +6908,8 @@ both6zero:
 
 both6go:
 	MOVD R2, R11
-	MOVD 24(R1), R12
-	MOVD 144(R1), R13
+	MOVD 168(R1), R12
+	MOVD 160(R1), R13
 	CMP $1, R13
 	BEQ both6last
 	MOVD $6, R13
@@ -6835,16 +6928,16 @@ both6go:
 	PRFM 0(R13), PLDL1KEEP
 
 both6last:
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 both6run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	CMP $4, R4
 	BEQ both6columns
-	MOVD 152(R1), R14
+	MOVD 176(R1), R14
 	ADD R2, R14, R14
-	MOVD 160(R1), R15
+	MOVD 184(R1), R15
 	LSL $1, R15, R15
 	NEG R13, R19
 	AND $3, R19, R19
@@ -7106,14 +7199,14 @@ both6row0:
 	ADD $16, R11, R11
 
 both6row0end:
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	CBZ R19, both6row4
 	MOVD 0(R19), R19
 	CBZ R19, both6row4
 	PRFM 0(R19), PLDL2KEEP
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	ADD $8, R19, R19
-	MOVD R19, 256(R1)
+	MOVD R19, 280(R1)
 
 both6row4:
 	SUBS $1, R13, R13
@@ -7375,27 +7468,27 @@ both6column0:
 	ADD R14, R11, R11
 
 both6column0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, both6column4
 	MOVD 0(R15), R15
 	CBZ R15, both6column4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 both6column4:
 	SUBS $1, R13, R13
 	BNE both6column0
 
 both6ran:
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R11, R11
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE both6run
-	MOVD 208(R1), R11
+	MOVD 232(R1), R11
 	CBZ R11, both6unbiased
 	FLDPQ 0(R11), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
@@ -7426,7 +7519,7 @@ both6ran:
 	WORD $0x4e3fd6f7 // fadd v23.4s, v23.4s, v31.4s
 
 both6unbiased:
-	MOVD 200(R1), R11
+	MOVD 224(R1), R11
 	CBZ R11, both6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
@@ -7608,26 +7701,33 @@ both6number:
 	ADD R8, R3, R3
 	MOVD 88(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 144(R1), R11
+	MOVD 120(R1), R11
+	ADD R11<<2, R3, R3
+	MOVD 104(R1), R11
+	LSL $2, R11, R11
+	MOVD 168(R1), R12
+	ADD R11, R12, R11
+	MOVD R11, 168(R1)
+	MOVD 160(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 144(R1)
+	MOVD R11, 160(R1)
 	BNE both6tile
 	RET
 
 four1:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 four1tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, four1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -7647,8 +7747,8 @@ four1zero:
 
 four1go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ four1last
 	MOVD $1, R9
@@ -7658,16 +7758,16 @@ four1go:
 	PRFM 64(R9), PLDL1KEEP
 
 four1last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 four1run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ four1columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -7792,14 +7892,14 @@ four1row0:
 	ADD $16, R7, R7
 
 four1row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, four1row4
 	MOVD 0(R12), R12
 	CBZ R12, four1row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 four1row4:
 	SUBS $1, R9, R9
@@ -7937,27 +8037,27 @@ four1column0:
 	ADD R10, R7, R7
 
 four1column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, four1column4
 	MOVD 0(R11), R11
 	CBZ R11, four1column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 four1column4:
 	SUBS $1, R9, R9
 	BNE four1column0
 
 four1ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE four1run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, four1unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -7973,7 +8073,7 @@ four1ran:
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 
 four1unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, four1linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -8036,26 +8136,33 @@ four1number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE four1tile
 	RET
 
 four2:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 four2tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, four2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -8088,8 +8195,8 @@ four2zero:
 
 four2go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ four2last
 	MOVD $2, R9
@@ -8102,16 +8209,16 @@ four2go:
 	PRFM 64(R9), PLDL1KEEP
 
 four2last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 four2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ four2columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -8300,14 +8407,14 @@ four2row0:
 	ADD $16, R7, R7
 
 four2row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, four2row4
 	MOVD 0(R12), R12
 	CBZ R12, four2row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 four2row4:
 	SUBS $1, R9, R9
@@ -8504,27 +8611,27 @@ four2column0:
 	ADD R10, R7, R7
 
 four2column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, four2column4
 	MOVD 0(R11), R11
 	CBZ R11, four2column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 four2column4:
 	SUBS $1, R9, R9
 	BNE four2column0
 
 four2ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE four2run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, four2unbiased
 	FLDPQ 0(R7), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -8548,7 +8655,7 @@ four2ran:
 	WORD $0x4e31d5ef // fadd v15.4s, v15.4s, v17.4s
 
 four2unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, four2linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -8660,26 +8767,33 @@ four2number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE four2tile
 	RET
 
 full1:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 full1tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, full1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -8693,8 +8807,8 @@ full1zero:
 
 full1go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ full1last
 	MOVD $1, R9
@@ -8703,16 +8817,16 @@ full1go:
 	PRFM 0(R9), PLDL1KEEP
 
 full1last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 full1run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ full1columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -8795,14 +8909,14 @@ full1row0:
 	ADD $16, R7, R7
 
 full1row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, full1row4
 	MOVD 0(R12), R12
 	CBZ R12, full1row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 full1row4:
 	SUBS $1, R9, R9
@@ -8898,27 +9012,27 @@ full1column0:
 	ADD R10, R7, R7
 
 full1column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, full1column4
 	MOVD 0(R11), R11
 	CBZ R11, full1column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 full1column4:
 	SUBS $1, R9, R9
 	BNE full1column0
 
 full1ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE full1run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, full1unbiased
 	FLDPQ 0(R7), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
@@ -8928,7 +9042,7 @@ full1ran:
 	WORD $0x4e25d463 // fadd v3.4s, v3.4s, v5.4s
 
 full1unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, full1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -8969,26 +9083,33 @@ full1number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE full1tile
 	RET
 
 full2:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
 
 full2tile:
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, full2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -9009,8 +9130,8 @@ full2zero:
 
 full2go:
 	MOVD R2, R7
-	MOVD 24(R1), R8
-	MOVD 144(R1), R9
+	MOVD 168(R1), R8
+	MOVD 160(R1), R9
 	CMP $1, R9
 	BEQ full2last
 	MOVD $2, R9
@@ -9021,16 +9142,16 @@ full2go:
 	PRFM 0(R9), PLDL1KEEP
 
 full2last:
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 full2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	CMP $4, R4
 	BEQ full2columns
-	MOVD 152(R1), R10
+	MOVD 176(R1), R10
 	ADD R2, R10, R10
-	MOVD 160(R1), R11
+	MOVD 184(R1), R11
 	LSL $2, R11, R11
 	NEG R9, R12
 	AND $3, R12, R12
@@ -9149,14 +9270,14 @@ full2row0:
 	ADD $16, R7, R7
 
 full2row0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, full2row4
 	MOVD 0(R12), R12
 	CBZ R12, full2row4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 full2row4:
 	SUBS $1, R9, R9
@@ -9283,27 +9404,27 @@ full2column0:
 	ADD R10, R7, R7
 
 full2column0end:
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	CBZ R11, full2column4
 	MOVD 0(R11), R11
 	CBZ R11, full2column4
 	PRFM 0(R11), PLDL2KEEP
-	MOVD 256(R1), R11
+	MOVD 280(R1), R11
 	ADD $8, R11, R11
-	MOVD R11, 256(R1)
+	MOVD R11, 280(R1)
 
 full2column4:
 	SUBS $1, R9, R9
 	BNE full2column0
 
 full2ran:
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R7, R7
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE full2run
-	MOVD 208(R1), R7
+	MOVD 232(R1), R7
 	CBZ R7, full2unbiased
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -9317,7 +9438,7 @@ full2ran:
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 
 full2unbiased:
-	MOVD 200(R1), R7
+	MOVD 224(R1), R7
 	CBZ R7, full2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -9381,27 +9502,34 @@ full2number:
 	ADD R6, R3, R3
 	MOVD 88(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 144(R1), R7
+	MOVD 120(R1), R7
+	ADD R7<<2, R3, R3
+	MOVD 104(R1), R7
+	LSL $2, R7, R7
+	MOVD 168(R1), R8
+	ADD R7, R8, R7
+	MOVD R7, 168(R1)
+	MOVD 160(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 144(R1)
+	MOVD R7, 160(R1)
 	BNE full2tile
 	RET
 
 full3:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 
 full3tile:
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, full3zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -9429,8 +9557,8 @@ full3zero:
 
 full3go:
 	MOVD R2, R8
-	MOVD 24(R1), R9
-	MOVD 144(R1), R10
+	MOVD 168(R1), R9
+	MOVD 160(R1), R10
 	CMP $1, R10
 	BEQ full3last
 	MOVD $3, R10
@@ -9443,16 +9571,16 @@ full3go:
 	PRFM 0(R10), PLDL1KEEP
 
 full3last:
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 full3run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	CMP $4, R4
 	BEQ full3columns
-	MOVD 152(R1), R11
+	MOVD 176(R1), R11
 	ADD R2, R11, R11
-	MOVD 160(R1), R12
+	MOVD 184(R1), R12
 	LSL $2, R12, R12
 	NEG R10, R13
 	AND $3, R13, R13
@@ -9604,14 +9732,14 @@ full3row0:
 	ADD $16, R8, R8
 
 full3row0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, full3row4
 	MOVD 0(R13), R13
 	CBZ R13, full3row4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 full3row4:
 	SUBS $1, R10, R10
@@ -9773,27 +9901,27 @@ full3column0:
 	ADD R11, R8, R8
 
 full3column0end:
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	CBZ R12, full3column4
 	MOVD 0(R12), R12
 	CBZ R12, full3column4
 	PRFM 0(R12), PLDL2KEEP
-	MOVD 256(R1), R12
+	MOVD 280(R1), R12
 	ADD $8, R12, R12
-	MOVD R12, 256(R1)
+	MOVD R12, 280(R1)
 
 full3column4:
 	SUBS $1, R10, R10
 	BNE full3column0
 
 full3ran:
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R8, R8
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE full3run
-	MOVD 208(R1), R8
+	MOVD 232(R1), R8
 	CBZ R8, full3unbiased
 	FLDPQ 0(R8), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
@@ -9811,7 +9939,7 @@ full3ran:
 	WORD $0x4e2dd56b // fadd v11.4s, v11.4s, v13.4s
 
 full3unbiased:
-	MOVD 200(R1), R8
+	MOVD 224(R1), R8
 	CBZ R8, full3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -9900,28 +10028,35 @@ full3number:
 	ADD R7, R3, R3
 	MOVD 88(R1), R8
 	ADD R8<<2, R2, R2
-	MOVD 144(R1), R8
+	MOVD 120(R1), R8
+	ADD R8<<2, R3, R3
+	MOVD 104(R1), R8
+	LSL $2, R8, R8
+	MOVD 168(R1), R9
+	ADD R8, R9, R8
+	MOVD R8, 168(R1)
+	MOVD 160(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 144(R1)
+	MOVD R8, 160(R1)
 	BNE full3tile
 	RET
 
 full4:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
 
 full4tile:
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, full4zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -9956,8 +10091,8 @@ full4zero:
 
 full4go:
 	MOVD R2, R9
-	MOVD 24(R1), R10
-	MOVD 144(R1), R11
+	MOVD 168(R1), R10
+	MOVD 160(R1), R11
 	CMP $1, R11
 	BEQ full4last
 	MOVD $4, R11
@@ -9972,16 +10107,16 @@ full4go:
 	PRFM 0(R11), PLDL1KEEP
 
 full4last:
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 full4run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	CMP $4, R4
 	BEQ full4columns
-	MOVD 152(R1), R12
+	MOVD 176(R1), R12
 	ADD R2, R12, R12
-	MOVD 160(R1), R13
+	MOVD 184(R1), R13
 	LSL $2, R13, R13
 	NEG R11, R14
 	AND $3, R14, R14
@@ -10166,14 +10301,14 @@ full4row0:
 	ADD $16, R9, R9
 
 full4row0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, full4row4
 	MOVD 0(R14), R14
 	CBZ R14, full4row4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 full4row4:
 	SUBS $1, R11, R11
@@ -10362,27 +10497,27 @@ full4column0:
 	ADD R12, R9, R9
 
 full4column0end:
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	CBZ R13, full4column4
 	MOVD 0(R13), R13
 	CBZ R13, full4column4
 	PRFM 0(R13), PLDL2KEEP
-	MOVD 256(R1), R13
+	MOVD 280(R1), R13
 	ADD $8, R13, R13
-	MOVD R13, 256(R1)
+	MOVD R13, 280(R1)
 
 full4column4:
 	SUBS $1, R11, R11
 	BNE full4column0
 
 full4ran:
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R9, R9
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE full4run
-	MOVD 208(R1), R9
+	MOVD 232(R1), R9
 	CBZ R9, full4unbiased
 	FLDPQ 0(R9), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -10404,7 +10539,7 @@ full4ran:
 	WORD $0x4e31d5ef // fadd v15.4s, v15.4s, v17.4s
 
 full4unbiased:
-	MOVD 200(R1), R9
+	MOVD 224(R1), R9
 	CBZ R9, full4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -10518,29 +10653,36 @@ full4number:
 	ADD R7, R3, R3
 	MOVD 88(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 144(R1), R9
+	MOVD 120(R1), R9
+	ADD R9<<2, R3, R3
+	MOVD 104(R1), R9
+	LSL $2, R9, R9
+	MOVD 168(R1), R10
+	ADD R9, R10, R9
+	MOVD R9, 168(R1)
+	MOVD 160(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 144(R1)
+	MOVD R9, 160(R1)
 	BNE full4tile
 	RET
 
 full5:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 
 full5tile:
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, full5zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -10582,8 +10724,8 @@ full5zero:
 
 full5go:
 	MOVD R2, R10
-	MOVD 24(R1), R11
-	MOVD 144(R1), R12
+	MOVD 168(R1), R11
+	MOVD 160(R1), R12
 	CMP $1, R12
 	BEQ full5last
 	MOVD $5, R12
@@ -10600,16 +10742,16 @@ full5go:
 	PRFM 0(R12), PLDL1KEEP
 
 full5last:
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 full5run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	CMP $4, R4
 	BEQ full5columns
-	MOVD 152(R1), R13
+	MOVD 176(R1), R13
 	ADD R2, R13, R13
-	MOVD 160(R1), R14
+	MOVD 184(R1), R14
 	LSL $1, R14, R14
 	NEG R12, R15
 	AND $3, R15, R15
@@ -10831,14 +10973,14 @@ full5row0:
 	ADD $16, R10, R10
 
 full5row0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, full5row4
 	MOVD 0(R15), R15
 	CBZ R15, full5row4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 full5row4:
 	SUBS $1, R12, R12
@@ -11062,27 +11204,27 @@ full5column0:
 	ADD R13, R10, R10
 
 full5column0end:
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	CBZ R14, full5column4
 	MOVD 0(R14), R14
 	CBZ R14, full5column4
 	PRFM 0(R14), PLDL2KEEP
-	MOVD 256(R1), R14
+	MOVD 280(R1), R14
 	ADD $8, R14, R14
-	MOVD R14, 256(R1)
+	MOVD R14, 280(R1)
 
 full5column4:
 	SUBS $1, R12, R12
 	BNE full5column0
 
 full5ran:
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R10, R10
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE full5run
-	MOVD 208(R1), R10
+	MOVD 232(R1), R10
 	CBZ R10, full5unbiased
 	FLDPQ 0(R10), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
@@ -11108,7 +11250,7 @@ full5ran:
 	WORD $0x4e35d673 // fadd v19.4s, v19.4s, v21.4s
 
 full5unbiased:
-	MOVD 200(R1), R10
+	MOVD 224(R1), R10
 	CBZ R10, full5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
@@ -11247,30 +11389,37 @@ full5number:
 	ADD R8, R3, R3
 	MOVD 88(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 144(R1), R10
+	MOVD 120(R1), R10
+	ADD R10<<2, R3, R3
+	MOVD 104(R1), R10
+	LSL $2, R10, R10
+	MOVD 168(R1), R11
+	ADD R10, R11, R10
+	MOVD R10, 168(R1)
+	MOVD 160(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 144(R1)
+	MOVD R10, 160(R1)
 	BNE full5tile
 	RET
 
 full6:
 	MOVD 0(R1), R2
 	MOVD 48(R1), R3
-	MOVD 176(R1), R4
-	MOVD R4, 144(R1)
+	MOVD 200(R1), R4
+	MOVD R4, 160(R1)
 	MOVD 72(R1), R4
 	LSL $2, R4, R4
 	LSL $1, R4, R5
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
 
 full6tile:
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, full6zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -11319,8 +11468,8 @@ full6zero:
 
 full6go:
 	MOVD R2, R11
-	MOVD 24(R1), R12
-	MOVD 144(R1), R13
+	MOVD 168(R1), R12
+	MOVD 160(R1), R13
 	CMP $1, R13
 	BEQ full6last
 	MOVD $6, R13
@@ -11339,16 +11488,16 @@ full6go:
 	PRFM 0(R13), PLDL1KEEP
 
 full6last:
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 full6run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	CMP $4, R4
 	BEQ full6columns
-	MOVD 152(R1), R14
+	MOVD 176(R1), R14
 	ADD R2, R14, R14
-	MOVD 160(R1), R15
+	MOVD 184(R1), R15
 	LSL $1, R15, R15
 	NEG R13, R19
 	AND $3, R19, R19
@@ -11603,14 +11752,14 @@ full6row0:
 	ADD $16, R11, R11
 
 full6row0end:
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	CBZ R19, full6row4
 	MOVD 0(R19), R19
 	CBZ R19, full6row4
 	PRFM 0(R19), PLDL2KEEP
-	MOVD 256(R1), R19
+	MOVD 280(R1), R19
 	ADD $8, R19, R19
-	MOVD R19, 256(R1)
+	MOVD R19, 280(R1)
 
 full6row4:
 	SUBS $1, R13, R13
@@ -11865,27 +12014,27 @@ full6column0:
 	ADD R14, R11, R11
 
 full6column0end:
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	CBZ R15, full6column4
 	MOVD 0(R15), R15
 	CBZ R15, full6column4
 	PRFM 0(R15), PLDL2KEEP
-	MOVD 256(R1), R15
+	MOVD 280(R1), R15
 	ADD $8, R15, R15
-	MOVD R15, 256(R1)
+	MOVD R15, 280(R1)
 
 full6column4:
 	SUBS $1, R13, R13
 	BNE full6column0
 
 full6ran:
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R11, R11
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE full6run
-	MOVD 208(R1), R11
+	MOVD 232(R1), R11
 	CBZ R11, full6unbiased
 	FLDPQ 0(R11), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
@@ -11915,7 +12064,7 @@ full6ran:
 	WORD $0x4e39d6f7 // fadd v23.4s, v23.4s, v25.4s
 
 full6unbiased:
-	MOVD 200(R1), R11
+	MOVD 224(R1), R11
 	CBZ R11, full6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
@@ -12079,9 +12228,16 @@ full6number:
 	ADD R8, R3, R3
 	MOVD 88(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 144(R1), R11
+	MOVD 120(R1), R11
+	ADD R11<<2, R3, R3
+	MOVD 104(R1), R11
+	LSL $2, R11, R11
+	MOVD 168(R1), R12
+	ADD R11, R12, R11
+	MOVD R11, 168(R1)
+	MOVD 160(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 144(R1)
+	MOVD R11, 160(R1)
 	BNE full6tile
 	RET
 
@@ -12152,7 +12308,7 @@ packone1:
 	MOVD 48(R1), R3
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
-	MOVD 192(R1), R5
+	MOVD 216(R1), R5
 	CBZ R5, packone1zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12165,13 +12321,13 @@ packone1zero:
 	VMOV V0.B16, V1.B16
 
 packone1go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R5
-	MOVD 120(R1), R6
-	MOVD R6, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R5
+	MOVD 136(R1), R6
+	MOVD R6, 152(R1)
 
 packone1run:
-	MOVD 112(R1), R6
+	MOVD 128(R1), R6
 	MOVD 80(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<0, R4, R8
@@ -12189,20 +12345,20 @@ packone1k:
 	ADD $64, R5, R5
 	SUBS $1, R6, R6
 	BNE packone1k
-	MOVD 128(R1), R6
+	MOVD 144(R1), R6
 	ADD R6<<2, R2, R2
-	MOVD 136(R1), R6
+	MOVD 152(R1), R6
 	SUBS $1, R6, R6
-	MOVD R6, 136(R1)
+	MOVD R6, 152(R1)
 	BNE packone1run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone1unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
 
 packone1unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone1linear
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
@@ -12246,9 +12402,9 @@ packone2:
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, packone2zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12267,13 +12423,13 @@ packone2zero:
 	VMOV V0.B16, V3.B16
 
 packone2go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R7
-	MOVD 120(R1), R8
-	MOVD R8, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R7
+	MOVD 136(R1), R8
+	MOVD R8, 152(R1)
 
 packone2run:
-	MOVD 112(R1), R8
+	MOVD 128(R1), R8
 	MOVD 80(R1), R9
 	LSL $2, R9, R9
 	ADD R5<<0, R5, R10
@@ -12294,13 +12450,13 @@ packone2k:
 	ADD $64, R7, R7
 	SUBS $1, R8, R8
 	BNE packone2k
-	MOVD 128(R1), R8
+	MOVD 144(R1), R8
 	ADD R8<<2, R2, R2
-	MOVD 136(R1), R8
+	MOVD 152(R1), R8
 	SUBS $1, R8, R8
-	MOVD R8, 136(R1)
+	MOVD R8, 152(R1)
 	BNE packone2run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone2unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -12309,7 +12465,7 @@ packone2k:
 	WORD $0x4e3fd463 // fadd v3.4s, v3.4s, v31.4s
 
 packone2unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone2linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -12370,9 +12526,9 @@ packone3:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, packone3zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12397,13 +12553,13 @@ packone3zero:
 	VMOV V0.B16, V5.B16
 
 packone3go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R8
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R8
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 packone3run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	MOVD 80(R1), R10
 	LSL $2, R10, R10
 	ADD R6<<0, R6, R11
@@ -12427,13 +12583,13 @@ packone3k:
 	ADD $64, R8, R8
 	SUBS $1, R9, R9
 	BNE packone3k
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE packone3run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone3unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -12444,7 +12600,7 @@ packone3k:
 	WORD $0x4e3fd4a5 // fadd v5.4s, v5.4s, v31.4s
 
 packone3unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone3linear
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
@@ -12517,10 +12673,10 @@ packone4:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, packone4zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12551,13 +12707,13 @@ packone4zero:
 	VMOV V0.B16, V7.B16
 
 packone4go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R9
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R9
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 packone4run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	MOVD 80(R1), R11
 	LSL $2, R11, R11
 	ADD R6<<0, R6, R12
@@ -12584,13 +12740,13 @@ packone4k:
 	ADD $64, R9, R9
 	SUBS $1, R10, R10
 	BNE packone4k
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE packone4run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone4unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -12603,7 +12759,7 @@ packone4k:
 	WORD $0x4e3fd4e7 // fadd v7.4s, v7.4s, v31.4s
 
 packone4unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone4linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -12693,10 +12849,10 @@ packone5:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, packone5zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12733,13 +12889,13 @@ packone5zero:
 	VMOV V0.B16, V9.B16
 
 packone5go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R10
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R10
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 packone5run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	MOVD 80(R1), R12
 	LSL $2, R12, R12
 	ADD R7<<0, R7, R13
@@ -12769,13 +12925,13 @@ packone5k:
 	ADD $64, R10, R10
 	SUBS $1, R11, R11
 	BNE packone5k
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE packone5run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone5unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -12790,7 +12946,7 @@ packone5k:
 	WORD $0x4e3fd529 // fadd v9.4s, v9.4s, v31.4s
 
 packone5unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone5linear
 	WORD $0x6f00e40a // movi v10.2d, #0x0
 	WORD $0x6eaae40b // fcmgt v11.4s, v0.4s, v10.4s
@@ -12894,11 +13050,11 @@ packone6:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, packone6zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -12941,13 +13097,13 @@ packone6zero:
 	VMOV V0.B16, V11.B16
 
 packone6go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R11
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R11
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 packone6run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	MOVD 80(R1), R13
 	LSL $2, R13, R13
 	ADD R7<<0, R7, R14
@@ -12980,13 +13136,13 @@ packone6k:
 	ADD $64, R11, R11
 	SUBS $1, R12, R12
 	BNE packone6k
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R2, R2
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE packone6run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone6unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -13003,7 +13159,7 @@ packone6k:
 	WORD $0x4e3fd56b // fadd v11.4s, v11.4s, v31.4s
 
 packone6unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone6linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -13123,12 +13279,12 @@ packone7:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
-	MOVD 192(R1), R12
+	MOVD 216(R1), R12
 	CBZ R12, packone7zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -13177,13 +13333,13 @@ packone7zero:
 	VMOV V0.B16, V13.B16
 
 packone7go:
-	MOVD 24(R1), R25
-	MOVD 232(R1), R12
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R12
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 packone7run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	MOVD 80(R1), R14
 	LSL $2, R14, R14
 	ADD R7<<0, R7, R15
@@ -13219,13 +13375,13 @@ packone7k:
 	ADD $64, R12, R12
 	SUBS $1, R13, R13
 	BNE packone7k
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R2, R2
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE packone7run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone7unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -13244,7 +13400,7 @@ packone7k:
 	WORD $0x4e3fd5ad // fadd v13.4s, v13.4s, v31.4s
 
 packone7unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone7linear
 	WORD $0x6f00e40e // movi v14.2d, #0x0
 	WORD $0x6eaee40f // fcmgt v15.4s, v0.4s, v14.4s
@@ -13378,12 +13534,12 @@ packone8:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	LSL $1, R9, R10
 	ADD R4<<2, R4, R11
-	MOVD 192(R1), R12
+	MOVD 216(R1), R12
 	CBZ R12, packone8zero
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
@@ -13440,13 +13596,13 @@ packone8zero:
 packone8go:
 	ADD R9<<1, R2, R12
 	ADD R4, R12, R12
-	MOVD 24(R1), R25
-	MOVD 232(R1), R13
-	MOVD 120(R1), R14
-	MOVD R14, 136(R1)
+	MOVD 168(R1), R25
+	MOVD 256(R1), R13
+	MOVD 136(R1), R14
+	MOVD R14, 152(R1)
 
 packone8run:
-	MOVD 112(R1), R14
+	MOVD 128(R1), R14
 	MOVD 80(R1), R15
 	LSL $2, R15, R15
 	ADD R7<<0, R7, R19
@@ -13486,14 +13642,14 @@ packone8k:
 	ADD $64, R13, R13
 	SUBS $1, R14, R14
 	BNE packone8k
-	MOVD 128(R1), R14
+	MOVD 144(R1), R14
 	ADD R14<<2, R2, R2
 	ADD R14<<2, R12, R12
-	MOVD 136(R1), R14
+	MOVD 152(R1), R14
 	SUBS $1, R14, R14
-	MOVD R14, 136(R1)
+	MOVD R14, 152(R1)
 	BNE packone8run
-	MOVD 208(R1), R25
+	MOVD 232(R1), R25
 	CBZ R25, packone8unbiased
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed400 // fadd v0.4s, v0.4s, v30.4s
@@ -13514,7 +13670,7 @@ packone8k:
 	WORD $0x4e3fd5ef // fadd v15.4s, v15.4s, v31.4s
 
 packone8unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packone8linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -13660,7 +13816,7 @@ packboth1:
 	MOVD 48(R1), R3
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
-	MOVD 192(R1), R5
+	MOVD 216(R1), R5
 	CBZ R5, packboth1zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -13676,13 +13832,13 @@ packboth1zero:
 	VMOV V0.B16, V3.B16
 
 packboth1go:
-	MOVD 24(R1), R5
-	MOVD 232(R1), R6
-	MOVD 120(R1), R7
-	MOVD R7, 136(R1)
+	MOVD 168(R1), R5
+	MOVD 256(R1), R6
+	MOVD 136(R1), R7
+	MOVD R7, 152(R1)
 
 packboth1run:
-	MOVD 112(R1), R7
+	MOVD 128(R1), R7
 	MOVD 80(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<0, R4, R9
@@ -13706,13 +13862,13 @@ packboth1k:
 	ADD $64, R6, R6
 	SUBS $1, R7, R7
 	BNE packboth1k
-	MOVD 128(R1), R7
+	MOVD 144(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 136(R1), R7
+	MOVD 152(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 136(R1)
+	MOVD R7, 152(R1)
 	BNE packboth1run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth1unbiased
 	FLDPQ 0(R2), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
@@ -13723,7 +13879,7 @@ packboth1k:
 	WORD $0x4e3fd463 // fadd v3.4s, v3.4s, v31.4s
 
 packboth1unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -13780,9 +13936,9 @@ packboth2:
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, packboth2zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -13808,13 +13964,13 @@ packboth2zero:
 	VMOV V0.B16, V7.B16
 
 packboth2go:
-	MOVD 24(R1), R7
-	MOVD 232(R1), R8
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 168(R1), R7
+	MOVD 256(R1), R8
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 packboth2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	MOVD 80(R1), R10
 	LSL $2, R10, R10
 	ADD R5<<0, R5, R11
@@ -13843,13 +13999,13 @@ packboth2k:
 	ADD $64, R8, R8
 	SUBS $1, R9, R9
 	BNE packboth2k
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE packboth2run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth2unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -13864,7 +14020,7 @@ packboth2k:
 	WORD $0x4e3fd4e7 // fadd v7.4s, v7.4s, v31.4s
 
 packboth2unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -13948,9 +14104,9 @@ packboth3:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, packboth3zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -13986,13 +14142,13 @@ packboth3zero:
 	VMOV V0.B16, V11.B16
 
 packboth3go:
-	MOVD 24(R1), R8
-	MOVD 232(R1), R9
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 168(R1), R8
+	MOVD 256(R1), R9
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 packboth3run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	MOVD 80(R1), R11
 	LSL $2, R11, R11
 	ADD R6<<0, R6, R12
@@ -14026,13 +14182,13 @@ packboth3k:
 	ADD $64, R9, R9
 	SUBS $1, R10, R10
 	BNE packboth3k
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE packboth3run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth3unbiased
 	FLDPQ 0(R2), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
@@ -14051,7 +14207,7 @@ packboth3k:
 	WORD $0x4e3fd56b // fadd v11.4s, v11.4s, v31.4s
 
 packboth3unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -14163,10 +14319,10 @@ packboth4:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, packboth4zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -14212,13 +14368,13 @@ packboth4zero:
 	VMOV V0.B16, V15.B16
 
 packboth4go:
-	MOVD 24(R1), R9
-	MOVD 232(R1), R10
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 168(R1), R9
+	MOVD 256(R1), R10
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 packboth4run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	MOVD 80(R1), R12
 	LSL $2, R12, R12
 	ADD R6<<0, R6, R13
@@ -14257,13 +14413,13 @@ packboth4k:
 	ADD $64, R10, R10
 	SUBS $1, R11, R11
 	BNE packboth4k
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE packboth4run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth4unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -14286,7 +14442,7 @@ packboth4k:
 	WORD $0x4e3fd5ef // fadd v15.4s, v15.4s, v31.4s
 
 packboth4unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -14427,10 +14583,10 @@ packboth5:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, packboth5zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -14486,13 +14642,13 @@ packboth5zero:
 	VMOV V0.B16, V19.B16
 
 packboth5go:
-	MOVD 24(R1), R10
-	MOVD 232(R1), R11
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 168(R1), R10
+	MOVD 256(R1), R11
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 packboth5run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	MOVD 80(R1), R13
 	LSL $2, R13, R13
 	ADD R7<<0, R7, R14
@@ -14536,13 +14692,13 @@ packboth5k:
 	ADD $64, R11, R11
 	SUBS $1, R12, R12
 	BNE packboth5k
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R2, R2
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE packboth5run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth5unbiased
 	FLDPQ 0(R2), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
@@ -14569,7 +14725,7 @@ packboth5k:
 	WORD $0x4e3fd673 // fadd v19.4s, v19.4s, v31.4s
 
 packboth5unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
@@ -14738,11 +14894,11 @@ packboth6:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, packboth6zero
 	FLDPQ 0(R3), (F0, F1)
 	ADD $32, R3, R25
@@ -14808,13 +14964,13 @@ packboth6zero:
 	VMOV V0.B16, V23.B16
 
 packboth6go:
-	MOVD 24(R1), R11
-	MOVD 232(R1), R12
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 168(R1), R11
+	MOVD 256(R1), R12
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 packboth6run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	MOVD 80(R1), R14
 	LSL $2, R14, R14
 	ADD R7<<0, R7, R15
@@ -14863,13 +15019,13 @@ packboth6k:
 	ADD $64, R12, R12
 	SUBS $1, R13, R13
 	BNE packboth6k
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R2, R2
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE packboth6run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packboth6unbiased
 	FLDPQ 0(R2), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
@@ -14900,7 +15056,7 @@ packboth6k:
 	WORD $0x4e3fd6f7 // fadd v23.4s, v23.4s, v31.4s
 
 packboth6unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packboth6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
@@ -15086,7 +15242,7 @@ packfour1:
 	MOVD 48(R1), R3
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
-	MOVD 192(R1), R5
+	MOVD 216(R1), R5
 	CBZ R5, packfour1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15105,13 +15261,13 @@ packfour1zero:
 	VMOV V0.B16, V7.B16
 
 packfour1go:
-	MOVD 24(R1), R5
-	MOVD 232(R1), R6
-	MOVD 120(R1), R7
-	MOVD R7, 136(R1)
+	MOVD 168(R1), R5
+	MOVD 256(R1), R6
+	MOVD 136(R1), R7
+	MOVD R7, 152(R1)
 
 packfour1run:
-	MOVD 112(R1), R7
+	MOVD 128(R1), R7
 	MOVD 80(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<0, R4, R9
@@ -15144,13 +15300,13 @@ packfour1k:
 	ADD $128, R6, R6
 	SUBS $1, R7, R7
 	BNE packfour1k
-	MOVD 128(R1), R7
+	MOVD 144(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 136(R1), R7
+	MOVD 152(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 136(R1)
+	MOVD R7, 152(R1)
 	BNE packfour1run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfour1unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -15166,7 +15322,7 @@ packfour1k:
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 
 packfour1unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfour1linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -15235,9 +15391,9 @@ packfour2:
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, packfour2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15269,13 +15425,13 @@ packfour2zero:
 	VMOV V0.B16, V15.B16
 
 packfour2go:
-	MOVD 24(R1), R7
-	MOVD 232(R1), R8
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 168(R1), R7
+	MOVD 256(R1), R8
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 packfour2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	MOVD 80(R1), R10
 	LSL $2, R10, R10
 	ADD R5<<0, R5, R11
@@ -15317,13 +15473,13 @@ packfour2k:
 	ADD $128, R8, R8
 	SUBS $1, R9, R9
 	BNE packfour2k
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE packfour2run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfour2unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -15347,7 +15503,7 @@ packfour2k:
 	WORD $0x4e31d5ef // fadd v15.4s, v15.4s, v17.4s
 
 packfour2unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfour2linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -15463,7 +15619,7 @@ packfull1:
 	MOVD 48(R1), R3
 	MOVD 96(R1), R4
 	LSL $2, R4, R4
-	MOVD 192(R1), R5
+	MOVD 216(R1), R5
 	CBZ R5, packfull1zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15476,13 +15632,13 @@ packfull1zero:
 	VMOV V0.B16, V3.B16
 
 packfull1go:
-	MOVD 24(R1), R5
-	MOVD 232(R1), R6
-	MOVD 120(R1), R7
-	MOVD R7, 136(R1)
+	MOVD 168(R1), R5
+	MOVD 256(R1), R6
+	MOVD 136(R1), R7
+	MOVD R7, 152(R1)
 
 packfull1run:
-	MOVD 112(R1), R7
+	MOVD 128(R1), R7
 	MOVD 80(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<0, R4, R9
@@ -15505,13 +15661,13 @@ packfull1k:
 	ADD $64, R6, R6
 	SUBS $1, R7, R7
 	BNE packfull1k
-	MOVD 128(R1), R7
+	MOVD 144(R1), R7
 	ADD R7<<2, R2, R2
-	MOVD 136(R1), R7
+	MOVD 152(R1), R7
 	SUBS $1, R7, R7
-	MOVD R7, 136(R1)
+	MOVD R7, 152(R1)
 	BNE packfull1run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull1unbiased
 	FLDPQ 0(R2), (F4, F5)
 	WORD $0x4e24d400 // fadd v0.4s, v0.4s, v4.4s
@@ -15521,7 +15677,7 @@ packfull1k:
 	WORD $0x4e25d463 // fadd v3.4s, v3.4s, v5.4s
 
 packfull1unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull1linear
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
@@ -15568,9 +15724,9 @@ packfull2:
 	LSL $2, R4, R4
 	MOVD 96(R1), R5
 	LSL $2, R5, R5
-	MOVD 104(R1), R6
+	MOVD 112(R1), R6
 	LSL $2, R6, R6
-	MOVD 192(R1), R7
+	MOVD 216(R1), R7
 	CBZ R7, packfull2zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15590,13 +15746,13 @@ packfull2zero:
 	VMOV V0.B16, V7.B16
 
 packfull2go:
-	MOVD 24(R1), R7
-	MOVD 232(R1), R8
-	MOVD 120(R1), R9
-	MOVD R9, 136(R1)
+	MOVD 168(R1), R7
+	MOVD 256(R1), R8
+	MOVD 136(R1), R9
+	MOVD R9, 152(R1)
 
 packfull2run:
-	MOVD 112(R1), R9
+	MOVD 128(R1), R9
 	MOVD 80(R1), R10
 	LSL $2, R10, R10
 	ADD R5<<0, R5, R11
@@ -15624,13 +15780,13 @@ packfull2k:
 	ADD $64, R8, R8
 	SUBS $1, R9, R9
 	BNE packfull2k
-	MOVD 128(R1), R9
+	MOVD 144(R1), R9
 	ADD R9<<2, R2, R2
-	MOVD 136(R1), R9
+	MOVD 152(R1), R9
 	SUBS $1, R9, R9
-	MOVD R9, 136(R1)
+	MOVD R9, 152(R1)
 	BNE packfull2run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull2unbiased
 	FLDPQ 0(R2), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
@@ -15644,7 +15800,7 @@ packfull2k:
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 
 packfull2unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull2linear
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
@@ -15715,9 +15871,9 @@ packfull3:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
-	MOVD 192(R1), R8
+	MOVD 216(R1), R8
 	CBZ R8, packfull3zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15744,13 +15900,13 @@ packfull3zero:
 	VMOV V0.B16, V11.B16
 
 packfull3go:
-	MOVD 24(R1), R8
-	MOVD 232(R1), R9
-	MOVD 120(R1), R10
-	MOVD R10, 136(R1)
+	MOVD 168(R1), R8
+	MOVD 256(R1), R9
+	MOVD 136(R1), R10
+	MOVD R10, 152(R1)
 
 packfull3run:
-	MOVD 112(R1), R10
+	MOVD 128(R1), R10
 	MOVD 80(R1), R11
 	LSL $2, R11, R11
 	ADD R6<<0, R6, R12
@@ -15783,13 +15939,13 @@ packfull3k:
 	ADD $64, R9, R9
 	SUBS $1, R10, R10
 	BNE packfull3k
-	MOVD 128(R1), R10
+	MOVD 144(R1), R10
 	ADD R10<<2, R2, R2
-	MOVD 136(R1), R10
+	MOVD 152(R1), R10
 	SUBS $1, R10, R10
-	MOVD R10, 136(R1)
+	MOVD R10, 152(R1)
 	BNE packfull3run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull3unbiased
 	FLDPQ 0(R2), (F12, F13)
 	WORD $0x4e2cd400 // fadd v0.4s, v0.4s, v12.4s
@@ -15807,7 +15963,7 @@ packfull3k:
 	WORD $0x4e2dd56b // fadd v11.4s, v11.4s, v13.4s
 
 packfull3unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull3linear
 	WORD $0x6f00e40c // movi v12.2d, #0x0
 	WORD $0x6eace40d // fcmgt v13.4s, v0.4s, v12.4s
@@ -15903,10 +16059,10 @@ packfull4:
 	LSL $1, R4, R5
 	MOVD 96(R1), R6
 	LSL $2, R6, R6
-	MOVD 104(R1), R7
+	MOVD 112(R1), R7
 	LSL $2, R7, R7
 	ADD R4<<1, R4, R8
-	MOVD 192(R1), R9
+	MOVD 216(R1), R9
 	CBZ R9, packfull4zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -15940,13 +16096,13 @@ packfull4zero:
 	VMOV V0.B16, V15.B16
 
 packfull4go:
-	MOVD 24(R1), R9
-	MOVD 232(R1), R10
-	MOVD 120(R1), R11
-	MOVD R11, 136(R1)
+	MOVD 168(R1), R9
+	MOVD 256(R1), R10
+	MOVD 136(R1), R11
+	MOVD R11, 152(R1)
 
 packfull4run:
-	MOVD 112(R1), R11
+	MOVD 128(R1), R11
 	MOVD 80(R1), R12
 	LSL $2, R12, R12
 	ADD R6<<0, R6, R13
@@ -15984,13 +16140,13 @@ packfull4k:
 	ADD $64, R10, R10
 	SUBS $1, R11, R11
 	BNE packfull4k
-	MOVD 128(R1), R11
+	MOVD 144(R1), R11
 	ADD R11<<2, R2, R2
-	MOVD 136(R1), R11
+	MOVD 152(R1), R11
 	SUBS $1, R11, R11
-	MOVD R11, 136(R1)
+	MOVD R11, 152(R1)
 	BNE packfull4run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull4unbiased
 	FLDPQ 0(R2), (F16, F17)
 	WORD $0x4e30d400 // fadd v0.4s, v0.4s, v16.4s
@@ -16012,7 +16168,7 @@ packfull4k:
 	WORD $0x4e31d5ef // fadd v15.4s, v15.4s, v17.4s
 
 packfull4unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull4linear
 	WORD $0x6f00e410 // movi v16.2d, #0x0
 	WORD $0x6eb0e411 // fcmgt v17.4s, v0.4s, v16.4s
@@ -16134,10 +16290,10 @@ packfull5:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
-	MOVD 192(R1), R10
+	MOVD 216(R1), R10
 	CBZ R10, packfull5zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -16178,13 +16334,13 @@ packfull5zero:
 	VMOV V0.B16, V19.B16
 
 packfull5go:
-	MOVD 24(R1), R10
-	MOVD 232(R1), R11
-	MOVD 120(R1), R12
-	MOVD R12, 136(R1)
+	MOVD 168(R1), R10
+	MOVD 256(R1), R11
+	MOVD 136(R1), R12
+	MOVD R12, 152(R1)
 
 packfull5run:
-	MOVD 112(R1), R12
+	MOVD 128(R1), R12
 	MOVD 80(R1), R13
 	LSL $2, R13, R13
 	ADD R7<<0, R7, R14
@@ -16227,13 +16383,13 @@ packfull5k:
 	ADD $64, R11, R11
 	SUBS $1, R12, R12
 	BNE packfull5k
-	MOVD 128(R1), R12
+	MOVD 144(R1), R12
 	ADD R12<<2, R2, R2
-	MOVD 136(R1), R12
+	MOVD 152(R1), R12
 	SUBS $1, R12, R12
-	MOVD R12, 136(R1)
+	MOVD R12, 152(R1)
 	BNE packfull5run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull5unbiased
 	FLDPQ 0(R2), (F20, F21)
 	WORD $0x4e34d400 // fadd v0.4s, v0.4s, v20.4s
@@ -16259,7 +16415,7 @@ packfull5k:
 	WORD $0x4e35d673 // fadd v19.4s, v19.4s, v21.4s
 
 packfull5unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull5linear
 	WORD $0x6f00e414 // movi v20.2d, #0x0
 	WORD $0x6eb4e415 // fcmgt v21.4s, v0.4s, v20.4s
@@ -16406,11 +16562,11 @@ packfull6:
 	LSL $2, R4, R6
 	MOVD 96(R1), R7
 	LSL $2, R7, R7
-	MOVD 104(R1), R8
+	MOVD 112(R1), R8
 	LSL $2, R8, R8
 	ADD R4<<1, R4, R9
 	ADD R4<<2, R4, R10
-	MOVD 192(R1), R11
+	MOVD 216(R1), R11
 	CBZ R11, packfull6zero
 	FLDPQ 0(R3), (F0, F1)
 	FLDPQ 32(R3), (F2, F3)
@@ -16458,13 +16614,13 @@ packfull6zero:
 	VMOV V0.B16, V23.B16
 
 packfull6go:
-	MOVD 24(R1), R11
-	MOVD 232(R1), R12
-	MOVD 120(R1), R13
-	MOVD R13, 136(R1)
+	MOVD 168(R1), R11
+	MOVD 256(R1), R12
+	MOVD 136(R1), R13
+	MOVD R13, 152(R1)
 
 packfull6run:
-	MOVD 112(R1), R13
+	MOVD 128(R1), R13
 	MOVD 80(R1), R14
 	LSL $2, R14, R14
 	ADD R7<<0, R7, R15
@@ -16512,13 +16668,13 @@ packfull6k:
 	ADD $64, R12, R12
 	SUBS $1, R13, R13
 	BNE packfull6k
-	MOVD 128(R1), R13
+	MOVD 144(R1), R13
 	ADD R13<<2, R2, R2
-	MOVD 136(R1), R13
+	MOVD 152(R1), R13
 	SUBS $1, R13, R13
-	MOVD R13, 136(R1)
+	MOVD R13, 152(R1)
 	BNE packfull6run
-	MOVD 208(R1), R2
+	MOVD 232(R1), R2
 	CBZ R2, packfull6unbiased
 	FLDPQ 0(R2), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
@@ -16548,7 +16704,7 @@ packfull6k:
 	WORD $0x4e39d6f7 // fadd v23.4s, v23.4s, v25.4s
 
 packfull6unbiased:
-	MOVD 200(R1), R1
+	MOVD 224(R1), R1
 	CBZ R1, packfull6linear
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
@@ -38384,6 +38540,994 @@ underloop:
 done:
 	RET
 
+TEXT ·swish32Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst_base+0(FP), R1
+	MOVD x_base+24(FP), R25
+	MOVD x_len+32(FP), R2
+
+several:
+	CMP $24, R2
+	BLT underseveral
+	FLDPQ 0(R25), (F0, F1)
+	FLDPQ 32(R25), (F2, F3)
+	FLDPQ 64(R25), (F4, F5)
+	FMOVQ 1584(R0), F6
+	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
+	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
+	FMOVQ 1600(R0), F8
+	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
+	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
+	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
+	WORD $0x6e611d00 // bsl v0.16b, v8.16b, v1.16b
+	FMOVQ 1504(R0), F1
+	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
+	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
+	FMOVQ 1584(R0), F1
+	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
+	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
+	FMOVQ 1600(R0), F10
+	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
+	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
+	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
+	WORD $0x6e631d42 // bsl v2.16b, v10.16b, v3.16b
+	FMOVQ 1504(R0), F3
+	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	FMOVQ 1584(R0), F3
+	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
+	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
+	FMOVQ 1600(R0), F12
+	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
+	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
+	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
+	WORD $0x6e651d84 // bsl v4.16b, v12.16b, v5.16b
+	FMOVQ 1504(R0), F5
+	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
+	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F13
+	FMOVQ 1648(R0), F14
+	VMOV V13.B16, V15.B16
+	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
+	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
+	WORD $0x4ea5d5ee // fsub v14.4s, v15.4s, v5.4s
+	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
+	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
+	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
+	FMOVQ 1664(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 1680(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 1696(R0), F5
+	FMOVQ 1632(R0), F14
+	FMOVQ 1632(R0), F16
+	FMOVQ 1648(R0), F17
+	VMOV V16.B16, V18.B16
+	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
+	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
+	WORD $0x4eaed651 // fsub v17.4s, v18.4s, v14.4s
+	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
+	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
+	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
+	FMOVQ 1664(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 1680(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 1696(R0), F14
+	FMOVQ 1632(R0), F17
+	FMOVQ 1632(R0), F19
+	FMOVQ 1648(R0), F20
+	VMOV V19.B16, V21.B16
+	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
+	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
+	WORD $0x4eb1d6b4 // fsub v20.4s, v21.4s, v17.4s
+	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
+	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
+	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
+	FMOVQ 1664(R0), F22
+	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
+	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
+	FMOVQ 1680(R0), F22
+	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
+	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
+	FMOVQ 1696(R0), F17
+	FMOVQ 1712(R0), F20
+	VMOV V20.B16, V22.B16
+	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
+	VMOV V20.B16, V23.B16
+	WORD $0x4e20ccb7 // fmla v23.4s, v5.4s, v0.4s
+	VMOV V20.B16, V5.B16
+	WORD $0x4e2acdc5 // fmla v5.4s, v14.4s, v10.4s
+	VMOV V20.B16, V24.B16
+	WORD $0x4e22cdd8 // fmla v24.4s, v14.4s, v2.4s
+	VMOV V20.B16, V14.B16
+	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
+	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
+	FMOVQ 1728(R0), F17
+	VMOV V17.B16, V25.B16
+	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
+	VMOV V17.B16, V22.B16
+	WORD $0x4e20cef6 // fmla v22.4s, v23.4s, v0.4s
+	VMOV V17.B16, V23.B16
+	WORD $0x4e2accb7 // fmla v23.4s, v5.4s, v10.4s
+	VMOV V17.B16, V5.B16
+	WORD $0x4e22cf05 // fmla v5.4s, v24.4s, v2.4s
+	VMOV V17.B16, V24.B16
+	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
+	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
+	FMOVQ 1744(R0), F14
+	VMOV V14.B16, V20.B16
+	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
+	VMOV V14.B16, V25.B16
+	WORD $0x4e20ced9 // fmla v25.4s, v22.4s, v0.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2acef6 // fmla v22.4s, v23.4s, v10.4s
+	VMOV V14.B16, V23.B16
+	WORD $0x4e22ccb7 // fmla v23.4s, v5.4s, v2.4s
+	VMOV V14.B16, V5.B16
+	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
+	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
+	FMOVQ 1760(R0), F17
+	VMOV V17.B16, V24.B16
+	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
+	VMOV V17.B16, V20.B16
+	WORD $0x4e20cf34 // fmla v20.4s, v25.4s, v0.4s
+	VMOV V17.B16, V25.B16
+	WORD $0x4e2aced9 // fmla v25.4s, v22.4s, v10.4s
+	VMOV V17.B16, V22.B16
+	WORD $0x4e22cef6 // fmla v22.4s, v23.4s, v2.4s
+	VMOV V17.B16, V23.B16
+	WORD $0x4e2cccb7 // fmla v23.4s, v5.4s, v12.4s
+	WORD $0x4e24cdd1 // fmla v17.4s, v14.4s, v4.4s
+	WORD $0x6e28df05 // fmul v5.4s, v24.4s, v8.4s
+	WORD $0x6e20de8e // fmul v14.4s, v20.4s, v0.4s
+	WORD $0x4e28cca8 // fmla v8.4s, v5.4s, v8.4s
+	WORD $0x4e20cdc0 // fmla v0.4s, v14.4s, v0.4s
+	WORD $0x6e2adf25 // fmul v5.4s, v25.4s, v10.4s
+	WORD $0x6e22dece // fmul v14.4s, v22.4s, v2.4s
+	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
+	WORD $0x4e22cdc2 // fmla v2.4s, v14.4s, v2.4s
+	WORD $0x6e2cdee5 // fmul v5.4s, v23.4s, v12.4s
+	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
+	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
+	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
+	FMOVQ 1248(R0), F5
+	VMOV V5.B16, V14.B16
+	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
+	VMOV V5.B16, V8.B16
+	WORD $0x4e2dcc08 // fmla v8.4s, v0.4s, v13.4s
+	WORD $0x4e2fd5c0 // fadd v0.4s, v14.4s, v15.4s
+	WORD $0x4e2dd508 // fadd v8.4s, v8.4s, v13.4s
+	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
+	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
+	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
+	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
+	FMOVQ 1248(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
+	VMOV V6.B16, V8.B16
+	WORD $0x4e30cc48 // fmla v8.4s, v2.4s, v16.4s
+	WORD $0x4e32d4e2 // fadd v2.4s, v7.4s, v18.4s
+	WORD $0x4e30d507 // fadd v7.4s, v8.4s, v16.4s
+	WORD $0x6e22fcc2 // fdiv v2.4s, v6.4s, v2.4s
+	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
+	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
+	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
+	FMOVQ 1248(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
+	VMOV V6.B16, V8.B16
+	WORD $0x4e33cc88 // fmla v8.4s, v4.4s, v19.4s
+	WORD $0x4e35d4e4 // fadd v4.4s, v7.4s, v21.4s
+	WORD $0x4e33d507 // fadd v7.4s, v8.4s, v19.4s
+	WORD $0x6e24fcc4 // fdiv v4.4s, v6.4s, v4.4s
+	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
+	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
+	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
+	FLDPQ 0(R25), (F6, F7)
+	FMOVQ 1584(R0), F8
+	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
+	WORD $0x6e671d06 // bsl v6.16b, v8.16b, v7.16b
+	WORD $0x6e20dd20 // fmul v0.4s, v9.4s, v0.4s
+	WORD $0x6e25dcc5 // fmul v5.4s, v6.4s, v5.4s
+	FMOVQ 64(R0), F6
+	WORD $0x4e20e407 // fcmeq v7.4s, v0.4s, v0.4s
+	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
+	WORD $0x6ee71cc0 // bif v0.16b, v6.16b, v7.16b
+	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
+	FSTPQ (F0, F5), 0(R1)
+	FLDPQ 32(R25), (F0, F5)
+	FMOVQ 1584(R0), F6
+	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
+	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
+	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
+	WORD $0x6e651cc0 // bsl v0.16b, v6.16b, v5.16b
+	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
+	WORD $0x6e21dc00 // fmul v0.4s, v0.4s, v1.4s
+	FMOVQ 64(R0), F1
+	WORD $0x4e22e445 // fcmeq v5.4s, v2.4s, v2.4s
+	WORD $0x4e20e406 // fcmeq v6.4s, v0.4s, v0.4s
+	WORD $0x6ee51c22 // bif v2.16b, v1.16b, v5.16b
+	WORD $0x6ee61c20 // bif v0.16b, v1.16b, v6.16b
+	FSTPQ (F2, F0), 32(R1)
+	FLDPQ 64(R25), (F0, F1)
+	FMOVQ 1584(R0), F2
+	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
+	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
+	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
+	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
+	WORD $0x6e24dca1 // fmul v1.4s, v5.4s, v4.4s
+	WORD $0x6e23dc00 // fmul v0.4s, v0.4s, v3.4s
+	FMOVQ 64(R0), F2
+	WORD $0x4e21e423 // fcmeq v3.4s, v1.4s, v1.4s
+	WORD $0x4e20e404 // fcmeq v4.4s, v0.4s, v0.4s
+	WORD $0x6ee31c41 // bif v1.16b, v2.16b, v3.16b
+	WORD $0x6ee41c40 // bif v0.16b, v2.16b, v4.16b
+	FSTPQ (F1, F0), 64(R1)
+	ADD $96, R1, R1
+	ADD $96, R25, R25
+	SUB $24, R2, R2
+	JMP several
+
+underseveral:
+
+loop:
+	CMP $8, R2
+	BLT underloop
+	FLDPQ 0(R25), (F0, F1)
+	FMOVQ 1584(R0), F2
+	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
+	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
+	FMOVQ 1600(R0), F4
+	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
+	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
+	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
+	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
+	FMOVQ 1504(R0), F1
+	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
+	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
+	FMOVQ 1632(R0), F1
+	FMOVQ 1632(R0), F5
+	FMOVQ 1648(R0), F6
+	VMOV V5.B16, V7.B16
+	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
+	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
+	WORD $0x4ea1d4e6 // fsub v6.4s, v7.4s, v1.4s
+	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
+	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
+	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
+	FMOVQ 1664(R0), F8
+	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
+	FMOVQ 1680(R0), F8
+	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
+	FMOVQ 1696(R0), F1
+	FMOVQ 1712(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
+	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
+	FMOVQ 1728(R0), F1
+	VMOV V1.B16, V9.B16
+	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
+	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
+	FMOVQ 1744(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
+	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
+	FMOVQ 1760(R0), F1
+	VMOV V1.B16, V9.B16
+	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
+	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
+	WORD $0x6e24dd26 // fmul v6.4s, v9.4s, v4.4s
+	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
+	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
+	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
+	FMOVQ 1248(R0), F1
+	VMOV V1.B16, V6.B16
+	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4e25cc04 // fmla v4.4s, v0.4s, v5.4s
+	WORD $0x4e27d4c0 // fadd v0.4s, v6.4s, v7.4s
+	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
+	WORD $0x6e20fc20 // fdiv v0.4s, v1.4s, v0.4s
+	WORD $0x6e24fc21 // fdiv v1.4s, v1.4s, v4.4s
+	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
+	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
+	FLDPQ 0(R25), (F2, F3)
+	FMOVQ 1584(R0), F4
+	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
+	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
+	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
+	WORD $0x6e631c82 // bsl v2.16b, v4.16b, v3.16b
+	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	FMOVQ 64(R0), F2
+	WORD $0x4e20e403 // fcmeq v3.4s, v0.4s, v0.4s
+	WORD $0x4e21e424 // fcmeq v4.4s, v1.4s, v1.4s
+	WORD $0x6ee31c40 // bif v0.16b, v2.16b, v3.16b
+	WORD $0x6ee41c41 // bif v1.16b, v2.16b, v4.16b
+	FSTPQ (F0, F1), 0(R1)
+	ADD $32, R1, R1
+	ADD $32, R25, R25
+	SUB $8, R2, R2
+	JMP loop
+
+underloop:
+	CBZ R2, done
+	NEG R2, R2
+	ADD R2<<2, R0, R2
+	FLDPQ 32(R2), (F0, F1)
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R2
+	NEGW R2, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 1584(R0), F0
+	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
+	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
+	FMOVQ 1600(R0), F2
+	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
+	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
+	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
+	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
+	FMOVQ 1504(R0), F2
+	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
+	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
+	FMOVQ 1632(R0), F4
+	FMOVQ 1632(R0), F5
+	FMOVQ 1648(R0), F6
+	VMOV V5.B16, V7.B16
+	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
+	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
+	WORD $0x4ea4d4e6 // fsub v6.4s, v7.4s, v4.4s
+	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
+	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
+	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
+	FMOVQ 1664(R0), F8
+	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
+	FMOVQ 1680(R0), F8
+	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
+	FMOVQ 1696(R0), F4
+	FMOVQ 1712(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
+	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
+	FMOVQ 1728(R0), F4
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
+	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
+	FMOVQ 1744(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
+	FMOVQ 1760(R0), F4
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
+	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
+	WORD $0x6e23dd26 // fmul v6.4s, v9.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
+	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
+	FMOVQ 1248(R0), F4
+	VMOV V4.B16, V6.B16
+	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
+	VMOV V4.B16, V3.B16
+	WORD $0x4e25cc43 // fmla v3.4s, v2.4s, v5.4s
+	WORD $0x4e27d4c2 // fadd v2.4s, v6.4s, v7.4s
+	WORD $0x4e25d463 // fadd v3.4s, v3.4s, v5.4s
+	WORD $0x6e22fc82 // fdiv v2.4s, v4.4s, v2.4s
+	WORD $0x6e23fc83 // fdiv v3.4s, v4.4s, v3.4s
+	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
+	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 1584(R0), F2
+	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
+	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
+	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
+	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
+	WORD $0x6e21dc7e // fmul v30.4s, v3.4s, v1.4s
+	WORD $0x6e20dc9f // fmul v31.4s, v4.4s, v0.4s
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e2 // fcmeq v2.4s, v31.4s, v31.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
+TEXT ·swish32GradVec256(SB), $0-72
+	MOVD $constants<>(SB), R0
+	MOVD dx_base+0(FP), R1
+	MOVD dy_base+24(FP), R2
+	MOVD x_base+48(FP), R25
+	MOVD x_len+56(FP), R3
+
+several:
+	CMP $24, R3
+	BLT underseveral
+	FLDPQ 0(R25), (F0, F1)
+	FLDPQ 32(R25), (F2, F3)
+	FLDPQ 64(R25), (F4, F5)
+	FMOVQ 1584(R0), F6
+	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
+	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
+	FMOVQ 1600(R0), F8
+	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
+	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
+	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
+	WORD $0x6e611d00 // bsl v0.16b, v8.16b, v1.16b
+	FMOVQ 1504(R0), F1
+	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
+	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
+	FMOVQ 1584(R0), F1
+	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
+	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
+	FMOVQ 1600(R0), F10
+	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
+	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
+	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
+	WORD $0x6e631d42 // bsl v2.16b, v10.16b, v3.16b
+	FMOVQ 1504(R0), F3
+	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	FMOVQ 1584(R0), F3
+	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
+	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
+	FMOVQ 1600(R0), F12
+	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
+	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
+	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
+	WORD $0x6e651d84 // bsl v4.16b, v12.16b, v5.16b
+	FMOVQ 1504(R0), F5
+	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
+	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
+	FMOVQ 1632(R0), F5
+	FMOVQ 1632(R0), F13
+	FMOVQ 1648(R0), F14
+	VMOV V13.B16, V15.B16
+	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
+	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
+	WORD $0x4ea5d5ee // fsub v14.4s, v15.4s, v5.4s
+	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
+	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
+	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
+	FMOVQ 1664(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 1680(R0), F16
+	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
+	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
+	FMOVQ 1696(R0), F5
+	FMOVQ 1632(R0), F14
+	FMOVQ 1632(R0), F16
+	FMOVQ 1648(R0), F17
+	VMOV V16.B16, V18.B16
+	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
+	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
+	WORD $0x4eaed651 // fsub v17.4s, v18.4s, v14.4s
+	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
+	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
+	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
+	FMOVQ 1664(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 1680(R0), F19
+	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
+	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
+	FMOVQ 1696(R0), F14
+	FMOVQ 1632(R0), F17
+	FMOVQ 1632(R0), F19
+	FMOVQ 1648(R0), F20
+	VMOV V19.B16, V21.B16
+	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
+	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
+	WORD $0x4eb1d6b4 // fsub v20.4s, v21.4s, v17.4s
+	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
+	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
+	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
+	FMOVQ 1664(R0), F22
+	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
+	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
+	FMOVQ 1680(R0), F22
+	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
+	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
+	FMOVQ 1696(R0), F17
+	FMOVQ 1712(R0), F20
+	VMOV V20.B16, V22.B16
+	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
+	VMOV V20.B16, V23.B16
+	WORD $0x4e20ccb7 // fmla v23.4s, v5.4s, v0.4s
+	VMOV V20.B16, V5.B16
+	WORD $0x4e2acdc5 // fmla v5.4s, v14.4s, v10.4s
+	VMOV V20.B16, V24.B16
+	WORD $0x4e22cdd8 // fmla v24.4s, v14.4s, v2.4s
+	VMOV V20.B16, V14.B16
+	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
+	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
+	FMOVQ 1728(R0), F17
+	VMOV V17.B16, V25.B16
+	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
+	VMOV V17.B16, V22.B16
+	WORD $0x4e20cef6 // fmla v22.4s, v23.4s, v0.4s
+	VMOV V17.B16, V23.B16
+	WORD $0x4e2accb7 // fmla v23.4s, v5.4s, v10.4s
+	VMOV V17.B16, V5.B16
+	WORD $0x4e22cf05 // fmla v5.4s, v24.4s, v2.4s
+	VMOV V17.B16, V24.B16
+	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
+	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
+	FMOVQ 1744(R0), F14
+	VMOV V14.B16, V20.B16
+	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
+	VMOV V14.B16, V25.B16
+	WORD $0x4e20ced9 // fmla v25.4s, v22.4s, v0.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2acef6 // fmla v22.4s, v23.4s, v10.4s
+	VMOV V14.B16, V23.B16
+	WORD $0x4e22ccb7 // fmla v23.4s, v5.4s, v2.4s
+	VMOV V14.B16, V5.B16
+	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
+	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
+	FMOVQ 1760(R0), F17
+	VMOV V17.B16, V24.B16
+	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
+	VMOV V17.B16, V20.B16
+	WORD $0x4e20cf34 // fmla v20.4s, v25.4s, v0.4s
+	VMOV V17.B16, V25.B16
+	WORD $0x4e2aced9 // fmla v25.4s, v22.4s, v10.4s
+	VMOV V17.B16, V22.B16
+	WORD $0x4e22cef6 // fmla v22.4s, v23.4s, v2.4s
+	VMOV V17.B16, V23.B16
+	WORD $0x4e2cccb7 // fmla v23.4s, v5.4s, v12.4s
+	WORD $0x4e24cdd1 // fmla v17.4s, v14.4s, v4.4s
+	WORD $0x6e28df05 // fmul v5.4s, v24.4s, v8.4s
+	WORD $0x6e20de8e // fmul v14.4s, v20.4s, v0.4s
+	WORD $0x4e28cca8 // fmla v8.4s, v5.4s, v8.4s
+	WORD $0x4e20cdc0 // fmla v0.4s, v14.4s, v0.4s
+	WORD $0x6e2adf25 // fmul v5.4s, v25.4s, v10.4s
+	WORD $0x6e22dece // fmul v14.4s, v22.4s, v2.4s
+	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
+	WORD $0x4e22cdc2 // fmla v2.4s, v14.4s, v2.4s
+	WORD $0x6e2cdee5 // fmul v5.4s, v23.4s, v12.4s
+	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
+	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
+	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
+	FMOVQ 1248(R0), F5
+	VMOV V5.B16, V14.B16
+	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
+	VMOV V5.B16, V8.B16
+	WORD $0x4e2dcc08 // fmla v8.4s, v0.4s, v13.4s
+	WORD $0x4e2fd5c0 // fadd v0.4s, v14.4s, v15.4s
+	WORD $0x4e2dd508 // fadd v8.4s, v8.4s, v13.4s
+	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
+	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
+	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
+	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
+	FMOVQ 1248(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
+	VMOV V6.B16, V8.B16
+	WORD $0x4e30cc48 // fmla v8.4s, v2.4s, v16.4s
+	WORD $0x4e32d4e2 // fadd v2.4s, v7.4s, v18.4s
+	WORD $0x4e30d507 // fadd v7.4s, v8.4s, v16.4s
+	WORD $0x6e22fcc2 // fdiv v2.4s, v6.4s, v2.4s
+	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
+	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
+	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
+	FMOVQ 1248(R0), F6
+	VMOV V6.B16, V7.B16
+	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
+	VMOV V6.B16, V8.B16
+	WORD $0x4e33cc88 // fmla v8.4s, v4.4s, v19.4s
+	WORD $0x4e35d4e4 // fadd v4.4s, v7.4s, v21.4s
+	WORD $0x4e33d507 // fadd v7.4s, v8.4s, v19.4s
+	WORD $0x6e24fcc4 // fdiv v4.4s, v6.4s, v4.4s
+	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
+	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
+	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
+	FLDPQ 0(R25), (F6, F7)
+	FMOVQ 1584(R0), F8
+	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
+	WORD $0x6e671d06 // bsl v6.16b, v8.16b, v7.16b
+	FMOVQ 1248(R0), F7
+	FMOVQ 1600(R0), F8
+	WORD $0x6ea8e52a // fcmgt v10.4s, v9.4s, v8.4s
+	WORD $0x6e691d0a // bsl v10.16b, v8.16b, v9.16b
+	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x4ea0d4e6 // fsub v6.4s, v7.4s, v0.4s
+	WORD $0x4ea5d4e8 // fsub v8.4s, v7.4s, v5.4s
+	VMOV V7.B16, V11.B16
+	WORD $0x4e26cd4b // fmla v11.4s, v10.4s, v6.4s
+	WORD $0x4e28cd27 // fmla v7.4s, v9.4s, v8.4s
+	WORD $0x6e20dd60 // fmul v0.4s, v11.4s, v0.4s
+	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
+	FLDPQ 0(R2), (F6, F7)
+	WORD $0x6e26dc00 // fmul v0.4s, v0.4s, v6.4s
+	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
+	FMOVQ 64(R0), F6
+	WORD $0x4e20e407 // fcmeq v7.4s, v0.4s, v0.4s
+	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
+	WORD $0x6ee71cc0 // bif v0.16b, v6.16b, v7.16b
+	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
+	FSTPQ (F0, F5), 0(R1)
+	FLDPQ 32(R25), (F0, F5)
+	FMOVQ 1584(R0), F6
+	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
+	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
+	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
+	WORD $0x6e651cc0 // bsl v0.16b, v6.16b, v5.16b
+	FMOVQ 1248(R0), F5
+	FMOVQ 1600(R0), F6
+	WORD $0x6ea6e4e8 // fcmgt v8.4s, v7.4s, v6.4s
+	WORD $0x6e671cc8 // bsl v8.16b, v6.16b, v7.16b
+	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
+	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
+	WORD $0x4ea2d4a0 // fsub v0.4s, v5.4s, v2.4s
+	WORD $0x4ea1d4a6 // fsub v6.4s, v5.4s, v1.4s
+	VMOV V5.B16, V9.B16
+	WORD $0x4e20cd09 // fmla v9.4s, v8.4s, v0.4s
+	WORD $0x4e26cce5 // fmla v5.4s, v7.4s, v6.4s
+	WORD $0x6e22dd20 // fmul v0.4s, v9.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FLDPQ 32(R2), (F2, F5)
+	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
+	WORD $0x6e25dc21 // fmul v1.4s, v1.4s, v5.4s
+	FMOVQ 64(R0), F2
+	WORD $0x4e20e405 // fcmeq v5.4s, v0.4s, v0.4s
+	WORD $0x4e21e426 // fcmeq v6.4s, v1.4s, v1.4s
+	WORD $0x6ee51c40 // bif v0.16b, v2.16b, v5.16b
+	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
+	FSTPQ (F0, F1), 32(R1)
+	FLDPQ 64(R25), (F0, F1)
+	FMOVQ 1584(R0), F2
+	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
+	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
+	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
+	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
+	FMOVQ 1248(R0), F1
+	FMOVQ 1600(R0), F2
+	WORD $0x6ea2e4a6 // fcmgt v6.4s, v5.4s, v2.4s
+	WORD $0x6e651c46 // bsl v6.16b, v2.16b, v5.16b
+	WORD $0x6ea2e405 // fcmgt v5.4s, v0.4s, v2.4s
+	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
+	WORD $0x4ea4d420 // fsub v0.4s, v1.4s, v4.4s
+	WORD $0x4ea3d422 // fsub v2.4s, v1.4s, v3.4s
+	VMOV V1.B16, V7.B16
+	WORD $0x4e20ccc7 // fmla v7.4s, v6.4s, v0.4s
+	WORD $0x4e22cca1 // fmla v1.4s, v5.4s, v2.4s
+	WORD $0x6e24dce0 // fmul v0.4s, v7.4s, v4.4s
+	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
+	FLDPQ 64(R2), (F2, F3)
+	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
+	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
+	FMOVQ 64(R0), F2
+	WORD $0x4e20e403 // fcmeq v3.4s, v0.4s, v0.4s
+	WORD $0x4e21e424 // fcmeq v4.4s, v1.4s, v1.4s
+	WORD $0x6ee31c40 // bif v0.16b, v2.16b, v3.16b
+	WORD $0x6ee41c41 // bif v1.16b, v2.16b, v4.16b
+	FSTPQ (F0, F1), 64(R1)
+	ADD $96, R1, R1
+	ADD $96, R2, R2
+	ADD $96, R25, R25
+	SUB $24, R3, R3
+	JMP several
+
+underseveral:
+
+loop:
+	CMP $8, R3
+	BLT underloop
+	FLDPQ 0(R25), (F0, F1)
+	FMOVQ 1584(R0), F2
+	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
+	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
+	FMOVQ 1600(R0), F4
+	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
+	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
+	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
+	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
+	FMOVQ 1504(R0), F1
+	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
+	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
+	FMOVQ 1632(R0), F1
+	FMOVQ 1632(R0), F5
+	FMOVQ 1648(R0), F6
+	VMOV V5.B16, V7.B16
+	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
+	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
+	WORD $0x4ea1d4e6 // fsub v6.4s, v7.4s, v1.4s
+	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
+	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
+	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
+	FMOVQ 1664(R0), F8
+	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
+	FMOVQ 1680(R0), F8
+	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
+	FMOVQ 1696(R0), F1
+	FMOVQ 1712(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
+	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
+	FMOVQ 1728(R0), F1
+	VMOV V1.B16, V9.B16
+	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
+	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
+	FMOVQ 1744(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
+	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
+	FMOVQ 1760(R0), F1
+	VMOV V1.B16, V9.B16
+	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
+	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
+	WORD $0x6e24dd26 // fmul v6.4s, v9.4s, v4.4s
+	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
+	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
+	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
+	FMOVQ 1248(R0), F1
+	VMOV V1.B16, V6.B16
+	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4e25cc04 // fmla v4.4s, v0.4s, v5.4s
+	WORD $0x4e27d4c0 // fadd v0.4s, v6.4s, v7.4s
+	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
+	WORD $0x6e20fc20 // fdiv v0.4s, v1.4s, v0.4s
+	WORD $0x6e24fc21 // fdiv v1.4s, v1.4s, v4.4s
+	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
+	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
+	FLDPQ 0(R25), (F2, F3)
+	FMOVQ 1584(R0), F4
+	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
+	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
+	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
+	WORD $0x6e631c82 // bsl v2.16b, v4.16b, v3.16b
+	FMOVQ 1248(R0), F3
+	FMOVQ 1600(R0), F4
+	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
+	WORD $0x6e651c86 // bsl v6.16b, v4.16b, v5.16b
+	WORD $0x6ea4e445 // fcmgt v5.4s, v2.4s, v4.4s
+	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
+	WORD $0x4ea0d462 // fsub v2.4s, v3.4s, v0.4s
+	WORD $0x4ea1d464 // fsub v4.4s, v3.4s, v1.4s
+	VMOV V3.B16, V7.B16
+	WORD $0x4e22ccc7 // fmla v7.4s, v6.4s, v2.4s
+	WORD $0x4e24cca3 // fmla v3.4s, v5.4s, v4.4s
+	WORD $0x6e20dce0 // fmul v0.4s, v7.4s, v0.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FLDPQ 0(R2), (F2, F3)
+	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
+	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
+	FMOVQ 64(R0), F2
+	WORD $0x4e20e403 // fcmeq v3.4s, v0.4s, v0.4s
+	WORD $0x4e21e424 // fcmeq v4.4s, v1.4s, v1.4s
+	WORD $0x6ee31c40 // bif v0.16b, v2.16b, v3.16b
+	WORD $0x6ee41c41 // bif v1.16b, v2.16b, v4.16b
+	FSTPQ (F0, F1), 0(R1)
+	ADD $32, R1, R1
+	ADD $32, R2, R2
+	ADD $32, R25, R25
+	SUB $8, R3, R3
+	JMP loop
+
+underloop:
+	CBZ R3, done
+	NEG R3, R3
+	ADD R3<<2, R0, R3
+	FLDPQ 32(R3), (F0, F1)
+	WORD $0x4ea18400 // add v0.4s, v0.4s, v1.4s
+	WORD $0x4eb1b800 // addv s0, v0.4s
+	FMOVS F0, R3
+	NEGW R3, R26
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 1584(R0), F0
+	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
+	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
+	FMOVQ 1600(R0), F2
+	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
+	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
+	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
+	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
+	FMOVQ 1504(R0), F2
+	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
+	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
+	FMOVQ 1632(R0), F4
+	FMOVQ 1632(R0), F5
+	FMOVQ 1648(R0), F6
+	VMOV V5.B16, V7.B16
+	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
+	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
+	WORD $0x4ea4d4e6 // fsub v6.4s, v7.4s, v4.4s
+	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
+	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
+	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
+	FMOVQ 1664(R0), F8
+	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
+	FMOVQ 1680(R0), F8
+	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
+	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
+	FMOVQ 1696(R0), F4
+	FMOVQ 1712(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
+	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
+	FMOVQ 1728(R0), F4
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
+	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
+	FMOVQ 1744(R0), F6
+	VMOV V6.B16, V8.B16
+	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
+	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
+	FMOVQ 1760(R0), F4
+	VMOV V4.B16, V9.B16
+	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
+	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
+	WORD $0x6e23dd26 // fmul v6.4s, v9.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
+	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
+	FMOVQ 1248(R0), F4
+	VMOV V4.B16, V6.B16
+	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
+	VMOV V4.B16, V3.B16
+	WORD $0x4e25cc43 // fmla v3.4s, v2.4s, v5.4s
+	WORD $0x4e27d4c2 // fadd v2.4s, v6.4s, v7.4s
+	WORD $0x4e25d463 // fadd v3.4s, v3.4s, v5.4s
+	WORD $0x6e22fc82 // fdiv v2.4s, v4.4s, v2.4s
+	WORD $0x6e23fc83 // fdiv v3.4s, v4.4s, v3.4s
+	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
+	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	FMOVQ 1584(R0), F2
+	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
+	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
+	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
+	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
+	FMOVQ 1248(R0), F2
+	FMOVQ 1600(R0), F5
+	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
+	WORD $0x6e631ca6 // bsl v6.16b, v5.16b, v3.16b
+	WORD $0x6ea5e483 // fcmgt v3.4s, v4.4s, v5.4s
+	WORD $0x6e641ca3 // bsl v3.16b, v5.16b, v4.16b
+	WORD $0x4ea1d444 // fsub v4.4s, v2.4s, v1.4s
+	WORD $0x4ea0d445 // fsub v5.4s, v2.4s, v0.4s
+	VMOV V2.B16, V7.B16
+	WORD $0x4e24ccc7 // fmla v7.4s, v6.4s, v4.4s
+	WORD $0x4e25cc62 // fmla v2.4s, v3.4s, v5.4s
+	WORD $0x6e21dce1 // fmul v1.4s, v7.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x6e3edc3e // fmul v30.4s, v1.4s, v30.4s
+	WORD $0x6e3fdc1f // fmul v31.4s, v0.4s, v31.4s
+	FMOVQ 64(R0), F0
+	WORD $0x4e3ee7c1 // fcmeq v1.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e2 // fcmeq v2.4s, v31.4s, v31.4s
+	WORD $0x6ee11c1e // bif v30.16b, v0.16b, v1.16b
+	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
+TEXT ·rotaryVec256(SB), $0-96
+	MOVD $constants<>(SB), R0
+	MOVD x_base+0(FP), R1
+	MOVD y_base+24(FP), R2
+	MOVD cos_base+48(FP), R3
+	MOVD sin_base+72(FP), R4
+	FMOVQ 64(R0), F0
+	MOVD x_len+8(FP), R5
+
+loop:
+	CMP $8, R5
+	BLT underloop
+	FLDPQ 0(R1), (F1, F2)
+	FLDPQ 0(R2), (F3, F4)
+	FLDPQ 0(R3), (F5, F6)
+	FLDPQ 0(R4), (F7, F8)
+	WORD $0x6e27dc29 // fmul v9.4s, v1.4s, v7.4s
+	WORD $0x6e28dc4a // fmul v10.4s, v2.4s, v8.4s
+	WORD $0x6e27dc67 // fmul v7.4s, v3.4s, v7.4s
+	WORD $0x6e28dc88 // fmul v8.4s, v4.4s, v8.4s
+	WORD $0x6e25dc21 // fmul v1.4s, v1.4s, v5.4s
+	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
+	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
+	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
+	WORD $0x4ea7d421 // fsub v1.4s, v1.4s, v7.4s
+	WORD $0x4ea8d442 // fsub v2.4s, v2.4s, v8.4s
+	WORD $0x4e29d463 // fadd v3.4s, v3.4s, v9.4s
+	WORD $0x4e2ad484 // fadd v4.4s, v4.4s, v10.4s
+	WORD $0x4e21e425 // fcmeq v5.4s, v1.4s, v1.4s
+	WORD $0x4e22e446 // fcmeq v6.4s, v2.4s, v2.4s
+	WORD $0x6ee51c01 // bif v1.16b, v0.16b, v5.16b
+	WORD $0x6ee61c02 // bif v2.16b, v0.16b, v6.16b
+	FSTPQ (F1, F2), 0(R1)
+	WORD $0x4e23e461 // fcmeq v1.4s, v3.4s, v3.4s
+	WORD $0x4e24e482 // fcmeq v2.4s, v4.4s, v4.4s
+	WORD $0x6ee11c03 // bif v3.16b, v0.16b, v1.16b
+	WORD $0x6ee21c04 // bif v4.16b, v0.16b, v2.16b
+	FSTPQ (F3, F4), 0(R2)
+	ADD $32, R1, R1
+	ADD $32, R2, R2
+	ADD $32, R3, R3
+	ADD $32, R4, R4
+	SUB $8, R5, R5
+	JMP loop
+
+underloop:
+	CBZ R5, done
+	NEG R5, R5
+	ADD R5<<2, R0, R0
+	FLDPQ 32(R0), (F1, F2)
+	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
+	WORD $0x4eb1b821 // addv s1, v1.4s
+	FMOVS F1, R0
+	NEGW R0, R26
+	MOVD R1, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V1.B16
+	VMOV V31.B16, V2.B16
+	MOVD R2, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V3.B16
+	VMOV V31.B16, V4.B16
+	MOVD R3, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	VMOV V30.B16, V5.B16
+	VMOV V31.B16, V6.B16
+	MOVD R4, R25
+	CALL loadFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x6e3edc27 // fmul v7.4s, v1.4s, v30.4s
+	WORD $0x6e3fdc48 // fmul v8.4s, v2.4s, v31.4s
+	WORD $0x6e3edc69 // fmul v9.4s, v3.4s, v30.4s
+	WORD $0x6e3fdc8a // fmul v10.4s, v4.4s, v31.4s
+	WORD $0x6e25dc21 // fmul v1.4s, v1.4s, v5.4s
+	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
+	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
+	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
+	WORD $0x4ea9d43e // fsub v30.4s, v1.4s, v9.4s
+	WORD $0x4eaad45f // fsub v31.4s, v2.4s, v10.4s
+	WORD $0x4e27d461 // fadd v1.4s, v3.4s, v7.4s
+	WORD $0x4e28d482 // fadd v2.4s, v4.4s, v8.4s
+	WORD $0x4e3ee7c3 // fcmeq v3.4s, v30.4s, v30.4s
+	WORD $0x4e3fe7e4 // fcmeq v4.4s, v31.4s, v31.4s
+	WORD $0x6ee31c1e // bif v30.16b, v0.16b, v3.16b
+	WORD $0x6ee41c1f // bif v31.16b, v0.16b, v4.16b
+	MOVD R1, R25
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+	WORD $0x4e21e423 // fcmeq v3.4s, v1.4s, v1.4s
+	WORD $0x4e22e444 // fcmeq v4.4s, v2.4s, v2.4s
+	WORD $0x6ee31c01 // bif v1.16b, v0.16b, v3.16b
+	WORD $0x6ee41c02 // bif v2.16b, v0.16b, v4.16b
+	MOVD R2, R25
+	VMOV V1.B16, V30.B16
+	VMOV V2.B16, V31.B16
+	CALL storeFirst<>(SB) // R25, R26, V30, V31
+
+done:
+	RET
+
 TEXT ·softmaxRowsVec256(SB), $0-92
 	MOVD $constants<>(SB), R0
 	MOVD s_base+0(FP), R1
@@ -44966,6 +46110,39 @@ loop:
 	ADD $32, R6, R6
 	SUBS $1, R2, R2
 	BNE loop
+	RET
+
+TEXT ·copyStepsVec256(SB), $0-48
+	MOVD dst+0(FP), R0
+	MOVD src+8(FP), R1
+	MOVD n+16(FP), R2
+	MOVD dim+24(FP), R3
+	LSL $2, R3, R3
+	MOVD dstStride+32(FP), R4
+	LSL $2, R4, R4
+	MOVD srcStride+40(FP), R5
+	LSL $2, R5, R5
+
+step:
+	MOVD $0, R6
+
+line:
+	ADD R6<<0, R1, R7
+	FLDPQ 0(R7), (F0, F1)
+	ADD R6<<0, R0, R7
+	FSTPQ (F0, F1), 0(R7)
+	ADD $32, R6, R6
+	ADD R6<<0, R1, R7
+	FLDPQ 0(R7), (F0, F1)
+	ADD R6<<0, R0, R7
+	FSTPQ (F0, F1), 0(R7)
+	ADD $32, R6, R6
+	CMP R3, R6
+	BLT line
+	ADD R4, R0, R0
+	ADD R5, R1, R1
+	SUBS $1, R2, R2
+	BNE step
 	RET
 
 TEXT ·quantizeVec256(SB), $0-40

@@ -149,6 +149,9 @@ func (l *lookahead) step() {
 	}
 }
 
-func bytesOf[T uint16 | uint32 | float32](x []T) []byte {
+func bytesOf[T uint16 | float32](x []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(x[0])))
 }
+
+// addressOf returns the address of x[i], or that of the last element if x is shorter.
+func addressOf(x []uint32, i int) uintptr { return uintptr(unsafe.Pointer(&x[min(i, len(x)-1)])) }

@@ -67,19 +67,28 @@ func Rotate(x Steps, turns []float32, n, heads, dim int, reverse bool) {
 	if x.X == nil {
 		return
 	}
+	const ahead = 4 // timesteps, which lie too far apart for the hardware prefetcher
 	half := dim / 2
 	for t := range n {
 		cos, sin := turns[t*dim:][:half], turns[t*dim+half:][:half]
+		PrefetchNow(bytesOf(x.from(min(t+ahead, n-1), 0)[:heads*dim]))
 		for h := range heads {
 			lower, upper := x.from(t, h*dim)[:half], x.from(t, h*dim+half)[:half]
-			for i, a := range lower {
-				b, s := upper[i], sin[i]
-				if reverse {
-					s = -s
-				}
-				lower[i] = float32(a*cos[i]) - float32(b*s)
-				upper[i] = float32(b*cos[i]) + float32(a*s)
+			if reverse {
+				lower, upper = upper, lower
 			}
+			rotaryKernel.run(lower, upper, cos, sin)
 		}
+	}
+}
+
+var rotaryKernel = define("rotary", rotaryGeneric)
+
+// rotaryGeneric rotates each point (x, y) by its angle.
+func rotaryGeneric(x, y, cos, sin []float32) {
+	for i, a := range x {
+		b := y[i]
+		x[i] = quiet32(float32(a*cos[i]) - float32(b*sin[i]))
+		y[i] = quiet32(float32(b*cos[i]) + float32(a*sin[i]))
 	}
 }

@@ -46,6 +46,7 @@ var ownTests = map[string]func(t *testing.T){
 
 	"adam":            TestAdamIsItsLoop,
 	"addRows":         TestARowIsCombinedWithAllRows,
+	"copySteps":       TestAttentionMatchesItsLoops,
 	"copyTiles":       TestProductsOfEveryShapeMatchTheirTwin,
 	"drop":            TestDroppingGoesByTheWordsOfTheStream,
 	"filter":          TestConvolutionsMatchTheirLoops,

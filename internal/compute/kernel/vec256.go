@@ -88,6 +88,9 @@ var vec256Functions = map[string]any{
 	"rowGrad":            rowGradVec256,
 	"gelu32":             gelu32Vec256,
 	"gelu32Grad":         gelu32GradVec256,
+	"swish32":            swish32Vec256,
+	"swish32Grad":        swish32GradVec256,
+	"rotary":             rotaryVec256,
 	"softmaxRows":        softmaxRowsVec256,
 	"softmaxRowsGrad":    softmaxRowsGradVec256,
 	"drop":               dropVec256,
@@ -105,6 +108,7 @@ var vec256Functions = map[string]any{
 	"pack32":             pack32Vec256,
 	"unpack32":           unpack32Vec256,
 	"transpose":          transposeVec256,
+	"copySteps":          copyStepsVec256,
 	"quantize":           quantizeVec256,
 	"quantizeInt8":       quantizeInt8Vec256,
 	"widenBFloat16":      widenBFloat16Vec256,
@@ -195,6 +199,9 @@ func rowGradColumnsVec256(sum, along []float64, dy, x []float32, mean, inv []flo
 func rowGradVec256(dx, dy, x []float32, scale []float64, mean, inv, p, q float64)
 func gelu32Vec256(dst, x []float32)
 func gelu32GradVec256(dx, dy, x []float32)
+func swish32Vec256(dst, x []float32)
+func swish32GradVec256(dx, dy, x []float32)
+func rotaryVec256(x, y, cos, sin []float32)
 func softmaxRowsVec256(s, stats []float32, rows, stride, seen, slope, end int, scale float32)
 func softmaxRowsGradVec256(s, d, stats []float32, rows, stride, seen, slope, end int, scale, factor float32)
 func dropVec256(dst, x []float32, k0, k1 uint32, first uint64, least int32, scale float32)
@@ -212,6 +219,7 @@ func unpackAdd64Vec256(acc []float64, src []byte) (done, read int)
 func pack32Vec256(dst []byte, x []float32) int
 func unpack32Vec256(dst []float32, src []byte) (done, read int)
 func transposeVec256(dst, src *float32, blocks, dstStride, srcStride int)
+func copyStepsVec256(dst, src *float32, n, dim, dstStride, srcStride int)
 func quantizeVec256(x []float32, k0, k1 uint32, first uint64)
 func quantizeInt8Vec256(dst []uint32, x []float32, width int, flip uint32)
 func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)

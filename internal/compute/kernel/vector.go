@@ -23,6 +23,15 @@ func AddBias(y, bias []float32) {
 	})
 }
 
+// Add sets dst[i] to x[i]+y[i]. dst may be x or y.
+func Add(dst, x, y []float32) {
+	same("Add: x", len(x), len(dst))
+	same("Add: y", len(y), len(dst))
+	for lo, hi := piece(0, len(dst)); lo < hi; lo, hi = piece(hi, len(dst)) {
+		addRowsKernel.run(dst[lo:hi], x[lo:hi], y[lo:hi], 1)
+	}
+}
+
 func addRowsGeneric(dst, x, f []float32, rows int) {
 	for i := range rows {
 		to := dst[i*len(f):][:len(f)]

@@ -14,6 +14,7 @@ type elements struct {
 	names   []string // of the slice parameters, in order
 	streams []stream // one for each of names
 	k       *mask    // of the current turn
+	skip    int      // elements of the turn before the current register
 
 	nan, t VecVirtual // the canonical NaN and a spare register, once holdNaN has run
 }
@@ -39,12 +40,12 @@ func (e *elements) each(count string, turn func()) {
 
 // read loads the current elements of a slice into a new register.
 func (e *elements) read(name string) VecVirtual {
-	return e.get(e.streams[slices.Index(e.names, name)], e.vec(), e.k)
+	return e.get(e.streams[slices.Index(e.names, name)].from(e.skip), e.vec(), e.k)
 }
 
 // write is the inverse of read.
 func (e *elements) write(v VecVirtual, name string) {
-	e.store(v, e.streams[slices.Index(e.names, name)].mem(), e.k, 4)
+	e.store(v, e.streams[slices.Index(e.names, name)].at(e.skip), e.k, 4)
 }
 
 // holdNaN keeps the canonical NaN in a register during the loop. Functions that are short of registers load it each time.
@@ -111,6 +112,23 @@ func blend(s isa) {
 		VMULPS(arg("q"), w, w)
 		VADDPS(w, v, v)
 		return v
+	})
+}
+
+func rotary(s isa) {
+	e := s.elements("rotary")
+	e.holdNaN()
+	e.each("x", func() {
+		x, y, cos, sin := e.read("x"), e.read("y"), e.read("cos"), e.read("sin")
+		xSin, ySin := s.vec(), s.vec()
+		VMULPS(sin, x, xSin)
+		VMULPS(sin, y, ySin)
+		VMULPS(cos, x, x)
+		VMULPS(cos, y, y)
+		VSUBPS(ySin, x, x)
+		VADDPS(xSin, y, y)
+		e.write(e.quiet(x), "x")
+		e.write(e.quiet(y), "y")
 	})
 }
 

@@ -21,7 +21,10 @@ var gateCoeff = [5]float32{0x1.6e59d2p-10, 0x1.12347p-7, 0x1.555446p-5, 0x1.5554
 
 // gates replaces each x by its sigmoid and each y by its hyperbolic tangent, all in
 // turns, as kernel/gate.go does.
-func (s isa) gates(x, y []VecVirtual) {
+func (s isa) gates(x, y []VecVirtual) { s.rawGates(x, y, s.quieten) }
+
+// rawGates is gates with any bits for a NaN. It calls end with each result.
+func (s isa) rawGates(x, y []VecVirtual, end func(VecVirtual)) {
 	keep, signs := make([]Register, len(x)), make([]VecVirtual, len(y))
 	for i, v := range x {
 		keep[i] = s.notBelow(v, s.all32(-sigmoidLimit))
@@ -43,12 +46,12 @@ func (s isa) gates(x, y []VecVirtual) {
 		VFMADD213PS(one, two[i], q[i])
 		VADDPS(two[i], q[i], q[i])
 		s.quotient(one, q[i], v, keep[i])
-		s.quieten(v)
+		end(v)
 	}
 	for i, v := range y {
 		s.tanhOf(q[len(x)+i], two[len(x)+i], v)
 		VORPS(signs[i], v, v)
-		s.quieten(v)
+		end(v)
 	}
 }
 

@@ -34,6 +34,7 @@ func main() {
 	case "avx2":
 		functions(s)
 		transpose()
+		copySteps()
 		quantize()
 		quantizeInt8()
 		halfKernels("BFloat16", fromBFloat16)
@@ -130,6 +131,9 @@ func functions(s isa) {
 	rowGrad(s)
 	gelu32(s)
 	gelu32Grad(s)
+	swish32(s)
+	swish32Grad(s)
+	rotary(s)
 	softmaxRows(s)
 	softmaxRowsGrad(s)
 	drop(s)

@@ -32,6 +32,7 @@ func product(s isa) {
 	if !s.wide {
 		bodies = append(bodies, body{kind: "full", vecs: 2})
 	}
+	MOVQ(integer(w.Field("b").Base()), address(w.Field("strip")))
 	pack := integer(w.Field("pack").Base())
 	TESTQ(pack, pack)
 	JNZ(LabelRef("packing"))
@@ -125,7 +126,7 @@ func (b body) write(s isa, w gotypes.Component, cols GPVirtual) {
 		LEAQ(at(pa, lowRows-1), pa[1])
 		ADDQ(ars, pa[1])
 	}
-	Load(w.Field("b").Base(), pb)
+	Load(w.Field("strip"), pb)
 	var to GPVirtual
 	if b.packing {
 		to = GP64()
@@ -163,6 +164,9 @@ func (b body) write(s isa, w gotypes.Component, cols GPVirtual) {
 	if !b.packing {
 		t := integer(w.Field("ats"))
 		LEAQ(Mem{Base: a, Index: t, Scale: 4}, a)
+		Load(w.Field("shift"), t)
+		LEAQ(Mem{Base: c, Index: t, Scale: 4}, c)
+		ADDQ(inBytes(w.Field("bts")), address(w.Field("strip")))
 		DECQ(address(w.Field("todo")))
 		JNZ(LabelRef(name + "tile"))
 	}

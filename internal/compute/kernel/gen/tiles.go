@@ -37,3 +37,26 @@ func copyTiles(s isa) {
 	JNZ(LabelRef("tile"))
 	finish()
 }
+
+// copySteps is described in kernel/steps.go. Both variants run it with AVX2.
+func copySteps() {
+	avx2.function("copySteps")
+	dst, src, n := integer(Param("dst")), integer(Param("src")), integer(Param("n"))
+	bytes, to, from := inBytes(Param("dim")), inBytes(Param("dstStride")), inBytes(Param("srcStride"))
+	at, v := GP64(), YMM()
+	Label("step")
+	XORQ(at, at)
+	Label("line")
+	for range 2 {
+		VMOVUPS(Mem{Base: src, Index: at, Scale: 1}, v)
+		VMOVUPS(v, Mem{Base: dst, Index: at, Scale: 1})
+		ADDQ(U8(32), at)
+	}
+	CMPQ(at, bytes)
+	JL(LabelRef("line"))
+	ADDQ(to, dst)
+	ADDQ(from, src)
+	DECQ(n)
+	JNZ(LabelRef("step"))
+	finish()
+}
