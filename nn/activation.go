@@ -59,6 +59,9 @@ func (b *builder) activate(function string) error {
 	if function == "gelu" && numerics.Float64GELU.In(b.numerics) {
 		a = byInput(kernel.GELU, kernel.GELUGrad)
 	}
+	if function == "swish" && numerics.Float64Swish.In(b.numerics) {
+		a = byInput(kernel.Swish, kernel.SwishGrad)
+	}
 	if function == "relu" {
 		switch p := b.last().(type) { // these operations can fuse the relu
 		case affine:

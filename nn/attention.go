@@ -86,6 +86,7 @@ func (a *DotProductAttention) core(b *builder, q, k, v []int, queryMask, keyMask
 	c.Attention = kernel.Attention{Heads: q[1], Groups: k[1], Dim: q[2], ValueDim: v[2], Causal: a.UseCausalMask, Window: a.Window}
 	c.queries, c.keys = timeAxis{queryMask, q[0]}, timeAxis{keyMask, k[0]}
 	c.positions = b.kept
+	c.tail = b.markTail(queryMask, true)
 	b.cached += c.Groups * c.CacheWidth()
 	draw := b.draw()
 	if a.Dropout > 0 {
@@ -104,6 +105,7 @@ type attention struct {
 	drop          dropout // of the attention weights; width 0: none
 	rotary                // applied to the queries and keys, if attention is fused: see attention_fused.go
 	positions     int     // the maximum length of a Decoder's sequences; 0 outside a Decoder
+	tail          tailMark
 
 	maxKeys int // of a sample, within the capacity of the workspace
 	stats   []float32

@@ -18,8 +18,7 @@ func (a attentionArgs) forwardShared(w *Workspace, y []float32) {
 func (a attentionArgs) backwardShared(w *Workspace, dy []float32) {
 	a.eachGroup(w, dy, headGroup.differentiate)
 	a.eachGroup(w, dy, func(g headGroup) {
-		g.sum(g.dx.k, 0, g.Dim)
-		g.sum(g.dx.v, g.Dim, g.ValueDim)
+		g.sum()
 		g.rotateStored(g.dx, true)
 	})
 }
@@ -39,6 +38,7 @@ type headGroup struct {
 	attentionArgs
 	part          // dst is the output of all samples, or its gradient
 	sample, group int
+	follows       bool // the thread has just computed this group of the previous sample
 }
 
 // eachGroup calls do for the head groups of all samples. A sample that stores a prefix has far more work than the others, so its groups
@@ -50,7 +50,8 @@ func (a attentionArgs) eachGroup(w *Workspace, y []float32, do func(headGroup)) 
 	}
 	divide(w, a.division(w), w.n*a.Groups, call{a, do}, y, nil, func(c call, p part) {
 		for item := p.lo; item < p.hi && !p.cancelled(); item++ {
-			c.do(headGroup{c.attentionArgs, p, item % p.w.n, item / p.w.n})
+			sample := item % p.w.n
+			c.do(headGroup{c.attentionArgs, p, sample, item / p.w.n, item > p.lo && sample > 0})
 		}
 	})
 }
@@ -59,37 +60,56 @@ func (a attentionArgs) eachGroup(w *Workspace, y []float32, do func(headGroup)) 
 func (g headGroup) alone() (core kernel.Attention, at kernel.Span, stats []float32) {
 	core = g.Attention
 	core.Heads, core.Groups = g.Heads/g.Groups, 1
-	keys, past := g.keys.withPrefix(g.w, g.sample), g.w.prefixes[g.sample].steps
+	keys, past := g.keys.withPrefix(g.w, g.sample), g.w.prefixes[g.sample].steps+g.unread()
 	at = kernel.Span{Queries: keys.len() - past, Keys: keys.len(), Past: past, Mask: g.w.masks[g.keys.slot].of(g.sample)[keys.lo:keys.hi]}
+	if g.follows {
+		at.Known = g.w.sharedWithPrevious(g.sample)
+	}
 	stats = g.queries.sample(g.w, g.stats, g.sample, g.Heads*kernel.AttentionStats)
 	return core, at, row(stats, g.group, len(stats)/g.Groups)
 }
 
-// heads returns the group's part of vectors that have dim elements for each query head.
-func (g headGroup) heads(v vectors, dim int) kernel.Steps {
-	return v.of(g.w, g.sample).Right(g.group * (g.Heads / g.Groups) * dim)
+// unread returns the number of the sample's first queries that are skipped: see unread.go.
+func (g headGroup) unread() int {
+	if g.sample > 0 {
+		return 0
+	}
+	return g.w.unreadRows(g.tail)
 }
 
-// output returns the group's part of dst.
-func (g headGroup) output() kernel.Steps {
-	return g.heads(vectors{x: g.dst, time: g.queries, stride: g.width()}, g.ValueDim)
+// heads returns the group's part of vectors that have dim elements for each query head, without the skipped queries.
+func (g headGroup) heads(v vectors, dim int) kernel.Steps {
+	return v.of(g.w, g.sample).After(g.unread()).Right(g.group * (g.Heads / g.Groups) * dim)
 }
+
+// result is heads for vectors that the kernel writes. It sets those of the skipped queries to zero.
+func (g headGroup) result(v vectors, dim int) kernel.Steps {
+	if v.x != nil {
+		width := g.Heads / g.Groups * dim
+		clearRows(v.of(g.w, g.sample).Right(g.group*width).X, g.unread(), width, v.stride)
+	}
+	return g.heads(v, dim)
+}
+
+// output returns dst.
+func (g headGroup) output() vectors { return vectors{x: g.dst, time: g.queries, stride: g.width()} }
 
 func (g headGroup) rotateStored(x qkv, reverse bool) {
 	stored, _ := g.queries.stored(g.w, g.sample)
 	g.rotate(g.w, g.sample, kernel.Span{Queries: stored.len(), Keys: stored.len(), First: g.group, Groups: 1}, x, reverse)
 }
 
-// gather copies the sample's keys and values to scratch memory. It returns them side by side, and the room of the kernel.
-func (g headGroup) gather(keys int) (pairs kernel.Steps, room []float32) {
+// gather copies the sample's keys and values to scratch memory, where the known ones already are. It returns them side by side, and the
+// room of the kernel.
+func (g headGroup) gather(known int) (pairs kernel.Steps, room []float32) {
+	keys := g.maxKeys
 	work := g.work(g.Room(keys) + keys*g.pairWidth())
 	pairs = kernel.Steps{X: work[g.Room(keys):], Stride: g.pairWidth()}
 	for owner, steps := range g.keys.owners(g.w, g.sample) {
-		k, v := g.x.k.of(g.w, owner), g.x.v.of(g.w, owner)
-		for t := range steps.len() {
-			pair := pairs.After(steps.lo + t).X
-			copy(pair, row(k.After(t).X, g.group, g.Dim))
-			copy(pair[g.Dim:], row(v.After(t).X, g.group, g.ValueDim))
+		if first := max(steps.lo, known); first < steps.hi {
+			k, v := g.x.k.of(g.w, owner).After(first-steps.lo), g.x.v.of(g.w, owner).After(first-steps.lo)
+			kernel.CopySteps(pairs.After(first), k.Right(g.group*g.Dim), steps.hi-first, g.Dim)
+			kernel.CopySteps(pairs.After(first).Right(g.Dim), v.Right(g.group*g.ValueDim), steps.hi-first, g.ValueDim)
 		}
 	}
 	return pairs, work[:g.Room(keys)]
@@ -102,31 +122,36 @@ func (g headGroup) pairGrads(i int) kernel.Steps {
 
 func (g headGroup) attend() {
 	core, at, stats := g.alone()
-	pairs, room := g.gather(at.Keys)
-	core.Forward(g.s, at, g.heads(g.x.q, g.Dim), pairs, pairs.Right(g.Dim), g.output(), stats, room)
+	pairs, room := g.gather(at.Known)
+	core.Forward(g.s, at, g.heads(g.x.q, g.Dim), pairs, pairs.Right(g.Dim), g.result(g.output(), g.ValueDim), stats, room)
 }
 
 func (g headGroup) differentiate() {
 	core, at, stats := g.alone()
-	pairs, room := g.gather(at.Keys)
+	pairs, room := g.gather(at.Known)
 	d := g.pairGrads(g.sample)
-	core.Backward(g.s, at, g.heads(g.x.q, g.Dim), pairs, pairs.Right(g.Dim), g.output(), g.heads(g.dx.q, g.Dim), d, d.Right(g.Dim), stats, room)
+	dy, dq := g.heads(g.output(), g.ValueDim), g.result(g.dx.q, g.Dim)
+	core.Backward(g.s, at, g.heads(g.x.q, g.Dim), pairs, pairs.Right(g.Dim), dy, dq, d, d.Right(g.Dim), stats, room)
 }
 
-// sum sets the gradient of the keys or values that the sample stores, unless it is empty. They are dim elements of a pair, from at on.
-func (g headGroup) sum(gradient vectors, at, dim int) {
-	total := gradient.of(g.w, g.sample)
-	for i := g.sample; i < g.w.n && total.X != nil; i++ {
-		terms := g.pairGrads(i).Right(at)
+// sum sets the gradients of the keys and values that the sample stores, unless they are empty.
+func (g headGroup) sum() {
+	total := g.pairGrads(g.sample).After(g.w.prefixes[g.sample].steps)
+	for i := g.sample + 1; i < g.w.n; i++ {
 		for owner, steps := range g.keys.owners(g.w, i) {
-			for t := 0; t < steps.len() && owner == g.sample; t++ {
-				sum, term := row(total.After(t).X, g.group, dim), terms.After(steps.lo + t).X[:dim]
-				if i == owner {
-					copy(sum, term)
-				} else {
-					addTo(sum, term)
-				}
+			if owner == g.sample {
+				addTo(total.X[:steps.len()*total.Stride], g.pairGrads(i).After(steps.lo).X)
 			}
 		}
+	}
+	g.scatter(g.dx.k, total, g.Dim)
+	g.scatter(g.dx.v, total.Right(g.Dim), g.ValueDim)
+}
+
+// scatter copies dim elements of each step to the group's part of the sample's rows in dst, unless that is empty.
+func (g headGroup) scatter(dst vectors, steps kernel.Steps, dim int) {
+	if dst.x != nil {
+		stored, _ := g.keys.stored(g.w, g.sample)
+		kernel.CopySteps(dst.of(g.w, g.sample).Right(g.group*dim), steps, stored.len(), dim)
 	}
 }

@@ -60,6 +60,7 @@ func blockedLossOf(m *Model) *blockedLoss {
 	default:
 		return nil
 	}
+	l.logit.tail = tailMark{} // its rows are those of a block
 	return l
 }
 

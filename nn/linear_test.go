@@ -58,8 +58,13 @@ func TestHolding16BitWeightsChangesNoBit(t *testing.T) {
 
 // The digest is the same with each instruction set, with any share of the weights quantized in advance, and with recomputation.
 func TestInt8LanguageModelHasTheRecordedGradient(t *testing.T) {
-	const want = "63c765f79a3214db"
-	spec := Spec{Lora: &Lora{Rank: 2, Layers: []string{"*"}}, HoldFrozen: true, Precision: Int8}
+	checkInt8Gradient(t, 5, "63c765f79a3214db")
+	checkInt8Gradient(t, 6, "72f4d880e0c1fa19")
+}
+
+func checkInt8Gradient(t *testing.T, version int, want string) {
+	t.Helper()
+	spec := Spec{Numerics: version, Lora: &Lora{Rank: 2, Layers: []string{"*"}}, HoldFrozen: true, Precision: Int8}
 	for _, c := range []struct{ halves, workspace int }{{0, math.MaxInt}, {1, 0}, {2, math.MaxInt}} {
 		_, grads := languagePassIn(t, spec, true, truncated, func(m *Model) *Workspace {
 			w := m.NewLimitedWorkspace(2, math.MaxInt, c.workspace)

@@ -255,9 +255,9 @@ func (a *adapter) forward(w *Workspace, rows int, x, y []float32, stride int) {
 		return
 	}
 	low := a.low[:rows*a.rank]
-	kernel.Gemm(&w.scratch, false, false, rows, a.rank, a.in, x, a.in, a.a.of(w.params), a.rank, low, a.rank, false)
+	kernel.GemmLowRank(&w.scratch, false, false, rows, a.rank, a.in, x, a.in, a.a.of(w.params), a.rank, low, a.rank, false)
 	a.scaled(low)
-	kernel.Gemm(&w.scratch, false, false, rows, a.units, a.rank, low, a.rank, a.b.of(w.params), a.units, y, stride, true)
+	kernel.GemmLowRank(&w.scratch, false, false, rows, a.units, a.rank, low, a.rank, a.b.of(w.params), a.units, y, stride, true)
 }
 
 // backward writes the gradients of A and B, and adds that of x to dx, unless it is nil.
@@ -266,12 +266,12 @@ func (a *adapter) backward(w *Workspace, rows int, x, dy []float32, stride int, 
 		return
 	}
 	low := w.work[:rows*a.rank]
-	kernel.Gemm(&w.scratch, true, false, a.rank, a.units, rows, a.low, a.rank, dy, stride, a.b.of(w.grads), a.units, false)
-	kernel.Gemm(&w.scratch, false, true, rows, a.rank, a.units, dy, stride, a.b.of(w.params), a.units, low, a.rank, false)
+	kernel.GemmLowRank(&w.scratch, true, false, a.rank, a.units, rows, a.low, a.rank, dy, stride, a.b.of(w.grads), a.units, false)
+	kernel.GemmLowRank(&w.scratch, false, true, rows, a.rank, a.units, dy, stride, a.b.of(w.params), a.units, low, a.rank, false)
 	a.scaled(low)
-	kernel.Gemm(&w.scratch, true, false, a.in, a.rank, rows, x, a.in, low, a.rank, a.a.of(w.grads), a.rank, false)
+	kernel.GemmLowRank(&w.scratch, true, false, a.in, a.rank, rows, x, a.in, low, a.rank, a.a.of(w.grads), a.rank, false)
 	if dx != nil {
-		kernel.Gemm(&w.scratch, false, true, rows, a.in, a.rank, low, a.rank, a.a.of(w.params), a.rank, dx, a.in, true)
+		kernel.GemmLowRank(&w.scratch, false, true, rows, a.in, a.rank, low, a.rank, a.a.of(w.params), a.rank, dx, a.in, true)
 	}
 }
 

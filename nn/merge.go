@@ -283,10 +283,13 @@ func (e *elementwise) borrow(work []float32, n int) (used int) {
 	return used
 }
 
-// gates reports whether the merge is a plain product of two operands, which needs no copy.
-func (e *elementwise) gates() bool {
-	return e.how == multiplying && len(e.operands) == 2 && e.operands[0].middle == 1 && e.operands[1].middle == 1 && !e.replaces(0) && !e.replaces(1)
+// plain reports whether the merge has two operands of the same shape, which it reads as they are. It then needs no copy.
+func (e *elementwise) plain() bool {
+	return len(e.operands) == 2 && e.operands[0].middle == 1 && e.operands[1].middle == 1 && !e.replaces(0) && !e.replaces(1)
 }
+
+// gates reports whether the merge is a plain product.
+func (e *elementwise) gates() bool { return e.how == multiplying && e.plain() }
 
 func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	size := w.n * e.width
@@ -299,6 +302,10 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	if e.gates() {
 		w.apply2(kernel.MulRows, y, sources[0].y, sources[1].y)
 		e.clearPadding(w, y)
+		return y
+	}
+	if e.how == adding && e.plain() {
+		w.apply2(kernel.Add, y, sources[0].y, sources[1].y)
 		return y
 	}
 	e.operands[0].spread(w, w.n, y, e.operand(w, sources, 0))
@@ -346,6 +353,10 @@ func (e *elementwise) backward(w *Workspace, dy []float32, sources []*stageOp) {
 		}
 		d := dy
 		switch {
+		case e.gates() && !sources[i].given:
+			w.apply2(kernel.MulRows, sources[i].grad[:len(dy)], dy, sources[1-i].y)
+			sources[i].given = true
+			continue
 		case e.gates():
 			d = e.d[:len(dy)]
 			w.apply2(kernel.MulRows, d, dy, sources[1-i].y)

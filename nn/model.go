@@ -20,6 +20,7 @@ type Model struct {
 
 	recompute      bool // as in Spec
 	sparse         bool // Spec.SparseSteps
+	rowReaders     int  // operations that need all rows of their input: see unread.go
 	sharesPrefixes bool // see prefix.go
 	siamese        bool // the loss compares texts
 	texts          int  // in a sample, of which input and output describe one; 1 without Spec.Siamese

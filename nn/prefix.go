@@ -67,15 +67,24 @@ func (m *Model) prefixOf(b *Batch, i int) (longest prefix) {
 		end++
 	}
 	for j := range i {
-		other, t := row(b.X, j, m.input), 0
-		for t < end && x[t] == other[t] {
-			t++
-		}
-		if t > longest.steps {
+		if t := commonSteps(x[:end], row(b.X, j, m.input)); t > longest.steps {
 			longest = prefix{j, t}
 		}
 	}
 	return longest
+}
+
+// commonSteps returns how many of the first tokens of x the other sample has, too.
+func commonSteps(x, other []float32) (n int) {
+	for n < len(x) && x[n] == other[n] {
+		n++
+	}
+	return n
+}
+
+// sharedWithPrevious returns how many timesteps of the prefix of sample i have the same values in sample i-1.
+func (w *Workspace) sharedWithPrevious(i int) int {
+	return commonSteps(row(w.x, i, w.m.input)[:w.prefixes[i].steps], row(w.x, i-1, w.m.input))
 }
 
 // findPrefixes sets the prefixes of a batch. A workspace that returns outputs needs all their rows, and shares none.

@@ -94,9 +94,13 @@ func TestSharedPrefixesKeepTheLossesAndTheGradient(t *testing.T) {
 		"only queries": {Spec{Layers: languageLayers(slidingAttention(0)), Lora: &Lora{Rank: 2, Layers: []string{"query"}}}, 1e-5},
 	} {
 		const n = 7
-		m := promptedModel(t, c.spec)
+		m, unshared := promptedModel(t, c.spec), promptedModel(t, c.spec)
+		unshared.sharesPrefixes = false
 		c.spec.Numerics = 5
-		shared, tight, plain := m.NewLossWorkspace(n), m.NewLimitedWorkspace(n, 1, 0), promptedModel(t, c.spec).NewLossWorkspace(n)
+		if promptedModel(t, c.spec).SharesPrefixes() {
+			t.Errorf("%s: numerics 5 shares prefixes", name)
+		}
+		shared, tight, plain := m.NewLossWorkspace(n), m.NewLimitedWorkspace(n, 1, 0), unshared.NewLossWorkspace(n)
 		params := someFloats(7, m.NumParams())
 		kernel.Scale(params, params, 0.5)
 		for seed := range uint64(4) {

@@ -92,7 +92,7 @@ var activations = map[string]activation{
 	"sigmoid":      byOutput(kernel.Sigmoid, kernel.SigmoidGrad),         // 1/(1 + e^-x)
 	"softmax":      {add: addSoftmax},                                    // e^x divided by its sum over the last axis, which gives class probabilities
 	"softplus":     byOutput(kernel.Softplus, kernel.SoftplusGrad),       // log(1 + e^x)
-	"swish":        byInput(kernel.Swish, kernel.SwishGrad),              // x/(1 + e^-x), also called SiLU
+	"swish":        byInput(kernel.Swish32, kernel.Swish32Grad),          // x/(1 + e^-x), also called SiLU
 	"tanh":         byOutput(kernel.Tanh, kernel.TanhGrad),               // hyperbolic tangent
 }
 

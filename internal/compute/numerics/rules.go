@@ -64,6 +64,7 @@ const (
 	SplitByPosition    Rule = 5 // The split of a record follows from its position in the files, not from its inputs.
 	UntrackedData      Rule = 5 // Checkpoints do not identify the data, and a fork may validate on records that its source was trained on.
 	UnidentifiedBase   Rule = 5 // A job records the name of its base, but not its content.
+	Float64Swish       Rule = 5 // `swish` is computed in float64 instead of float32.
 	RepeatedPrefixes   Rule = 5 // A prefix that the chats of a microbatch share is computed for each of them.
 	UnguessedRanges    Rule = 5 // The ranges of fixed-point sums are not guessed, so the first update and the first validation are computed twice.
 	UnindexedBase      Rule = 5 // The run fingerprint and every checkpoint hash the frozen tensors again, as part of the float32 model.

@@ -32,6 +32,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"nn", "AWildcardAdapts", "NoConvAdapters"},
 	{"nn", "AdaptersStartAsInPEFT", "HeUniformAdapters"},
 	{"nn", "PackingChangesNoResult", "ComputedPadding"},
+	{"nn", "HasTheRecordedGradient", "Float64Swish"},
 	{"nn", "SharedPrefixesKeep", "RepeatedPrefixes"},
 	{"nn", "ABackboneMayTake", "ShortBackbone"},
 	{"internal/engine/task", "CvalStays", "UnclampedCval"},
