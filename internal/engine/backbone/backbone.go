@@ -123,12 +123,22 @@ func (f *Backbone) NewReader(maxBatch int) *Reader {
 	if f == nil {
 		return nil
 	}
-	var each int64
-	for _, row := range f.Model.Summary() {
-		each += row.Memory
+	n := max(1, min(maxBatch, int(maxReaderBytes/f.activationBytes())))
+	return &Reader{Backbone: f, w: f.Model.NewPredictionWorkspace(n), raw: make([]float32, n*f.Model.InputLen()), pending: make([]pending, 0, n)}
+}
+
+// activationBytes estimates the memory of a reader's activations for one sample. An inference workspace reuses a few buffers.
+func (f *Backbone) activationBytes() int64 {
+	const buffers = 4
+	widest := int64(1)
+	for _, layer := range f.Model.Summary() {
+		values := int64(1)
+		for _, n := range layer.Output {
+			values *= int64(n)
+		}
+		widest = max(widest, values)
 	}
-	n := max(1, min(maxBatch, int(maxReaderBytes/max(1, each))))
-	return &Reader{Backbone: f, w: f.Model.NewWorkspace(n), raw: make([]float32, n*f.Model.InputLen()), pending: make([]pending, 0, n)}
+	return buffers * 4 * widest
 }
 
 // Begin prepares the reader for a microbatch. It drops samples left pending by a failed one.
@@ -224,7 +234,7 @@ func (r *Reader) Bytes() int64 {
 	if r == nil {
 		return 0
 	}
-	return int64(r.w.Bytes() + 4*len(r.raw))
+	return int64(r.w.Bytes()+4*len(r.raw)) + int64(cap(r.pending))*r.activationBytes()
 }
 
 // Memory returns the bytes that the parameters and a full cache use, for labels of the given length. f may be nil.
