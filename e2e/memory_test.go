@@ -31,7 +31,7 @@ var footprints = []footprint{
 	{
 		"mlp", "samples: 640, features: 784, classes: 10",
 		"[{dense: {units: 1024, activation: relu}}, {dense: {units: 1024, activation: relu}}, {dense: {units: 10, activation: softmax}}]",
-		"[{dense: {units: 10, activation: softmax}}]", "{global: 128, microbatch: 64}",
+		"[{dense: {units: 10, activation: softmax}}]", "{global: 192, microbatch: 64}", // with two, the gradient stays in bands
 	},
 	{
 		"cnn", "samples: 160, features: 784, classes: 10",
