@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -52,14 +53,16 @@ type announcer struct {
 	estimated bool      // the time has been logged
 }
 
-// logMemory logs the peak of the whole command, which may have been reached while the data was decoded.
+// logMemory logs the peak of the whole command: that of decoding the data, which is over, of training, or of assessing the final model.
 func (a *announcer) logMemory(t *step.Task, c *startup.Config) {
 	beside := agent.DataBytes(t)
 	if c.Epoch != nil {
 		beside += t.EpochCopyBytes(!c.WithoutGradient) + t.EpochPredictorBytes(a.threads)
 	}
 	gigabytes := func(nodes int) float64 {
-		return math.Ceil(float64(max(memlimit.Peak(), t.Resident(a.threads, nodes)+beside))/1e8) / 10
+		training := t.Resident(a.threads, nodes)
+		assessing := t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
+		return math.Ceil(float64(max(memlimit.Peak(), beside+max(training, assessing)))/1e8) / 10
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
 	if a.listen {

@@ -20,6 +20,9 @@ const (
 	maxFLOPs   = 1e10    // of the forward passes over them
 )
 
+// SampleBytes is the most memory of the samples that Assess draws: from the training set, and from the assessed split.
+const SampleBytes = 2 * 4 * maxValues
+
 // sample is a subset of a dataset in memory. Any prefix of it is a random subset too, unless the dataset is remote.
 type sample struct {
 	nn.Batch

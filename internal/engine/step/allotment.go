@@ -29,7 +29,7 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	workers := max(1, min(int64(useful), room/m.Worker))
 	a := allotment{workers: int(workers), workspace: int(min(room/workers-(m.Worker-workspace), workspace, math.MaxInt))}
 	a.quantized = int(max(0, room-workers*m.Worker) / 2)
-	const short = "%.2f GB of memory are left for microbatches, and the longest needs %.2f GB: "
+	const short = "%.2f GB of memory are left for microbatches, and a long one needs %.2f GB: "
 	left, each := float64(room)/1e9, float64(m.Worker)/1e9
 	switch {
 	case room < m.Worker && t.leastWorker() < m.Worker:
