@@ -4,6 +4,7 @@
 //	V24 to V27   a row of b                      R2  b        R5  its stride in bytes
 //	V28 to V30   words of a                      R3  blocks   R6  a row of c
 //	R10          the remaining tiles             R11 their a  R12 what to prefetch
+//	R7, R8       from and its stride in bytes
 
 #include "go_asm.h"
 #include "textflag.h"
@@ -80,8 +81,8 @@ block:                                \
 #define END(rows) \
 	SUB  $1, R3;              \
 	CBNZ R3, block;           \
-	MOVD $const_nanBits32, R7; \
-	VDUP R7, V30.S4;          \
+	MOVD $const_nanBits32, R9; \
+	VDUP R9, V30.S4;          \
 	MOVD $rows, R9;           \
 last:                         \
 	VLD1 (R4), [V0.S4, V1.S4, V2.S4, V3.S4];       \

@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
-// int8Tile is one call of an int8Code: a tile of c is from plus the product of some lanes of a strip of a and a strip of b. Strides
+// int8Tile is one call of an int8Code: each tile of c is from plus the product of some lanes of a strip of a and a strip of b. Strides
 // count elements. Assembly reads the fields.
 type int8Tile struct {
 	a, b               []uint32
@@ -67,9 +67,9 @@ func (s *Scratch) int8Code() *int8Code {
 	return s.int8.code
 }
 
-// sample returns a product of one tile and two blocks, in which a row meets itself, so that the sums are the largest possible.
+// sample returns a product of one strip and two blocks, in which a row meets itself, so that the sums are the largest possible.
 func (c *int8Code) sample() []float32 {
-	const m, n, k = maxTileRows, maxCols, 2 * Int8Block
+	const m, n, k = stripRows, maxCols, 2 * Int8Block
 	x, y := make([]float32, n*k), make([]float32, m*n)
 	for i := range x {
 		x[i] = float32(int32(uint32(i*i) * 2654435761))
