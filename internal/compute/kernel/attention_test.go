@@ -146,7 +146,7 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 		{Attention{2, 1, 32, 16, true, 0}, Span{Queries: 64, Keys: 64}},
 		{Attention{4, 2, 5, 7, false, 0}, Span{Queries: 33, Keys: 70}},
 		{Attention{2, 2, 8, 8, true, 0}, Span{Queries: 3, Keys: 45, Past: 42}},
-		{Attention{1, 1, 40, 33, true, 0}, Span{Queries: 14, Keys: 300, Past: 286}},
+		{Attention{1, 1, 3, 33, true, 0}, Span{Queries: 70, Keys: 270, Past: 200}},
 		{Attention{1, 1, 64, 64, true, 0}, Span{Queries: 130, Keys: 130}},
 		{Attention{2, 2, 8, 8, false, 0}, Span{Queries: 40, Keys: 37, Drop: drop(40, 37)}},
 		{Attention{2, 1, 8, 8, true, 0}, Span{Queries: 40, Keys: 40, Drop: drop(40, 40)}},

@@ -10,7 +10,13 @@ type tile struct {
 }
 
 // tileRows returns the number of queries in each tile but the last.
-func (a Attention) tileRows(at Span) int { return even(at.Queries, a.rows(), lanes) }
+func (a Attention) tileRows(at Span) int {
+	const fewKeys, lowRows = 256, 32
+	if a.Causal && at.Keys < fewKeys { // the hidden scores above the diagonal are then much of a tile
+		return lowRows
+	}
+	return even(at.Queries, a.rows(), lanes)
+}
 
 // tile returns the tile that begins with a query.
 func (a Attention) tile(at Span, query int) tile {
