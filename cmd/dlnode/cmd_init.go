@@ -61,9 +61,9 @@ func newInitCommand(m *Main) *cobra.Command {
 			"Hugging Face Hub: an image model on images, a text encoder on labeled texts or on queries with their\n" +
 			"documents, or a language model on chats or unlabeled text. --task chooses if the data allows several\n" +
 			"tasks. The model is downloaded, and the job pins its commit.\n\n" +
-			"With --machines, the batch, the sync section and, for some methods, the learning rate are set for a\n" +
-			"cluster of that size, from --link, the model's arithmetic and size, and how much the samples differ in\n" +
-			"length. For your own files, a note estimates the speedup over one machine.",
+			"With --machines, the batch and sync sections are set for a cluster of that size, from --link, the\n" +
+			"model's arithmetic and size, and how much the samples differ in length. A published language model's\n" +
+			"learning rate grows with the batch. For your own files, a note estimates the speedup over one machine.",
 		Args: func(c *cobra.Command, args []string) error {
 			if cmd.list {
 				return takes()(c, args)

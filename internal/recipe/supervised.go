@@ -111,17 +111,17 @@ func methodFor(d Data, b *Base) Method {
 		m.Fields += " # to train all layers, remove this line and use a learning rate of 0.0001"
 	case b.Embeds && perClass < enoughToAdapt:
 		m.linearProbe(d, b)
-		m.Fields += fmt.Sprintf(" # with %d samples per class or more, lora: {rank: 8, alpha: 2} is better", enoughToAdapt)
+		m.Fields += fmt.Sprintf(" # with %d samples per class or more, lora: {rank: 8, alpha: 1} is better", enoughToAdapt)
 	case b.Embeds:
 		m.Name = "LoRA and a new head"
-		m.Fields = "lora: {rank: 8, alpha: 2} # the small alpha lets the adapters learn more slowly than the head"
+		m.Fields = "lora: {rank: 8, alpha: 1} # the small alpha lets the adapters learn more slowly than the head"
 		m.Rate, m.Epochs = "0.01", 2
 		m.shrink(d, 100)
 	default:
 		m.Name = "full fine-tuning"
 		m.Fields = loraHint
 		m.Rate, m.Epochs = "0.00005", 3
-		m.StopsEarly, m.RateGrows = true, true
+		m.StopsEarly = true
 		m.Frozen, m.Int8 = false, true
 		m.shrink(d, 150)
 	}
