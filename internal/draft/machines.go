@@ -17,7 +17,7 @@ const MaxMachines = 1024
 const (
 	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
 	minStepsInRounds = 200 // minimum length of a run with local steps
-	maxRateGrowth    = 2   // the largest factor that has been measured
+	maxRateGrowth    = 2   // rounds tolerate less than plain steps, so the learning rate grows only by this factor
 
 	// Short rounds need fewer samples, so they are as short as the exchange and the waiting allow.
 	fewestLocalSteps = 4

@@ -49,14 +49,16 @@ func newForecast(j *job.Job, w Work, aloneFLOPs float64, l layout) forecast {
 	// Dealing leaves about the wait of one step in a round.
 	waiting := computing * w.waiting(l.workers, l.samples()) * exchanges / steps
 	extra := serialSteps * float64(max(0, l.batch.Global-j.Batch.Global)) / samples
-	if l.localSteps > 1 {
+	if j.StepsPerEpoch > 0 { // the run keeps its steps
+		extra = float64(l.batch.Global)/float64(j.Batch.Global) - 1
+	} else if l.localSteps > 1 {
 		extra += roundSamples
 	}
 	f.overheads = []overhead{
 		{"the start", f.start},
 		{"the network", exchanging},
 		{"waiting for the machine with the longest samples", waiting},
-		{"the extra samples that they need for the same loss", extra * (computing + exchanging + waiting)},
+		{"the extra samples that they train on", extra * (computing + exchanging + waiting)},
 		{"the shared prefix, which each machine computes", (w.FLOPs - aloneFLOPs) * perFLOP},
 	}
 	return f

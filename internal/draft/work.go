@@ -20,7 +20,7 @@ const (
 	// A larger microbatch shares a prefix among more samples, but needs more memory and leaves work for fewer threads and nodes.
 	maxSharingMicrobatch = 32
 	worthSharing         = 1.25 // the speedup for which it grows
-	minSharingSteps      = 100  // that a run keeps, if the batch for several machines grows with it
+	minSharingSteps      = 50   // that a run keeps, if the batch for several machines grows with it
 )
 
 // measuredForMachines returns the text of a job for files, with the batch and sync sections that suit its samples and the machines. It
