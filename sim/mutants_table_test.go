@@ -149,8 +149,8 @@ var mutants = []mutant{
 		`if p.fact.Finished && p.fact.Entry == 0 {`,
 	}}},
 	{"result-from-memory", "internal/node/replica/host.go", []edit{{
-		`if s.Transition > 0 && h.savedVersion == s.Transition {`,
-		`if s.Transition > 0 && h.savedVersion > s.Transition {`,
+		`if s.Transition > 0 && h.savedVersion == s.Transition`,
+		`if s.Transition > 0 && h.savedVersion > s.Transition`,
 	}}},
 	{"min-nodes-only-at-start", "cluster/view/coordinator.go", []edit{{
 		`case here < c.cfg.MinNodes:`,
