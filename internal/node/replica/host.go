@@ -366,7 +366,7 @@ func (h *Host) compareRuns(s unanswered) {
 			case err != nil && mayAskAgain:
 				s.next = now.Add(askAgain)
 				h.unanswered = append(h.unanswered, s)
-			case len(e.Differences) == 0: // a process of this run has that address now
+			case e == nil: // a process of this run has that address now
 			case adopted && s.Fact.Transition == 0: // that node restarts with the initial state of this run
 			case !e.Fork && neitherStarted && mayAskAgain && h.node.Views().PeersThat(ofThirdRun) != nil: // both may adopt that one
 				s.next = now.Add(askAgain)
@@ -399,11 +399,14 @@ func (h *Host) askUnanswered(now time.Time) {
 }
 
 // incompatibility compares this run with that of another node, given its answer to Describe. adopted reports whether the other run could be
-// this one, which is a fork.
+// this one, which is a fork. e is nil if the answer describes this run.
 func (h *Host) incompatibility(f view.Fact, answer []byte, err error) (e *IncompatibleError, adopted bool) {
 	var other step.Identity
 	if err == nil {
 		err = json.Unmarshal(answer, &other)
+	}
+	if err == nil && other.Fingerprint() == h.task.Trajectory {
+		return nil, false
 	}
 	e = &IncompatibleError{Node: f.ID, Addr: f.Addr, Differences: []string{"it did not report the differences"}}
 	if err == nil {

@@ -360,3 +360,14 @@ func TestANodeOfAnotherRunIsReportedAndCannotJoin(t *testing.T) {
 		t.Errorf("events %+v", e)
 	}
 }
+
+// A node that adopts a fork restarts, and with a fixed port it answers for its earlier process.
+func TestANodeThatHasRestartedInThisRunIsNotRejected(t *testing.T) {
+	s := newStage(t, 1)
+	s.on[0].describe = func() ([]byte, error) { return json.Marshal(s.task.Identity()) }
+	s.hosts[0].Up(view.Fact{ID: "A", Incarnation: 9, Addr: "addr-A", Trajectory: [32]byte{1}}) // senior by its name
+	s.settle()
+	if e := s.hosts[0].Exit(); e != nil {
+		t.Errorf("it ends with %v", e.Err)
+	}
+}
