@@ -159,6 +159,9 @@ func (a *agent) noDataReason(ctx context.Context) error {
 func (a *agent) compareJobs(ctx context.Context) (same *view.Fact, data [32]byte, different error) {
 	here := step.Identity{Numerics: numerics.Of(a.cfg.FromPeers.Job.Numerics)}
 	for _, f := range a.peers.training() {
+		if fork := a.cfg.fork; fork != nil && f.Trajectory != fork.start.Trajectory {
+			continue // until it has adopted the fork too, its data may have another preprocessing
+		}
 		answer, err := a.client.Describe(ctx, f.Addr)
 		if err != nil {
 			continue // it is starting or has ended; the next round asks again

@@ -2,11 +2,15 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -99,5 +103,24 @@ func TestNodesWithoutTheWeightsGetTheStartingState(t *testing.T) {
 	alone.Task = unloaded
 	if _, err := Run(context.Background(), alone); !errors.Is(err, step.ErrNoWeights) {
 		t.Errorf("a node without its starting state ends with %v", err)
+	}
+}
+
+func TestANodeThatJoinsAForkTakesOnlyItsData(t *testing.T) {
+	t.Parallel()
+	plain := smallTask(t)
+	fork := withOtherStart(t, plain)
+	peers, _ := newTestData(t)
+	for name, task := range map[string]*step.Task{"a": plain, "b": fork} {
+		identity := must(json.Marshal(task.Identity()))(t)
+		describe := func(context.Context) ([]byte, error) { return identity, nil }
+		s := rpc.Serve(rpc.ServerConfig{Listener: must(net.Listen("tcp", "127.0.0.1:0"))(t), Handlers: rpc.Handlers{Describe: describe}})
+		t.Cleanup(s.Close)
+		peers.up(view.Fact{ID: name, Incarnation: 1, Addr: s.Addr(), Trajectory: task.Trajectory})
+	}
+	a := &agent{peers: peers, client: peers.client, log: peers.log}
+	a.cfg.FromPeers, a.cfg.fork = &FromPeers{Job: plain.Job}, &joinedFork{start: fork.ForkStart()}
+	if same, _, err := a.compareJobs(t.Context()); same == nil || same.ID != "b" {
+		t.Errorf("it takes the data of %v (error %v), want b", same, err)
 	}
 }
