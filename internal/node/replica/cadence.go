@@ -82,7 +82,7 @@ func (c *cadence) affords(at time.Time, world int, audit time.Duration) bool {
 // saved records a checkpoint, with the durations of its audit and of writing it.
 func (c *cadence) saved(now time.Time, world int, audit, write time.Duration) {
 	if c.write > 0 {
-		c.write = write
+		c.write = min(write, 4*c.write) // or one stall of the disk would suspend the checkpoints for hours
 	}
 	c.paused += c.pause(world, audit)
 	c.last, c.took, c.postponed = now, audit+write, false

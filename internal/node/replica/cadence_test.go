@@ -57,3 +57,13 @@ func TestOnlyTheDefaultIntervalsYieldToTheBudget(t *testing.T) {
 		}
 	}
 }
+
+func TestOneStallOfTheDiskDoesNotUseUpTheBudget(t *testing.T) {
+	t.Parallel()
+	c := cadence{budgeted: true, write: time.Second}
+	c.Replicas = 2
+	c.saved(c.began.Add(15*time.Minute), 8, 0, 10*time.Minute)
+	if !c.affords(c.last.Add(5*time.Minute), 8, 0) {
+		t.Errorf("no checkpoint is allowed: %s are spent, and a write counts as %s", c.paused, c.write)
+	}
+}
