@@ -2,6 +2,7 @@
 # Runs the tests of a package on an emulated processor with AVX-512, Skylake-X, for machines that have none:
 #
 #   scripts/avx512.sh ./internal/compute/kernel -test.run /avx512
+#   VNNI=1 scripts/avx512.sh ./internal/compute/kernel -test.run '(Int8|Quantizing)/vnni'    # on Ice Lake
 #
 # Bochs starts a Linux kernel whose first program runs the tests. It needs packages of Debian, and a kernel with a driver for serial ports
 # in KERNEL or /boot. Without them it says so, and succeeds. Expect a hundredth of the speed of a real processor.
@@ -42,7 +43,9 @@ INIT
 chmod +x "$work/root/init"
 
 # Bochs gives a wrong size for what the instructions 321 and 323, xsavec and xsaves, store. The clock goes by its instructions.
-rate=20000000
+rate=20000000 model=corei7_skylake_x options=clearcpuid=321,323
+# Its Ice Lake boots without the features 515 and 580, pku and fsrm. The AVX-512 code of Go's garbage collector frees live objects there.
+[ -z "${VNNI:-}" ] || model=corei7_icelake_u options+=",515,580 GOGC=off"
 (cd "$work/root" && find . | cpio --quiet -o -H newc) >"$work/disk/files"
 cp "$kernel" "$work/disk/linux"
 cp /usr/lib/ISOLINUX/isolinux.bin /usr/lib/syslinux/modules/bios/ldlinux.c32 "$work/disk/"
@@ -50,13 +53,13 @@ cat >"$work/disk/isolinux.cfg" <<CONFIG
 default linux
 label linux
 kernel linux
-append initrd=files console=ttyS0 loglevel=3 mitigations=off clearcpuid=321,323 tsc=reliable tsc_early_khz=$((rate / 1000)) lpj=$((rate / 250))
+append initrd=files console=ttyS0 loglevel=3 mitigations=off $options tsc=reliable tsc_early_khz=$((rate / 1000)) lpj=$((rate / 250))
 CONFIG
 xorriso -report_about SORRY -as mkisofs -quiet -o "$work/disk.iso" -b isolinux.bin -c boot.cat -no-emul-boot -boot-load-size 4 \
 	-boot-info-table "$work/disk" 2>"$work/log" || { cat "$work/log"; exit 1; }
 
 cat >"$work/bochsrc" <<CONFIG
-cpu: model=corei7_skylake_x, ips=$rate, reset_on_triple_fault=0
+cpu: model=$model, ips=$rate, reset_on_triple_fault=0
 clock: sync=none
 megs: 1024
 romimage: file=/usr/share/bochs/BIOS-bochs-latest
