@@ -72,6 +72,14 @@ def commands(args: argparse.Namespace) -> Records:
     return [{"system": "Bash", "prompt": row["query"], "completion": row["document"]} for row in rows]
 
 
+def questions(args: argparse.Namespace) -> Records:
+    """Returns the shorter single questions of GSM8K's Socratic solutions, with their answers."""
+    solutions = (json.loads(line)["answer"] for line in (args.gsm8k / "test_socratic.jsonl").read_text().splitlines())
+    lines = (re.sub("<<.*?>>", "", line) for solution in solutions for line in solution.splitlines())
+    pairs = (line.split(" ** ", 1) for line in lines if " ** " in line and len(line) <= 100)
+    return [{"system": "Solve", "prompt": question, "completion": answer} for question, answer in pairs]
+
+
 @dataclass
 class Job:
     records: Callable[[argparse.Namespace], Records]
@@ -85,6 +93,7 @@ class Job:
 ADAPTERS: Fields = {"lora": {"rank": 8, "alpha": 48, "layers": ["query", "key", "value", "attention_output", "feedforward_*"]}}
 JOBS = {
     "lora": Job(commands, SMOL, 4e-4, 1024, 64),
+    "lora-math": Job(questions, SMOL, 4e-4, 1024, 64),
     "encoder": Job(operations, TINY, 5e-5, 8192, 1024, {"pretrained": MINILM}),  # for MiniLM, init would choose adapters
     "tiny-lora": Job(endings, TINY, 4e-4, 16384, 2048, ADAPTERS),
     "tiny-encoder": Job(endings, TINY, 5e-5, 16384, 2048),
