@@ -99,7 +99,7 @@ func (r *replayCommand) result(b base, p *runlog.Replay, diff *runlog.Difference
 		got.Gradient, got.StateBefore = p.Last.Gradient, p.Last.Watch
 	}
 	for _, version := range p.Identical {
-		got.Identical[version] = fmt.Sprintf("%x", p.Checkpoints[version])
+		got.Identical[version] = fmt.Sprintf("%x", p.Checkpoints[version]())
 	}
 	return got
 }
@@ -119,6 +119,6 @@ func (r *replayCommand) print(b base, p *runlog.Replay) {
 		r.stdout.printf("not compared  %s not recorded in any journal\n", ui.Plural(p.Unrecorded, "state change"))
 	}
 	for _, version := range p.Identical {
-		r.stdout.printf("checkpoint    state version %d is identical, SHA-256 %x\n", version, p.Checkpoints[version])
+		r.stdout.printf("checkpoint    state version %d is identical, SHA-256 %x\n", version, p.Checkpoints[version]())
 	}
 }
