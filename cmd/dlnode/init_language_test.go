@@ -43,7 +43,7 @@ func TestABaseModelLearnsToStop(t *testing.T) {
 		t.Errorf("the job trains a token that the model knows:\n%s", text)
 	}
 	untrainEndToken(t, filepath.Join(model, "model.safetensors"))
-	text := strings.NewReplacer("initial: 0.001", "initial: 0.1", "epochs: 10", "epochs: 30").Replace(s.run("init", chats, "--from", model, "-o", "-"))
+	text := s.run("init", chats, "--from", model, "--learning-rate", "0.04", "--epochs", "80", "-o", "-")
 	for name, job := range map[string]string{"tokens": text, "frozen": strings.Replace(text, "trainable_token_indices: [0]", "", 1)} {
 		run := filepath.Join(dir, name)
 		s.run("train", writeFile(t, dir, name+".yaml", job), "--dir", run, "--threads", "1", "--http", "off")
