@@ -269,7 +269,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 	}
 	if cmd.output == "-" { // the output is only the job
 		r.File = "job.yaml"
-		r.Notify = func(string) {}
+		r.Notify = func(text string) { cmd.stderr.lines("note: " + text) }
 		r.Opened = func(dataset.Dataset) {}
 	}
 	return r

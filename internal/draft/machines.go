@@ -185,7 +185,7 @@ func (r Request) forMachines(text string, w Work) (string, error) {
 	}
 	b := &writer{}
 	if w.RateGrows && r.Settings[LearningRate] == "" && l.batch.Global > j.Batch.Global {
-		b.line("# The learning rate has grown with the batch, from %s for %d samples.", Setting(text, LearningRate), j.Batch.Global)
+		b.line("# The learning rate was raised for a batch of %d. For one of %d, use %s.", l.batch.Global, j.Batch.Global, Setting(text, LearningRate))
 		if text, err = growRate(text, float64(l.batch.Global)/float64(j.Batch.Global)); err != nil {
 			return "", err
 		}

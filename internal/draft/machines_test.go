@@ -193,6 +193,7 @@ func TestTheForecastNamesWhatLimitsTheSpeedup(t *testing.T) {
 		{Gigabit, 30_000, 30e9, `about 2\.\d .* shared prefix`},
 		{megabit, 1000, 100e9, `no gain .* the network`},
 		{Gigabit, 10, 100e9, `too short`},
+		{Gigabit, 4, 100e9, `work for only [34]\)`},
 	} {
 		w := Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9}
 		got := newForecast(j, w, c.aloneFLOPs, Request{Machines: 8, Link: c.link}.plan(j, w)).String()

@@ -55,10 +55,10 @@ func newForecast(j *job.Job, w Work, aloneFLOPs float64, l layout) forecast {
 		extra += roundSamples
 	}
 	f.overheads = []overhead{
-		{"the start", f.start},
+		{"starting the cluster and copying the model", f.start},
 		{"the network", exchanging},
 		{"waiting for the machine with the longest samples", waiting},
-		{"the extra samples that they train on", extra * (computing + exchanging + waiting)},
+		{"the extra samples that a larger batch needs for the same loss", extra * (computing + exchanging + waiting)},
 		{"the shared prefix, which each machine computes", (w.FLOPs - aloneFLOPs) * perFLOP},
 	}
 	return f
@@ -84,6 +84,9 @@ func (f forecast) speedup() float64 {
 
 func (f forecast) String() string {
 	cluster := fmt.Sprintf("%d machines on %v", f.machines, f.link)
+	if f.workers < f.machines {
+		cluster += fmt.Sprintf(" (there is work for only %d)", f.workers)
+	}
 	alone := "One fast 8-core machine needs about " + RoundedUp(time.Duration(min(f.alone, 1e9))*time.Second)
 	if f.alone < 60 {
 		alone = "One fast 8-core machine needs less than a minute"
@@ -92,8 +95,10 @@ func (f forecast) String() string {
 	switch {
 	case f.speedup() >= worthMachines:
 		return fmt.Sprintf("Expect a speedup of about %.1f from %s; the largest overhead is %s. %s", f.speedup(), cluster, largest.cause, alone)
-	case f.alone < 60 || largest.seconds == f.start || f.workers == 1:
-		return fmt.Sprintf("This job is too short to gain from %s. %s", cluster, alone)
+	case f.workers == 1:
+		return fmt.Sprintf("Expect no gain from %s. %s", cluster, alone)
+	case f.alone < worthMachines*(f.start+f.alone/float64(f.workers)): // the start alone takes the gain
+		return fmt.Sprintf("This job is too short to gain from %s, which first have to start and copy the model. %s", cluster, alone)
 	}
 	return fmt.Sprintf("Expect no gain from %s; the largest overhead is %s. %s", cluster, largest.cause, alone)
 }

@@ -91,7 +91,9 @@ func (a *agent) reportCopy(job string, done, total int64, took time.Duration) {
 	p := report.Progress{Node: a.self.ID, Activity: report.Activity{Doing: "loading the model"}}
 	if done < total {
 		p.Doing, p.Part = fmt.Sprintf("copying the model (%d MB)", total/1e6), float64(done)/float64(total)
-		p.Left = took.Seconds() * (1/p.Part - 1)
+		if done >= swarm.PieceBytes { // the first pieces may be tiny
+			p.Left = took.Seconds() * (1/p.Part - 1)
+		}
 	}
 	a.server.status.Store(&report.Status{Ready: a.ready(), Job: job, State: "starting", Since: a.started, Progress: p})
 	a.report.parent.send(report.Line{Progress: &p})

@@ -80,7 +80,7 @@ func ForkStart(store *checkpoint.Store, run [32]byte) (*checkpoint.Snapshot, err
 	store.Decoder.Narrow = true
 	snap, err := store.LoadVersion(run, 0)
 	if err != nil {
-		return nil, StateError{fmt.Errorf("the initial state of the run: %w (delete %s, and repeat the command with the original weights or --fork)", err, store.Path(run, 0))}
+		return nil, StateError{fmt.Errorf("the initial state of the run: %w (delete %s, and repeat the command with the original weights or --fork; later checkpoints are kept)", err, store.Path(run, 0))}
 	}
 	return snap, nil
 }
