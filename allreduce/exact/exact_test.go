@@ -618,3 +618,17 @@ func BenchmarkFinish(b *testing.B) {
 		Finish(dst, total, 0, []Window{{0, 101770}}, []int16{0}, 51, 128)
 	}
 }
+
+// Quantized contributions often cancel.
+func TestAnyFlippedBitOfACancelingTermChangesTheChecksum(t *testing.T) {
+	const term = 3 << 39
+	for bit := range 64 {
+		total := make([]float64, 32)
+		total[3] = term - math.Float64frombits(math.Float64bits(term)^1<<bit)
+		for _, denom := range []float64{8, 3} {
+			if Finish(make([]float32, len(total)), total, 0, []Window{{0, len(total)}}, []int16{0}, 50, denom) == 0 {
+				t.Errorf("bit %d: the total %g has the checksum of zero", bit, total[3])
+			}
+		}
+	}
+}

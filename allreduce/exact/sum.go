@@ -232,7 +232,8 @@ func Finish(dst []float32, total []float64, lo int, windows []Window, exps []int
 	for i := first; i < len(windows) && windows[i].Lo < lo+len(dst); i++ {
 		a, b := max(windows[i].Lo-lo, 0), min(windows[i].Hi-lo, len(dst))
 		if a < b {
-			sum += finish(dst[a:b], total[a:b], pow2(checked(exps[i])-bits), denom)
+			unit := pow2(checked(exps[i]) - bits)
+			sum += finish(dst[a:b], total[a:b], unit, denom) + markImpossible(dst[a:b], unit/denom)
 			done += b - a
 		}
 	}
@@ -240,6 +241,15 @@ func Finish(dst []float32, total []float64, lo int, windows []Window, exps []int
 		panic(fmt.Sprintf("exact: chunk [%d, %d) is not covered by tensors", lo, lo+len(dst)))
 	}
 	return sum
+}
+
+// markImpossible returns an arbitrary odd number if a mean is far beyond what a total of 53 bits gives, and otherwise 0. A flipped exponent
+// bit can turn a total into a multiple of 2^64, which a sum mod 2^64 cannot tell from zero.
+func markImpossible(means []float32, scale float64) uint64 {
+	if field := kernel.MaxExponent(means); field > 0 && pow2(int(field)-127) > 0x1p60*scale {
+		return 0x9e3779b97f4a7c15
+	}
+	return 0
 }
 
 // finish multiplies instead of dividing if denom is a power of two, which gives the
