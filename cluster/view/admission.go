@@ -36,7 +36,7 @@ type trial struct {
 	echoed time.Time // when it last answered a Knock of this node; zero if it has not since it was lost
 }
 
-// maxProbes is the number of probes, 1.6 s by default, after which a node that has not passed counts as unreachable.
+// maxProbes is the number of probes, 1.6 s in a small cluster, after which a node that has not passed counts as unreachable.
 const maxProbes = 6
 
 // revoke requires a new probe.
@@ -51,14 +51,15 @@ func (m *Machine) Admitted() bool { return m.admitted }
 
 // --- the coordinator ---
 
-// probeOutsiders sends the probes that are due. The interval doubles after every four that fail, up to 25.6 s by default. A node that has
-// passed is probed again from time to time, since it may copy the state or wait for a step for minutes.
+// probeOutsiders sends the probes that are due. The interval doubles after every four that fail, up to 25.6 s in a small cluster. A node
+// that has passed is probed again from time to time, since it may copy the state or wait for a step for minutes.
 func (a *admission) probeOutsiders() {
 	const outsiders = applicant | unreachable | learner | joining
 	if a.peers.count(outsiders) == 0 || a.since(a.scanned) < a.cfg.Retry/20 {
 		return
 	}
 	a.scanned = a.now
+	pause, patience := a.peers.gathering()
 	var probe *Probe
 	for _, f := range a.peers.facts(func(p *peer) bool { return p.marks&outsiders != 0 && !a.now.Before(p.due) }) {
 		if probe == nil {
@@ -67,11 +68,11 @@ func (a *admission) probeOutsiders() {
 		a.send(f.Node(), f.Addr, Msg{Probe: probe})
 		p := a.peers.byNode[f.Node()]
 		if p.passed {
-			p.due = a.now.Add(a.cfg.Patience / 2)
+			p.due = a.now.Add(patience / 2)
 			a.peers.suspect(f.Node())
 			continue
 		}
-		p.due = a.now.Add(a.pace(a.peers.count(electable)) << min(p.probes/4, 7))
+		p.due = a.now.Add(pause << min(p.probes/4, 7))
 		switch p.probes++; p.probes {
 		case 2:
 			a.peers.suspect(f.Node()) // it may be dead
@@ -121,7 +122,8 @@ func (a *admission) onReached(p *peer, r Reached) {
 		a.peers.update(p)
 		return
 	}
-	p.trial = trial{passed: true, due: a.now.Add(a.cfg.Patience / 2), echoed: p.echoed}
+	_, patience := a.peers.gathering()
+	p.trial = trial{passed: true, due: a.now.Add(patience / 2), echoed: p.echoed}
 	a.peers.update(p)
 }
 

@@ -67,7 +67,10 @@ func (m *member) awaitProposal() {
 	}
 	n := m.peers.coordinator()
 	p := m.peers.byNode[n]
-	pause := m.pace(m.peers.count(electable))
+	pause, patience := m.pace(m.peers.count(electable)), m.cfg.Patience
+	if m.last == nil {
+		pause, patience = m.peers.gathering()
+	}
 	justBeganWaiting := !m.reportLoss && m.since(m.waiting) < pause-m.cfg.Retry
 	if p == nil || p.pinging || m.since(p.pinged) < pause || justBeganWaiting {
 		return
@@ -81,8 +84,8 @@ func (m *member) awaitProposal() {
 	if !m.admitted && m.last == nil && p.fact.Entry != 0 {
 		m.waitFor("admission: the members have to reach this node at " + m.self.Addr)
 	}
-	if m.since(m.waiting) > m.cfg.Patience {
-		m.peers.skip(p, m.cfg.Patience)
+	if m.since(m.waiting) > patience {
+		m.peers.skip(p, patience)
 		m.waiting = m.now
 		return
 	}
@@ -93,7 +96,7 @@ func (m *member) awaitProposal() {
 	}
 	m.send(n, p.fact.Addr, Msg{Hello: &hello})
 	m.peers.probe(p)
-	if m.since(m.waiting) > m.cfg.Patience/2 {
+	if m.since(m.waiting) > patience/2 {
 		m.waitFor(fmt.Sprintf("the coordinator %s to propose a view", n.ID))
 	}
 }

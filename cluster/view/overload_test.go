@@ -129,3 +129,36 @@ func TestPingsMayTakeLongerInALargeView(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingNodesCallTheCoordinatorNoMoreOftenInALargerCluster(t *testing.T) {
+	calls := func(nodes int) int {
+		c := newCluster(1, 0)
+		c.join(nodes, nodes+1)
+		c.run(4*time.Second, nil) // until all agree on the coordinator
+		c.reset()
+		c.run(9*time.Second, nil)
+		return c.cost.messages + c.cost.pings
+	}
+	if few, many := calls(manyNodes), calls(4*manyNodes+1); many > 3*few/2 {
+		t.Errorf("%d calls with four times the nodes, want about %d", many, few)
+	}
+}
+
+func TestManyWaitingNodesSkipASlowCoordinatorLater(t *testing.T) {
+	for others, want := range map[int]time.Duration{2: 1, 4 * manyNodes: 4} {
+		m, start := aMachine(others + 2)
+		facts := make([]Fact, others)
+		for i := range facts {
+			facts[i] = Fact{ID: fmt.Sprint("a", i), Incarnation: 1, Trajectory: m.self.Trajectory}
+			m.Up(start, facts[i])
+		}
+		now, slow := start, facts[0].Node()
+		for m.peers.coordinator() == slow && now.Sub(start) < time.Minute {
+			now = now.Add(m.cfg.Retry / 2)
+			m.Ponged(now, slow, Pong{Fact: facts[0], Coordinator: slow})
+		}
+		if got := now.Sub(start).Truncate(m.cfg.Patience); got != want*m.cfg.Patience {
+			t.Errorf("%d other nodes: skipped after %s, want %s", others, got, want*m.cfg.Patience)
+		}
+	}
+}
