@@ -88,6 +88,7 @@ func (t *turn) run(ctx context.Context) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.training = true
 	if t.Fit {
 		_, err = train.Fit(ctx, task, t.Threads, nil)
 	} else {

@@ -23,6 +23,8 @@ type watch struct {
 	report report
 	stop   func()
 
+	training bool // false while the task is created, which may read samples too
+
 	read    atomic.Uint64 // samples
 	started time.Time     // of the window
 	step    uint64        // in which it began
@@ -36,6 +38,9 @@ type watch struct {
 func (w *watch) ReadsFrom() dataset.Dataset { return w.Dataset }
 
 func (w *watch) Read(i int, x, y []float32) (uint64, error) {
+	if !w.training {
+		return w.Dataset.Read(i, x, y)
+	}
 	batch := uint64(w.turn.Batch)
 	if n := w.read.Add(1) - 1; n%batch == 0 {
 		if err := w.done(n / batch); err != nil {
