@@ -36,7 +36,7 @@ type trial struct {
 	echoed time.Time // when it last answered a Knock of this node; zero if it has not since it was lost
 }
 
-// maxProbes is the number of probes, 1.6 s in a small cluster, after which a node that has not passed counts as unreachable.
+// maxProbes is the number of probes, usually 1.6 s, after which a node that has not passed counts as unreachable.
 const maxProbes = 6
 
 // revoke requires a new probe.
@@ -51,8 +51,8 @@ func (m *Machine) Admitted() bool { return m.admitted }
 
 // --- the coordinator ---
 
-// probeOutsiders sends the probes that are due. The interval doubles after every four that fail, up to 25.6 s in a small cluster. A node
-// that has passed is probed again from time to time, since it may copy the state or wait for a step for minutes.
+// probeOutsiders sends the probes that are due. The interval doubles after every four that fail, up to 25.6 s by default. A node that has
+// passed is probed again from time to time, since it may copy the state or wait for a step for minutes.
 func (a *admission) probeOutsiders() {
 	const outsiders = applicant | unreachable | learner | joining
 	if a.peers.count(outsiders) == 0 || a.since(a.scanned) < a.cfg.Retry/20 {
@@ -72,7 +72,8 @@ func (a *admission) probeOutsiders() {
 			a.peers.suspect(f.Node())
 			continue
 		}
-		p.due = a.now.Add(pause << min(p.probes/4, 7))
+		backoff := a.pace(a.peers.count(electable)) << min(p.probes/4, 7)
+		p.due = a.now.Add(max(pause, backoff))
 		switch p.probes++; p.probes {
 		case 2:
 			a.peers.suspect(f.Node()) // it may be dead

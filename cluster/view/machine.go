@@ -81,7 +81,7 @@
 //	Gather     200 ms  batch the nodes that arrive within this time, since each view change pauses training
 //	ExpectFor  10 s    wait for other nodes before the very first view
 //
-// On an overloaded machine all of them are longer, as are Retry and Patience for nodes that wait to enter a large view: see overload.go.
+// On an overloaded machine all of them are longer, as are Retry and Patience while many nodes wait for their first view: see overload.go.
 package view
 
 import (

@@ -35,14 +35,13 @@ func (l *local) slower(p *peer) *Fact {
 	return &l.self
 }
 
-// gathering returns the pause and the patience between the coordinator and the nodes outside its view. Both grow with the number of nodes.
+// gathering returns the pause and the patience between the coordinator and the nodes outside its view. Both grow with the newcomers.
 // A first call costs a handshake, so the coordinator falls behind when many nodes start together. If they repeated their calls as usual,
 // or turned to the next node, their connections would time out and need new handshakes, and it would never catch up.
 func (ps *peers) gathering() (pause, patience time.Duration) {
 	const slowest = 8
-	n := ps.count(electable)
-	factor := time.Duration(min(max(1, n/manyNodes), slowest))
-	return max(ps.pace(n), factor*ps.cfg.Retry), factor * ps.cfg.Patience
+	factor := time.Duration(min(max(1, ps.count(newcomer)/manyNodes), slowest))
+	return max(ps.pace(ps.count(electable)), factor*ps.cfg.Retry), factor * ps.cfg.Patience
 }
 
 // pingTimeout returns how long a ping of p may take, in the caller's time. In a large view it grows with the logarithm of the size: a ping

@@ -162,3 +162,13 @@ func TestManyWaitingNodesSkipASlowCoordinatorLater(t *testing.T) {
 		}
 	}
 }
+
+func TestOneNodeJoinsALargeClusterAtTheUsualPace(t *testing.T) {
+	m, now := aMachine(2)
+	for i := range 4 * manyNodes {
+		m.Up(now, Fact{ID: fmt.Sprint("a", i), Incarnation: 1, Trajectory: m.self.Trajectory, Generation: 1, Entry: 1})
+	}
+	if pause, patience := m.peers.gathering(); pause != m.cfg.Retry || patience != m.cfg.Patience {
+		t.Errorf("pause %s and patience %s, want %s and %s", pause, patience, m.cfg.Retry, m.cfg.Patience)
+	}
+}

@@ -80,6 +80,7 @@ const (
 	electable                     // could be the coordinator: available, or would be if it had passed admission
 	applicant                     // no member of the last view, and has not passed admission yet
 	unreachable                   // the same after maxProbes
+	newcomer                      // waits for its first view
 	numMarks    = iota
 )
 
@@ -151,13 +152,16 @@ func (ps *peers) marksOf(p *peer) (k marks) {
 	if !learns {
 		k = electable
 	}
+	if outside && p.fact.Entry == 0 {
+		k |= newcomer
+	}
 	switch {
 	case outside && !p.passed && p.probes > maxProbes:
 		return k | unreachable
 	case outside && !p.passed:
 		return k | applicant
 	case learns:
-		return learner
+		return k | learner
 	}
 	k |= available
 	if p.pinging {
