@@ -11,7 +11,7 @@ counts samples on data without repetitions. The time of a run is the sum of:
     start        decoding the data, loading the model and copying both; on machines of one core, since this is partly serial
     training     extrapolated from a warm-up and a full round on the fast link; one machine stops at the loss of eight. A link adds to
                  each round what it adds to a round on tiny samples
-    validation   the time per sample in a window, times the samples
+    validation   the time per sample in a window, times the samples; only one of the eight machines validates the base model
     checkpoints  the 2 % that the default allows at most for a cluster, and nothing for one machine
 
 two-nodes checks the method: two real nodes train the LoRA job of machines.py, first for a window and then to its end.
@@ -45,6 +45,7 @@ class Job:
     validation: int  # samples in a window
     batch: int  # the best of one machine, and
     shares: dict[str, float]  # by link, the share of the samples of eight that it needs, both from machines.py
+    validates_base: bool = False  # not with a new head
 
 
 def chats(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
@@ -64,14 +65,15 @@ def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path,
     return work / "reviews.csv", str(work / "minilm"), len(rows)
 
 
-# The shares come from these arguments of machines.py. LoRA's rounds have the same length on both links.
+# The shares come from these arguments of machines.py. LoRA's is the mean of two, and its rounds have the same length on both links.
 #
 #     lora 4,1 4,2 8,2 16,1,11 16,1.4,11 8,1,16
+#     lora-math 4,1 4,2 16,1,11 16,1.4,11 --seed 3
 #     encoder 8,1 16,1 16,2 64,1,10 64,2,10 32,1,20 --seed 2
 #     tiny-encoder 64,2,10 64,2,70 --samples 47104 --seed 2
 LONG_ROUNDS = 0.81  # the share of its samples after which the tiny encoder with short rounds has the final loss of long ones
 JOBS = {
-    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, {FAST: 0.84, SLOW: 0.84}),
+    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, {FAST: 0.795, SLOW: 0.795}, validates_base=True),
     "encoder": Job(reviews, (".csv", "text,label\n", "a good film,pos\na bad film,neg\n"), 256, 8, {FAST: 0.77, SLOW: 0.77 * LONG_ROUNDS}),
 }
 
@@ -142,21 +144,26 @@ def rows_of(name: str, args: argparse.Namespace) -> Iterator[str]:
     window = compare(args.bench, file, f"window-{FAST}", "-link", FAST, "-brief", "-updates", "1", "-set", few, "-set-alone", alone)
     run = window["Runs"][0]
     step = {side: time / 1e9 for side, time in window["Step"].items()}
-    warm_up = max(0, run["Training"]["Cluster"] / 1e9 - step["Cluster"] * run["Steps"])
+    base_in_window = window["Evaluation"]["One"] / 1e9 if job.validates_base else 0
+    warm_up = max(0, run["Training"]["Cluster"] / 1e9 - step["Cluster"] * run["Steps"] - base_in_window)
     validation = {side: time / 1e9 * samples * split / job.validation for side, time in window["Evaluation"].items()}
+    base = validation["One"] if job.validates_base else 0
     slower = max(0, round_seconds(args.bench, file, job, SLOW) - round_seconds(args.bench, file, job, FAST))
     exchange = {FAST: slower / 9, SLOW: slower * 10 / 9}  # the fast link needs a tenth of the slow one's time
     computing = step["Cluster"] - exchange[FAST] / local_steps[FAST]
     step["One"] = min(step["One"], 8 * computing)  # more is noise: one machine could compute the microbatches of eight
 
+    def alone(start: float, share: float) -> list[float]:
+        return [start, steps * share * step["One"], base + math.ceil(epochs * share) * validation["One"], 0]
+
     for link, share in job.shares.items():
         start = compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"]
-        one = [start["One"] / 1e9, steps * share * step["One"], math.ceil(epochs * share) * validation["One"], 0]
+        one, all_samples = alone(start["One"] / 1e9, share), alone(start["One"] / 1e9, 1)
         training = warm_up + steps * computing + rounds(steps, local_steps[link]) * exchange[link]
-        eight = [start["Cluster"] / 1e9, training, epochs * validation["Cluster"]]
+        eight = [start["Cluster"] / 1e9, training, base + epochs * validation["Cluster"]]
         eight.append(CHECKPOINT_SHARE * sum(eight))
         yield row(name, f"one, {share:.2f} of the samples", one)
-        yield row(name, f"eight, {link}, {local_steps[link]:.0f} local steps", eight, f"{sum(one) / sum(eight):.1f}")
+        yield row(name, f"eight, {link}, {local_steps[link]:.0f} local steps", eight, f"{sum(one) / sum(eight):.1f} ({sum(all_samples) / sum(eight):.1f})")
 
 
 def main() -> None:
@@ -167,7 +174,7 @@ def main() -> None:
     args = parser.parse_args()
     if "two-nodes" in args.jobs:
         print(two_nodes(args), end="\n\n", flush=True)
-    print("| job | machines | start | training | validation | checkpoints | total | speedup |\n|---|---|--:|--:|--:|--:|--:|--:|")
+    print("| job | machines | start | training | validation | checkpoints | total | speedup (for equal samples) |\n|---|---|--:|--:|--:|--:|--:|--:|")
     for line in (line for name in args.jobs if name in JOBS for line in rows_of(name, args)):
         print(line, flush=True)
 
