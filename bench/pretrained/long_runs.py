@@ -153,12 +153,12 @@ def rows_of(name: str, args: argparse.Namespace) -> Iterator[str]:
     computing = step["Cluster"] - exchange[FAST] / local_steps[FAST]
     step["One"] = min(step["One"], 8 * computing)  # more is noise: one machine could compute the microbatches of eight
 
-    def alone(start: float, share: float) -> list[float]:
+    def one_machine(start: float, share: float) -> list[float]:
         return [start, steps * share * step["One"], base + math.ceil(epochs * share) * validation["One"], 0]
 
     for link, share in job.shares.items():
         start = compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"]
-        one, all_samples = alone(start["One"] / 1e9, share), alone(start["One"] / 1e9, 1)
+        one, all_samples = one_machine(start["One"] / 1e9, share), one_machine(start["One"] / 1e9, 1)
         training = warm_up + steps * computing + rounds(steps, local_steps[link]) * exchange[link]
         eight = [start["Cluster"] / 1e9, training, base + epochs * validation["Cluster"]]
         eight.append(CHECKPOINT_SHARE * sum(eight))
