@@ -259,6 +259,19 @@ func TestPartsOfStepsDoNotChangeTheSpeed(t *testing.T) {
 	}
 }
 
+func TestAMeasurementWaitsForAStepOfEveryNode(t *testing.T) {
+	at := func(a, b uint64) *snapshot {
+		return &snapshot{all: []*train.Status{{Progress: train.Progress{Step: a}}, {Progress: train.Progress{Step: b}}}}
+	}
+	first := at(3, 4)
+	if first.advancedSince(first) || at(4, 4).advancedSince(first) {
+		t.Error("the measurement ends before the second node has completed a step")
+	}
+	if !at(4, 5).advancedSince(first) {
+		t.Error("the measurement continues after a step of both nodes")
+	}
+}
+
 func TestWhoIsLostIsTheCause(t *testing.T) {
 	failed := func(worker string, kind wire.Kind, message string) error {
 		return &workerError{worker, &wire.Error{Op: "deliver", Kind: kind, Message: message}}

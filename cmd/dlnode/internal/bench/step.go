@@ -48,6 +48,16 @@ type snapshot struct {
 	all []*train.Status // by name of the node
 }
 
+// advancedSince reports whether every node has completed a step since an earlier snapshot.
+func (s *snapshot) advancedSince(earlier *snapshot) bool {
+	for i, node := range s.all {
+		if node.Progress.Step <= earlier.all[i].Progress.Step {
+			return false
+		}
+	}
+	return true
+}
+
 // Steps starts nodes, waits until they are warm, measures their steps, and ends them.
 func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -81,6 +91,9 @@ func Steps(ctx context.Context, cfg StepConfig) (StepRow, error) {
 		s, err := takeSnapshot(ctx, cfg)
 		if err == nil && first == nil {
 			first = s
+			continue
+		}
+		if err == nil && !s.advancedSince(first) { // a step may take longer than cfg.Time
 			continue
 		}
 		stop(errStopped)
@@ -120,8 +133,8 @@ func stepRow(cfg StepConfig, a, b *snapshot) (StepRow, error) {
 	n := float64(len(b.all))
 	for i := range b.all {
 		was, is := a.all[i], b.all[i]
-		if was.Incarnation != is.Incarnation || is.Counters.Views != was.Counters.Views || is.Progress.Step <= was.Progress.Step {
-			return row, fmt.Errorf("the membership changed or %s completed no steps during the measurement", is.Node)
+		if was.Incarnation != is.Incarnation || is.Counters.Views != was.Counters.Views {
+			return row, errors.New("the membership changed during the measurement")
 		}
 		from, to := float64(was.Progress.Step), float64(is.Progress.Step)
 		mean := func(phase func(*train.PhaseMillis) float64) float64 {
