@@ -134,7 +134,7 @@ func (ps *peers) obstacle(p *peer) string {
 	if other.ID == "" {
 		other = ps.seniority(ps.self)
 	}
-	return fmt.Sprintf("%s (%s) and %s (%s) cannot call each other; a firewall, NAT or a missing route is in the way", p.fact.ID, p.fact.Addr, other.ID, other.Addr)
+	return fmt.Sprintf("%s (%s) and %s (%s) cannot call each other; the cause is a firewall, NAT, a missing route or overload", p.fact.ID, p.fact.Addr, other.ID, other.Addr)
 }
 
 // --- the node that is probed ---
