@@ -14,12 +14,18 @@ value() { "${kubectl[@]}" get "$of" -o "jsonpath={$1}"; }
 run=$(value '.spec.template.spec.containers[0].env[?(@.name=="RUN")].value')
 pods() { "${kubectl[@]}" get pods -l "app.kubernetes.io/name=$name" --field-selector "status.phase=$1" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}'; }
 
-# During training, not every pod has a checkpoint.
-for pod in $(pods Running); do
-	if "${kubectl[@]}" exec "$pod" -- /dlnode checkpoint ls --quick "/data/runs/$run" >/dev/null 2>&1; then
-		exec "${kubectl[@]}" exec "$pod" -- /dlnode checkpoint tar "/data/runs/$run"
-	fi
-done
+# During training, only some pods write checkpoints. The others have none, or older ones.
+versions() {
+	for pod in $(pods Running); do
+		if listed=$("${kubectl[@]}" exec "$pod" -- /dlnode checkpoint ls --quick --json "/data/runs/$run" 2>/dev/null); then
+			sed -nE "s/^ *\"transition\": ([0-9]+),?$/\1 $pod/p" <<<"$listed"
+		fi
+	done
+}
+newest=$(versions | sort -n | tail -n 1)
+if [ -n "$newest" ]; then
+	exec "${kubectl[@]}" exec "${newest#* }" -- /dlnode checkpoint tar "/data/runs/$run"
+fi
 
 # The volume of a pod that has ended is kept with it. Another pod can read it.
 ended=$(pods Succeeded | head -n 1)
