@@ -2,6 +2,7 @@ package samples
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -39,7 +40,7 @@ type Recorder struct {
 
 const (
 	pause        = time.Second // minimum time between two writes of the file
-	epochTimeout = time.Minute // time limit for the samples of an epoch, which may come from another node
+	modelTimeout = time.Minute // time limit for the results of one model, whose samples may come from another node
 )
 
 // New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
@@ -62,7 +63,7 @@ func (r *Recorder) Begin(ctx context.Context) func(*train.Task) {
 		r.turn.Lock()
 		defer r.turn.Unlock()
 		r.before.Wait()
-		ctx, cancel := context.WithTimeout(ctx, epochTimeout)
+		ctx, cancel := context.WithTimeout(ctx, modelTimeout)
 		r.stop = cancel
 		if err := r.choose(ctx, t, nil); err != nil { // now, since the datasets may be closed before the answers are complete
 			r.warnUnless(ctx, err)
@@ -88,8 +89,6 @@ func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 		r.turn.Lock()
 		defer r.turn.Unlock()
 		r.before.Wait()
-		ctx, cancel := context.WithTimeout(ctx, epochTimeout)
-		defer cancel()
 		now, err := r.ask(ctx, e)
 		r.add(e.Epoch.Epoch, now)
 		if err == nil {
@@ -133,6 +132,8 @@ func (r *Recorder) Close() {
 
 // ask returns the results of an epoch. Without the epoch's model, that is at most the confusion matrix of its validation.
 func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, err error) {
+	ctx, cancel := context.WithTimeout(ctx, modelTimeout)
+	defer cancel()
 	if e.Confusion != nil {
 		o := output{names: e.Task.ClassNames()}
 		now.Classes, now.Confusion = o.classNames(len(e.Confusion)), &observe.Confusion{Counts: e.Confusion}
@@ -187,6 +188,8 @@ func (r *Recorder) addRestored(ctx context.Context, e train.EpochState) error {
 	if m == nil || r.panel == nil || epoch == e.Epoch.Epoch {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, modelTimeout)
+	defer cancel()
 	predicted, err := r.panel.predictions(ctx, m)
 	if err != nil {
 		return err
@@ -238,11 +241,15 @@ func (r *Recorder) save() {
 	}
 }
 
-// warnUnless reports an error, if there is one and ctx has not ended.
+// warnUnless reports an error, if there is one and ctx was not canceled.
 func (r *Recorder) warnUnless(ctx context.Context, err error) {
-	if err != nil && ctx.Err() == nil {
-		r.warn(err)
+	if err == nil || errors.Is(ctx.Err(), context.Canceled) {
+		return
 	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("they took more than %.0f s", modelTimeout.Seconds())
+	}
+	r.warn(err)
 }
 
 // warn reports the first problem. Training does not need the results.

@@ -2,6 +2,7 @@ package samples
 
 import (
 	"bytes"
+	"context"
 	"image"
 	"image/color"
 	"math/rand/v2"
@@ -234,6 +235,21 @@ func TestACorruptFileIsReportedAndReplaced(t *testing.T) {
 	r.Close()
 	if got, err := jsonfile.Read[Results](path); err != nil || cmp.Diff(of(1), got) != "" {
 		t.Errorf("%v\n%s", err, cmp.Diff(of(1), got))
+	}
+}
+
+func TestATimeoutIsReportedAndACancellationIsNot(t *testing.T) {
+	t.Parallel()
+	log := &testlog.Text{}
+	r := New(t.TempDir(), log.Logger())
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	r.warnUnless(canceled, canceled.Err())
+	late, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	r.warnUnless(late, late.Err())
+	if got := log.String(); strings.Contains(got, "canceled") || !strings.Contains(got, "more than 60 s") {
+		t.Errorf("got the log %q, want only the timeout", got)
 	}
 }
 
