@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -30,6 +31,22 @@ func TestAUsualRunRepeatsNothingSinceNumerics6(t *testing.T) {
 		if got, want := now.History[0].Validation[0], before.History[0].Validation[0]; !(math.Abs(float64(got/want)-1) < 1e-3) {
 			t.Errorf("%s: the validation loss is %v, want %v", name, got, want)
 		}
+	}
+}
+
+// A published model with a new head can start with such gradients.
+func TestTheFirstRoundHasRoomForAGradientOfAHundred(t *testing.T) {
+	t.Parallel()
+	x, y := slices.Repeat([]float32{10}, 8), slices.Repeat([]float32{5}, 8) // the gradient of the kernel is -2xy
+	data := must(dataset.NewMemory(dataset.Info{Name: "steep", Input: []int{1}, Target: 1}, nil, x, y))(t)
+	j := must(job.Parse("steep", []byte(`data: synthetic
+model: [{dense: {units: 1, kernel_initializer: zeros}}]
+loss: mean_squared_error
+batch: {global: 2, microbatch: 1}
+sync: {virtual_workers: 2, local_steps: 4}
+epochs: 1`)))(t)
+	if s := finalState(t, must(NewTask(j, data, nil))(t)); s.Repeats != 0 {
+		t.Errorf("%d retries, want none", s.Repeats)
 	}
 }
 
