@@ -150,7 +150,7 @@ func (r Result) finite() bool {
 func (s *Search) Outcome(trial int, v Values, curve []float64, state State, model string) Result {
 	for i, x := range curve {
 		if !finite(x) {
-			return Failure(trial, v, fmt.Sprintf("%s is %v after epoch %d", s.Objective.Name, x, i+1))
+			return s.FailureAfter(trial, v, curve, fmt.Sprintf("%s is %v after epoch %d", s.Objective.Name, x, i+1))
 		}
 	}
 	score, ok := s.Objective.Best(curve)
@@ -160,7 +160,31 @@ func (s *Search) Outcome(trial int, v Values, curve []float64, state State, mode
 	return Result{Trial: trial, Values: v, Curve: curve, Epochs: len(curve), State: state, Score: score, Model: model}
 }
 
-// Failure returns the result of a trial that has failed.
+// FailureAfter returns the result of a trial that has failed after the epochs in curve. It keeps the curve up to the last pause,
+// because the stopping rule may already have compared other trials with that part.
+func (s *Search) FailureAfter(trial int, v Values, curve []float64, reason string) Result {
+	r := Failure(trial, v, reason)
+	if i := slices.IndexFunc(curve, func(x float64) bool { return !finite(x) }); i >= 0 {
+		curve = curve[:i]
+	}
+	for _, epochs := range s.Pauses(trial) {
+		if epochs <= len(curve) {
+			r.Curve, r.Epochs = curve[:epochs], epochs
+		}
+	}
+	return r
+}
+
+// bestWithin returns the best value of a trial in its first epochs, or false if it failed in them. Later epochs have no effect, since
+// another worker may not know them yet.
+func (s *Search) bestWithin(r Result, epochs int) (float64, bool) {
+	if r.State == Failed && len(r.Curve) < epochs {
+		return 0, false
+	}
+	return s.Objective.Best(r.Curve[:min(epochs, len(r.Curve))])
+}
+
+// Failure returns the result of a trial that has failed before its first pause; see also [Search.FailureAfter].
 func Failure(trial int, v Values, reason string) Result {
 	return Result{Trial: trial, Values: v, State: Failed, Reason: reason}
 }

@@ -3,6 +3,7 @@ package tune
 import (
 	"container/heap"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -45,7 +46,13 @@ func simTrain(s *Search, known *Facts, w Work) Result {
 	if w.Trial%17 == 5 {
 		return Failure(w.Trial, w.Values, "it fails")
 	}
+	if w.Trial%4 == 2 { // it diverges, possibly after others were compared with it
+		curve = append(curve[:1+w.Trial%5], math.NaN())
+	}
 	for _, e := range s.Pauses(w.Trial) {
+		if e >= len(curve) {
+			break
+		}
 		paused := s.Outcome(w.Trial, w.Values, curve[:e], Paused, "")
 		if r, ok := known.Get(w.Trial); ok && r.Epochs > e {
 			continue // it has been asked

@@ -95,14 +95,10 @@ func (s *Search) median(t, epochs int, results map[int]Result) (Decision, []Need
 	if wait := missing(needs, results); len(wait) > 0 {
 		return Wait, wait
 	}
-	best := func(t int) (float64, bool) {
-		curve := results[t].Curve
-		return s.Objective.Best(curve[:min(epochs, len(curve))])
-	}
-	mine, ok := best(t)
+	mine, ok := s.bestWithin(results[t], epochs)
 	others, better := needs[1:], 0
 	for _, n := range others {
-		if score, ok := best(n.Trial); ok && s.Objective.Better(score, mine) {
+		if score, ok := s.bestWithin(results[n.Trial], epochs); ok && s.Objective.Better(score, mine) {
 			better++
 		}
 	}
@@ -205,10 +201,10 @@ func (s *Search) halve(t, epochs int, results map[int]Result) (Decision, []Need)
 	return Go, nil
 }
 
-// compare orders two results by their best score within a number of epochs, better first. Failed trials come last.
+// compare orders two results by their best score within a number of epochs, better first. Trials that failed in them come last.
 func (s *Search) compare(a, b Result, epochs int) int {
 	merit := func(r Result) float64 {
-		if score, ok := s.Objective.Best(r.Curve[:min(epochs, len(r.Curve))]); ok && r.State != Failed {
+		if score, ok := s.bestWithin(r, epochs); ok {
 			return -s.cost(score)
 		}
 		return math.NaN() // less than any number, for cmp.Compare

@@ -71,12 +71,12 @@ func (s *Search) scores(t int, results map[int]Result) []float64 {
 	out := make([]float64, len(needs))
 	for i, n := range needs {
 		r := results[n.Trial]
-		score, ok := s.Objective.Best(r.Curve[:min(len(r.Curve), n.Epochs)])
+		score, ok := s.bestWithin(r, n.Epochs)
 		if r.Saved > 0 && n.Epochs == s.Epochs { // at an earlier rung, another worker may only know the trial as paused
 			score = r.Score
 		}
 		out[i] = s.cost(score)
-		if r.State == Failed || !ok {
+		if !ok {
 			out[i] = math.Inf(1)
 		}
 	}

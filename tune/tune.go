@@ -87,11 +87,11 @@ const (
 type Result struct {
 	Trial  int       `json:"trial"`
 	Values Values    `json:"values"`
-	Curve  []float64 `json:"curve,omitempty"` // the objective after each epoch
-	Epochs int       `json:"epochs"`          // number of epochs trained
+	Curve  []float64 `json:"curve,omitempty"` // the objective after each epoch; of a failed trial, up to its last pause
+	Epochs int       `json:"epochs"`          // the length of Curve
 	State  State     `json:"state"`
 	Reason string    `json:"reason,omitempty"` // why it failed or was stopped
-	Score  float64   `json:"score"`            // the value in Curve of epoch Saved, or without one the best value; 0 if Curve is empty
+	Score  float64   `json:"score"`            // the value in Curve of epoch Saved, or without one the best value; 0 if the trial failed
 	Model  string    `json:"model,omitempty"`  // SHA-256 of the final state
 
 	// Saved is the epoch whose weights the model of a finished trial has. It is 0 for other trials, and before numerics version 4.

@@ -85,6 +85,9 @@ func trialOf(s *tune.Search, r tune.Result) observe.Trial {
 	if r.Saved > 0 {
 		t.Score = new(train.Number(r.Score))
 	}
+	if r.State == tune.Failed { // it has no model
+		t.Score = nil
+	}
 	return t
 }
 

@@ -74,4 +74,5 @@ const (
 	UnanimousSystem    Rule = 5 // A model keeps a system prompt only if all training chats have exactly that one.
 	UnlimitedMessages  Rule = 5 // A chat may have any number of messages.
 	InheritedDateOrder Rule = 5 // A fork or an evaluation reads dates in the order of the model's training set, whatever its own rows show.
+	FailureDropsCurve  Rule = 5 // A failed trial loses its earlier scores, so with several workers, pruning may depend on timing.
 )

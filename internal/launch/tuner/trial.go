@@ -120,7 +120,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 			return nil, nil // it has saved its state
 		}
 		if reason := r.reason(o, err); reason != "" {
-			return r.failed(reason), nil
+			return r.failed(o.Result, reason), nil
 		}
 		idle++
 		if step := r.pace.reached(); step > last {
@@ -132,7 +132,7 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 		case again && idle < maxIdle:
 			continue
 		case again && died.Killed:
-			return r.failed("the system repeatedly killed its process, possibly because it ran out of memory"), nil
+			return r.failed(o.Result, "the system repeatedly killed its process, possibly because it ran out of memory"), nil
 		}
 		if r.t.cfg.Program != "" {
 			err = fmt.Errorf("%w\nLogs: %s", err, r.t.cfg.Dir.Trial(r.number).Logs())
@@ -141,9 +141,26 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 	}
 }
 
-// failed returns the result of the trial if it fails.
-func (r *trial) failed(reason string) *tune.Result {
-	return new(tune.Failure(r.number, r.values, reason))
+// failed returns the result of the trial if its run fails. A failure after an epoch at which the trial had to pause does not count: whether
+// the nodes get that far before they leave depends on timing.
+func (r *trial) failed(run train.Result, reason string) *tune.Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history(run) // a node that joined has not reported the earlier epochs
+	r.judge()
+	s, curve := r.t.cfg.Search, slices.Clone(r.curve)
+	if r.paused > 0 {
+		return new(s.Outcome(r.number, r.values, curve[:r.paused], tune.Paused, ""))
+	}
+	return r.versioned(s.FailureAfter(r.number, r.values, curve, reason))
+}
+
+// versioned returns a result as the numerics version of the job defines it.
+func (r *trial) versioned(out tune.Result) *tune.Result {
+	if out.State == tune.Failed && numerics.FailureDropsCurve.In(r.job.Numerics) {
+		out.Curve, out.Epochs = nil, 0
+	}
+	return &out
 }
 
 // halted reports whether the stopping rule has paused the trial, and whether it is left to another machine.
@@ -163,11 +180,11 @@ func (r *trial) prepare(ctx context.Context) (*tune.Result, error) {
 		r.job, err = r.t.cfg.Search.Job(r.values)
 	}
 	if err != nil {
-		return r.failed(plain(err)), nil
+		return new(tune.Failure(r.number, r.values, plain(err))), nil
 	}
 	task, err := r.t.data.build(ctx, r.job)
 	if failed, ok := errors.AsType[buildError](err); ok {
-		return r.failed(plain(failed.error)), nil
+		return new(tune.Failure(r.number, r.values, plain(failed.error))), nil
 	}
 	if err != nil {
 		return nil, err
@@ -212,6 +229,13 @@ func (r *trial) epoch(epoch int, values []train.Value) {
 		if v.Name == r.t.cfg.Search.Objective.Name && epoch == len(r.curve)+1 {
 			r.curve = append(r.curve, r.scored(float64(v.Value)))
 		}
+	}
+}
+
+// history notes all epochs of a run.
+func (r *trial) history(run train.Result) {
+	for i, e := range run.History {
+		r.epoch(i+1, journal.EpochValues(run.Scalars, e))
 	}
 }
 
@@ -279,9 +303,7 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 	defer r.mu.Unlock()
 	if o.Finished {
 		r.curve = nil
-		for i, e := range o.Result.History {
-			r.epoch(i+1, journal.EpochValues(o.Result.Scalars, e))
-		}
+		r.history(o.Result)
 		if len(r.curve) < len(o.Result.History) { // an epoch lacks the objective
 			r.curve = nil
 		}
@@ -295,7 +317,7 @@ func (r *trial) result(o fleet.Outcome) *tune.Result {
 	if saved := o.Result.SavedEpoch; out.State == tune.Finished && saved > 0 && !numerics.TrialScoredByCurve.In(r.job.Numerics) {
 		out.Saved, out.Score = saved, out.Curve[saved-1]
 	}
-	return &out
+	return r.versioned(out)
 }
 
 // judge asks the stopping rule about all epochs that it has not been asked about. The caller holds mu.

@@ -2,6 +2,7 @@ package tuner
 
 import (
 	"math"
+	"reflect"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
@@ -46,6 +47,27 @@ func TestATrialThatDoesNotFitFailsButAKilledOneIsTriedAgain(t *testing.T) {
 			if got := (&trial{}).reason(fleet.Outcome{}, err); got != want {
 				t.Errorf("%v: got %q, want %q", err, got, want)
 			}
+		}
+	}
+}
+
+func TestAFailureKeepsWhatTheStoppingRuleHasSeen(t *testing.T) {
+	run := train.Result{Scalars: []string{"loss"}, History: []train.Epoch{{Train: []train.Number{4}}, {Train: []train.Number{3}}}}
+	for _, c := range []struct {
+		stop     string
+		numerics int
+		want     tune.Result
+	}{
+		{"median", 6, tune.Result{State: tune.Failed, Curve: []float64{4, 3}, Epochs: 2, Reason: "it diverged"}},
+		{"median", 5, tune.Result{State: tune.Failed, Reason: "it diverged"}},
+		{"none", 6, tune.Result{State: tune.Failed, Reason: "it diverged"}},
+		{"halving", 6, tune.Result{State: tune.Paused, Curve: []float64{4}, Epochs: 1, Score: 4}}, // it had to wait for its group
+	} {
+		search := &tune.Search{Objective: tune.Objective{Name: "loss"}, Stop: c.stop, Epochs: 9, Lag: 4}
+		r := newTrial(&Tuner{cfg: Config{Search: search}, board: &tune.Board{}}, tune.Work{})
+		r.job = &job.Job{Maths: job.Maths{Numerics: c.numerics}}
+		if got := *r.failed(run, "it diverged"); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s, numerics %d: got %+v, want %+v", c.stop, c.numerics, got, c.want)
 		}
 	}
 }

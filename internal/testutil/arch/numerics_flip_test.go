@@ -53,6 +53,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/node/startup", "MarkedAsLocal", "UnmarkedLocalModels"},
 	{"internal/node/startup", "IdentifiedByItsContent", "UnidentifiedBase"},
 	{"internal/launch/tuner", "AnUndefinedObjective", "NaNFailsTrial"},
+	{"internal/launch/tuner", "AFailureKeeps", "FailureDropsCurve"},
 	{"internal/launch/tuner", "ItsSavedModel", "TrialScoredByCurve"},
 }
 
