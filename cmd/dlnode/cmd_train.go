@@ -141,11 +141,8 @@ func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
 // newNode returns the node that the flags describe, without its job.
 func (cmd *trainCommand) newNode() (*node, error) {
 	n := &node{runCommand: cmd.node}
-	switch {
-	case n.http.addr == "" && n.group == nil: // the hosts of a cluster have other users
+	if n.http.addr == "" && n.group == nil { // the hosts of a cluster have other users
 		n.http.addr = loopbackPage()
-	case n.http.addr == "off":
-		n.http.addr = ""
 	}
 	reachable := n.listen || n.bind != ""
 	if n.expect > 1 && !reachable {

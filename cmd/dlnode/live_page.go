@@ -42,7 +42,7 @@ type livePage struct {
 // the port is taken.
 func (n *node) openPage(ctx context.Context, past *agent.Past) error {
 	cfg := &n.cfg
-	if n.http.addr == "" {
+	if n.http.addr == "" || n.http.addr == "off" {
 		if _, chats := n.job.Data.(*dataset.Chats); chats && (n.out.live || n.supervised) {
 			n.page = &livePage{examples: samples.New(cfg.Dir, cfg.Log)}
 			cfg.Observers = append(cfg.Observers, train.Observer{Task: n.page.examples.Begin(ctx), Epoch: n.page.examples.Watch(ctx)})
