@@ -65,15 +65,16 @@ def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path,
     return work / "reviews.csv", str(work / "minilm"), len(rows)
 
 
-# The shares come from these arguments of machines.py. LoRA's is the mean of two, and its rounds have the same length on both links.
+# The shares come from these arguments of machines.py. LoRA's is the mean of three, and its rounds have the same length on both links.
 #
 #     lora 4,1 4,2 8,2 16,1,11 16,1.4,11 8,1,16
 #     lora-math 4,1 4,2 16,1,11 16,1.4,11 --seed 3
+#     lora-long 4,1 4,2 16,1,12 16,1.4,12 --seed 4
 #     encoder 8,1 16,1 16,2 64,1,10 64,2,10 32,1,20 --seed 2
 #     tiny-encoder 64,2,10 64,2,70 --samples 47104 --seed 2
 LONG_ROUNDS = 0.81  # the share of its samples after which the tiny encoder with short rounds has the final loss of long ones
 JOBS = {
-    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, {FAST: 0.795, SLOW: 0.795}, validates_base=True),
+    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, {FAST: 0.737, SLOW: 0.737}, validates_base=True),
     "encoder": Job(reviews, (".csv", "text,label\n", "a good film,pos\na bad film,neg\n"), 256, 8, {FAST: 0.77, SLOW: 0.77 * LONG_ROUNDS}),
 }
 

@@ -12,6 +12,7 @@ The samples are short, so that a run of some minutes has hundreds of steps. The 
 """
 import argparse
 import csv
+import itertools
 import json
 import pathlib
 import random
@@ -80,6 +81,13 @@ def questions(args: argparse.Namespace) -> Records:
     return [{"system": "Solve", "prompt": question, "completion": answer} for question, answer in pairs]
 
 
+def next_lines(args: argparse.Namespace) -> Records:
+    """Returns the shorter pairs of consecutive lines in GSM8K's solutions."""
+    solutions = (re.sub("<<.*?>>", "", json.loads(line)["answer"]) for line in (args.gsm8k / "train.jsonl").read_text().splitlines())
+    pairs = (pair for solution in solutions for pair in itertools.pairwise(solution.splitlines()[:-1]))  # the last line is the result
+    return [{"system": "Solve", "prompt": line, "completion": following} for line, following in pairs if len(line + following) <= 90]
+
+
 @dataclass
 class Job:
     records: Callable[[argparse.Namespace], Records]
@@ -94,6 +102,7 @@ ADAPTERS: Fields = {"lora": {"rank": 8, "alpha": 48, "layers": ["query", "key", 
 JOBS = {
     "lora": Job(commands, SMOL, 4e-4, 1024, 64),
     "lora-math": Job(questions, SMOL, 4e-4, 1024, 64),
+    "lora-long": Job(next_lines, SMOL, 4e-4, 4096, 192),  # long enough for init to choose rounds
     "encoder": Job(operations, TINY, 5e-5, 8192, 1024, {"pretrained": MINILM}),  # for MiniLM, init would choose adapters
     "tiny-lora": Job(endings, TINY, 4e-4, 16384, 2048, ADAPTERS),
     "tiny-encoder": Job(endings, TINY, 5e-5, 16384, 2048),

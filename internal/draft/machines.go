@@ -17,7 +17,7 @@ const MaxMachines = 1024
 const (
 	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
 	minStepsInRounds = 200 // minimum length of a run with local steps
-	maxRateGrowth    = 2   // rounds tolerate less than plain steps, so the learning rate grows only by this factor
+	maxRateGrowth    = 2   // the largest factor by which the learning rate grows with the batch
 
 	// Short rounds need fewer samples, so they are as short as the exchange and the waiting allow.
 	fewestLocalSteps = 4
@@ -184,7 +184,8 @@ func (r Request) forMachines(text string, w Work) (string, error) {
 		return "", SettingError{fmt.Errorf("--%s: %d is not allowed (want a multiple of %d, the number of machines with work)", BatchSize, l.batch.Global, l.workers)}
 	}
 	b := &writer{}
-	if w.RateGrows && r.Settings[LearningRate] == "" && l.batch.Global > j.Batch.Global {
+	// In rounds, a higher rate gains little, and makes some long runs unstable.
+	if w.RateGrows && l.localSteps <= 1 && r.Settings[LearningRate] == "" && l.batch.Global > j.Batch.Global {
 		b.line("# The learning rate was raised for a batch of %d. For one of %d, use %s.", l.batch.Global, j.Batch.Global, Setting(text, LearningRate))
 		if text, err = growRate(text, float64(l.batch.Global)/float64(j.Batch.Global)); err != nil {
 			return "", err

@@ -3,6 +3,7 @@ package draft
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"regexp"
 	"strings"
 	"testing"
@@ -165,6 +166,15 @@ func TestTheRateGrowsWithTheBatchUnlessEitherIsGiven(t *testing.T) {
 	}
 }
 
+func TestRoundsKeepTheRate(t *testing.T) {
+	t.Parallel()
+	text, err := Request{Machines: 8}.forMachines(chatJob, Work{Samples: 16_000, RateGrows: true})
+	check(t, err)
+	if Setting(text, LearningRate) != "0.0004" || batchOf(text).Global != 16 || !strings.Contains(text, "local_steps: 25") {
+		t.Errorf("want the rate of one machine, twice its batch, and rounds, got\n%s", text)
+	}
+}
+
 func TestLinksAreReadAsPeopleWriteThem(t *testing.T) {
 	t.Parallel()
 	for want, texts := range map[Link]string{
@@ -176,6 +186,19 @@ func TestLinksAreReadAsPeopleWriteThem(t *testing.T) {
 			if got, err := ParseLink(text); got != want || (err != nil) != (want == 0) {
 				t.Errorf("%q: got %v and the error %v, want %v", text, got, err, want)
 			}
+		}
+	}
+}
+
+func TestLongRoundsCostSamplesEvenIfTheExchangeIsFree(t *testing.T) {
+	t.Parallel()
+	j, w := forMachines(t, chatJob, Work{}, 1), Work{Samples: 30_000, FLOPs: 100e9}
+	l := Request{Machines: 8}.plan(j, w)
+	// The shares of the samples that one machine needs for tiny-encoder in bench/pretrained/machines.py.
+	for steps, share := range map[int]float64{10: 0.77, 25: 0.70, 70: 0.68} {
+		l.localSteps = steps
+		if got := newForecast(j, w, w.FLOPs, l).speedup(); math.Abs(got-8*share) > 0.3 {
+			t.Errorf("%d local steps: the speedup is %.1f, want about %.1f", steps, got, 8*share)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/nn"
 )
 
 // The constants of the forecast are rough fits to bench/pretrained/long_runs.py and machines.py.
@@ -16,7 +17,8 @@ const (
 	weightBits     = 32   // in that copy
 	latencySeconds = 1e-3 // of an exchange
 	serialSteps    = 25   // that a run needs with any batch, as in McCandlish et al. 2018 (arXiv 1812.06162)
-	roundSamples   = 0.1  // the share of extra samples that rounds need
+	roundSamples   = 0.12 // the share of extra samples that rounds need, divided by the logarithm of their length
+	int8Speedup    = 2    // over machineFLOPs; the layout ignores it, since longer rounds would cost more samples
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
@@ -40,10 +42,14 @@ func newForecast(j *job.Job, w Work, aloneFLOPs float64, l layout) forecast {
 	samples := float64(j.Epochs) * float64(cmp.Or(j.StepsPerEpoch*j.Batch.Global, w.trainingSamples(j)))
 	steps := math.Ceil(samples / float64(l.batch.Global))
 	features := float64(w.trainingSamples(j)) * w.BackboneFLOPs
-	f := forecast{layout: l, alone: (float64(samples*aloneFLOPs) + float64(features)) / machineFLOPs}
+	speed := machineFLOPs
+	if j.Precision == nn.Int8 {
+		speed *= int8Speedup
+	}
+	f := forecast{layout: l, alone: (float64(samples*aloneFLOPs) + float64(features)) / speed}
 	f.start = joinSeconds + l.link.seconds(weightBits*float64(w.BaseParams))
 
-	perFLOP := samples / float64(l.workers) / machineFLOPs
+	perFLOP := samples / float64(l.workers) / speed
 	computing, exchanges := float64(w.FLOPs*perFLOP), l.exchanges(steps)
 	exchanging := float64(exchanges * (latencySeconds + w.exchange(l.link, l.bits(j))))
 	// Dealing leaves about the wait of one step in a round.
@@ -52,7 +58,7 @@ func newForecast(j *job.Job, w Work, aloneFLOPs float64, l layout) forecast {
 	if j.StepsPerEpoch > 0 { // the run keeps its steps
 		extra = float64(l.batch.Global)/float64(j.Batch.Global) - 1
 	} else if l.localSteps > 1 {
-		extra += roundSamples
+		extra += float64(roundSamples * math.Log(float64(l.localSteps)))
 	}
 	f.overheads = []overhead{
 		{"starting the cluster and copying the model", f.start},

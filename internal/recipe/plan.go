@@ -117,7 +117,7 @@ type Method struct {
 	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
 	Command       string  // that uses the result, as in Usage
 
-	// RateGrows says that Rate may grow with the batch for several machines. A rate near its limit must not: rounds tolerate less.
+	// RateGrows says that Rate may grow with the batch for several machines. A rate near its limit must not.
 	RateGrows bool
 }
 
