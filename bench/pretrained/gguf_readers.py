@@ -126,7 +126,7 @@ def read_header(file: BinaryIO) -> dict[str, tuple[list[int], int, int]]:
 def check_converter(model: Model) -> None:
     converter = importlib.import_module("convert_hf_to_gguf")
     folder = pathlib.Path(model.name)
-    family = converter.ModelBase.from_model_architecture(json.loads((folder / "config.json").read_text())["architectures"][0])
+    family = converter.get_model_class(json.loads((folder / "config.json").read_text())["architectures"][0])
     for kind, file_type in TYPES.items():
         conversion = family(folder, converter.gguf.LlamaFileType[file_type], folder / "unused.gguf", eager=True)
         conversion.prepare_tensors()
@@ -178,7 +178,8 @@ def check_llama_cpp(model: Model, kind: str) -> None:
     with serve(command, "/health") as address:
         prompts = QUESTIONS
         if model.chats:
-            prompts = [post(address, "/apply-template", {"messages": [{"role": "user", "content": q}]})["prompt"] for q in QUESTIONS]
+            date = {"chat_template_kwargs": {"date_string": "26 Jul 2024"}}  # dlnode's; the template of Llama 3.2 would insert today's
+            prompts = [post(address, "/apply-template", {"messages": [{"role": "user", "content": q}], **date})["prompt"] for q in QUESTIONS]
         ids = [post(address, "/tokenize", {"content": p, "add_special": True})["tokens"] for p in prompts]
         answers = [post(address, "/completion", {"prompt": p, "n_predict": model.max_tokens})["content"].strip() for p in prompts]
     report(reader, "token ids", ids, model.ids)
