@@ -209,7 +209,7 @@ func (b Batch) Microbatches() int { return (b.Global + b.Microbatch - 1) / b.Mic
 
 // Validation holds out a fraction of the training samples as a validation set.
 type Validation struct {
-	// The fraction of the training samples to hold out, in (0, 1). They are taken from the end, before shuffling
+	// The fraction of the training samples to hold out, in (0, 1). They are the last in the order of the splits
 	// (validation_split in Keras).
 	Split float64 `yaml:"split"`
 }

@@ -13,7 +13,7 @@ import (
 // that the attempt has seen. Guesses never enter the state. The constants are part of the numerics version.
 const (
 	guessedExponent = 10 // of gradients, changes of weights, losses and metrics
-	guessedMoment   = 6  // of the sums of second moments: enough for gradients with a norm of 100
+	guessedMoment   = 6  // of the sums of second moments: enough for gradients with a norm of 100, with the default beta_2
 	fewestBits      = 20 // that a guess must leave of the largest value
 
 	// Second moments start at zero, and can outgrow the usual headroom from one round to the next.
