@@ -161,6 +161,10 @@ func printBest(m *Main, s *tune.Search, results []tune.Result, dir string) error
 		m.stdout.printf("model SHA-256   %s\n", best.Model)
 	}
 	m.stdout.printf("its job file:\n  dlnode tune best %s > best.yaml\n", shellText([]string{dir}))
+	if best.State != tune.Finished {
+		m.notef("warning: no trial has finished: trial %d was stopped after epoch %d of %d, and may fail like those that continued ('dlnode tune show' has their reasons)",
+			best.Trial, best.Epochs, s.Epochs)
+	}
 	noteBetterEpoch(m, s, best)
 	return nil
 }

@@ -89,6 +89,9 @@ func bestTrial(dir string) (*Checkpoints, error) {
 	}
 	trial := TrialDir(dir, ranking[0].Trial)
 	if _, err := os.Stat(filepath.Join(trial, "checkpoints")); errors.Is(err, fs.ErrNotExist) {
+		if best := ranking[0]; best.State != tune.Finished {
+			return nil, fmt.Errorf("no trial in %s has finished: the best, trial %d, was %v after epoch %d", dir, best.Trial, best.State, best.Epochs)
+		}
 		return nil, fmt.Errorf("no checkpoints in %s, the best trial of the search: they are on the machine that trained it", trial)
 	}
 	return find(trial)
