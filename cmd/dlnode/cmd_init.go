@@ -63,7 +63,7 @@ func newInitCommand(m *Main) *cobra.Command {
 			"tasks. The model is downloaded, and the job pins its commit.\n\n" +
 			"With --machines, the batch and sync sections are set for a cluster of that size, from --link, the\n" +
 			"model's arithmetic and size, and how much the samples differ in length. A published language model's\n" +
-			"learning rate grows with the batch, unless the run has rounds. For your own files, a note\n" +
+			"learning rate grows with the batch, unless sync.local_steps exceeds 1. For your own files, a note\n" +
 			"estimates the speedup over one machine.",
 		Args: func(c *cobra.Command, args []string) error {
 			if cmd.list {

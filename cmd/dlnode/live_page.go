@@ -130,7 +130,7 @@ const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if
 
 func (f *httpFlags) add(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001; other machines need the token that 'dlnode secret --http-token' prints")
+	fl.StringVar(&f.addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001, or off; other machines need the token that 'dlnode secret --http-token' prints")
 	fl.StringVar(&f.advertise, "advertise-http", "", advertiseHTTPUsage)
 }
 

@@ -47,7 +47,7 @@ func (o outcome) print(w *printer) {
 		return
 	}
 	if !o.Finished && r.Checkpoint == "" {
-		w.messagef("left at step %d after %s, without a checkpoint\n", r.Step, took(o.Took))
+		w.messagef("left at step %d after %s, without a new checkpoint\n", r.Step, took(o.Took))
 		return
 	}
 	if !o.Finished {

@@ -235,7 +235,7 @@ func (b *writer) layout(l layout) {
 	}
 	what := "gradients are quantized to 4 bits and averaged in every step"
 	if l.localSteps > 1 {
-		what = fmt.Sprintf("steps between synchronizations, for %v (--link)", l.link)
+		what = fmt.Sprintf("steps in a round, between synchronizations; for these samples and %v (--link)", l.link)
 	}
 	b.line("sync:\n  virtual_workers: %d\n  local_steps: %d # %s", l.workers, l.localSteps, what)
 }
