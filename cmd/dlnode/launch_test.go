@@ -47,6 +47,13 @@ func until(ts *testscript.TestScript, args []string) {
 	awaitStatus(ts, args[0], "step "+args[1], func(s *train.Status) bool { return s.Progress.Step >= step && (!saved || s.Checkpoint != "") })
 }
 
+// training DIR NODE... waits until each node reports a completed step. Nodes renew their status at different times.
+func awaitTraining(ts *testscript.TestScript, args []string) {
+	for _, node := range args[1:] {
+		awaitStatus(ts, args[0], node+" to train", func(s *train.Status) bool { return s.Node == node && s.Progress.Step > 0 })
+	}
+}
+
 // joined DIR NODE waits until a node of the launch in a run directory trains with others, in a view after the first.
 func joined(ts *testscript.TestScript, args []string) {
 	awaitStatus(ts, args[0], args[1]+" to join", func(s *train.Status) bool {

@@ -93,6 +93,7 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	"exits CODE COMMAND...": exits, "same A B...": same, "said FILE LINES": said, "lacks FILE OTHER": lacks, "rows FILE N": benchRows, "conforms FILE": conforms,
 	// Waiting.
 	"await FILE [TEXT]": await, "until DIR STEP [saved]": until, "joined DIR NODE": joined, "ended RUN N": ended, "stream DIR NODE PATTERN...": stream,
+	"training DIR NODE...": awaitTraining,
 	// Servers and faults.
 	"bucket NAME [DIR]": startBucket, "listen": listen, "hold DIR WHAT": hold, "brake DIR FROM TO": applyBrake, "release": releaseBrake,
 	"interrupt DIR": interruptTwice, "sigkill DIR NODE": sigkill, "harass OUT RUN KILLS SEED ARGUMENT...": harass,
