@@ -108,7 +108,7 @@ func (p trap) runTest(t *testing.T) (out string, err error) {
 	}
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay)
+	cmd.Env = append(os.Environ(), "GOFLAGS=-overlay="+overlay, "DLNODE_LONG_TESTS=1") // a skipped test would pass
 	b, err := cmd.CombinedOutput()
 	return string(b), err
 }
