@@ -67,3 +67,18 @@ func TestTheMailboxHoldsOneEventForEachNode(t *testing.T) {
 		t.Errorf("%d changed rows of %d, want 2 of 2", len(m.changed), len(m.rows))
 	}
 }
+
+func TestAnExitMessageIsReportedAfterTheNodeHasFailed(t *testing.T) {
+	var got view.Fact
+	g := &Gossip{cfg: Config{Exited: func(last view.Fact) { got = last }}, mail: newMailbox(), peers: newPeers()}
+	fact := view.Fact{ID: "a", Incarnation: 1, Addr: "127.0.0.1:1"}
+	for _, kind := range []Kind{Up, Failed} {
+		g.mail.put(kind, fact)
+		g.mail.take()
+	}
+	fact.Finished = true
+	delegate{g}.NotifyMsg(fact.Append([]byte{exitMsg}))
+	if e, again := g.mail.take(); again || got != fact {
+		t.Errorf("got the event %+v and the last fact %+v, want no event and %+v", e, got, fact)
+	}
+}

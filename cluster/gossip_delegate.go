@@ -69,8 +69,12 @@ func (d delegate) NotifyMsg(msg []byte) {
 		d.g.cfg.Log.Warn("malformed exit message in gossip", "err", err)
 		return
 	}
-	if fact.Node() != d.g.self {
-		d.left(fact)
+	if fact.Node() == d.g.self {
+		return
+	}
+	d.left(fact)
+	if d.g.cfg.Exited != nil {
+		d.g.cfg.Exited(fact)
 	}
 }
 

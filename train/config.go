@@ -49,7 +49,7 @@ type Config struct {
 	ReserveProc bool
 
 	// Gossip holds the node's name, its address, the nodes to join and the cluster's secret. By default the node listens on a free
-	// loopback port, and is named after the host, with a number if that name is taken.
+	// loopback port, and is named after the host, with a number if that name is taken. Run sets Reached, Exited and Nodes.
 	Gossip cluster.Config
 	// GRPC is the listen address of the gRPC server; "" means a free port on the host of Gossip.Bind.
 	GRPC string

@@ -209,6 +209,7 @@ type agent struct {
 	calls  sync.WaitGroup // all goroutines that this package starts for ctx
 
 	interrupt context.CancelCauseFunc // makes the node leave, from any goroutine
+	runIsOver atomic.Bool             // a node has left the joined run with its final state
 	stopCopy  *checkpoint.Snapshot    // see describeCopy
 
 	named    atomic.Bool   // see checkName

@@ -11,14 +11,17 @@ import (
 var ErrTooLate = errors.New("the run finished while this machine was still joining it; the model is on the other machines")
 
 // endIfTooLate follows the exit of another node. It ends this one if that was the last node of the finished run, and this one has no step
-// of it. It runs on a goroutine of gossip.
+// of it. It runs on goroutines of gossip. The fact of the last node may be outdated, so any node can show that the run is finished.
 func (a *agent) endIfTooLate(gone view.Fact) {
 	j, s := a.joined(), a.server.status.Load()
-	if j == nil || gone.Trajectory != j.Run || !gone.Finished || s != nil && s.Progress.Transition > 0 {
+	if j == nil || gone.Trajectory != j.Run || s != nil && s.Progress.Transition > 0 {
 		return
 	}
+	if gone.Finished {
+		a.runIsOver.Store(true)
+	}
 	hasState := func(f view.Fact) bool { return f.Trajectory == j.Run && f.Transition > 0 }
-	if !slices.ContainsFunc(a.peers.all(), hasState) {
+	if a.runIsOver.Load() && !slices.ContainsFunc(a.peers.all(), hasState) {
 		a.interrupt(ErrTooLate)
 	}
 }

@@ -278,7 +278,7 @@ func (a *agent) announce() (err error) {
 		return nil
 	}
 	cfg := a.cfg.Gossip
-	cfg.Reached, cfg.Nodes = a.reached, a.expectedNodes()
+	cfg.Reached, cfg.Exited, cfg.Nodes = a.reached, a.endIfTooLate, a.expectedNodes()
 	a.gossip, err = cluster.Start(cfg, a.self, a.onGossip)
 	return err
 }
