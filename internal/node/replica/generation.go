@@ -449,7 +449,12 @@ func (n *Node) GroupDown(now time.Time, v view.Name, c view.Cause) {
 		if len(g.attempt.SpotChecks) > 0 {
 			g.spotCheckedAt = g.attempt.Step
 		}
+		unsaved := n.exiting != nil && n.proof.sound != n.state.Transition
 		n.compareDone()
+		if unsaved { // this node had stopped waiting for the audit, which now allows a checkpoint
+			n.abandonStep(now)
+			n.trySave()
+		}
 	} else if !g.closing {
 		g.closing, g.cause = true, c
 		if orderly {
