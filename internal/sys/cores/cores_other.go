@@ -1,0 +1,5 @@
+//go:build !linux && !darwin && !windows
+
+package cores
+
+func count() int { return 0 }
