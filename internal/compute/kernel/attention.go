@@ -49,6 +49,8 @@ type Span struct {
 	// Known is a number of leading keys and values that are the same as in the previous call, and need not be packed again. Both calls must
 	// be of the same method, for a single group, and with the same room. It is less than Keys.
 	Known int
+	// Split lets the idle threads of the Scratch's team share the span. The next call then knows no keys.
+	Split bool
 
 	there int // number of keys up to the last unmasked one
 }
@@ -93,30 +95,56 @@ func (a Attention) rows() int {
 // AttentionStats is how many numbers Forward keeps for each query of each head.
 const AttentionStats = 2
 
+// attentionOperands are the arguments of Forward or Backward. In the latter, o is the gradient of the output.
+type attentionOperands struct {
+	q, k, v, o Steps
+	dq, dk, dv Steps
+	stats      []float32
+	backward   bool
+}
+
 // Forward computes the output o from queries, keys and values. It keeps what Backward needs in stats, which has AttentionStats elements for each
 // query of each head.
 func (a Attention) Forward(s *Scratch, at Span, q, k, v, o Steps, stats, room []float32) {
-	at = at.measured()
-	packed, width := a.divide(room), spread(at.Keys)
-	p := packed.p
+	at, x := at.measured(), attentionOperands{q: q, k: k, v: v, o: o, stats: stats}
+	if l, d, ok := a.split(s, at, x); ok {
+		Share(s, d, l.hi, l, splitAttention.forward)
+		return
+	}
+	packed := a.divide(room)
 	for h, end := a.heads(at); h < end; h++ {
-		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
-		if h%(a.Heads/a.Groups) == 0 {
-			at.packColumns(packed.keysT, k, g, a.Dim)
-			at.packRows(packed.values, v, g, a.ValueDim)
+		bias := a.biasOf(at, h, room)
+		if each := a.Heads / a.Groups; h%each == 0 {
+			a.packGroup(at, x, packed, h/each)
 		}
 		for i := 0; i < at.Queries; i += a.tileRows(at) {
-			t := a.tile(at, i)
-			stripProduct{t.rows, t.keys, a.Dim, q.After(i).matrix(h * a.Dim), packed.keysT.from(0, t.first), Steps{p, width}, false}.byColumns(s)
-			a.adjust(at, t, p, bias)
-			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
-			a.softmax(t, p, own)
-			at.Drop.apply(p, h, t)
-			out := o.After(i).Right(h * a.ValueDim)
-			stripProduct{t.rows, a.ValueDim, t.keys, matrix{p, width, 1}, packed.values.from(t.first, 0), out, false}.byColumns(s)
-			a.normalize(out, t.rows, own)
+			a.forwardTile(s, at, &x, packed, h, a.tile(at, i), bias)
 		}
 	}
+}
+
+// packGroup packs the keys and values of a group, except for the known ones.
+func (a Attention) packGroup(at Span, x attentionOperands, packed attentionRoom, g int) {
+	at.packColumns(packed.keysT, x.k, g, a.Dim)
+	if !x.backward {
+		at.packRows(packed.values, x.v, g, a.ValueDim)
+		return
+	}
+	at.packRows(packed.keys, x.k, g, a.Dim)
+	at.packColumns(packed.valuesT, x.v, g, a.ValueDim)
+}
+
+// forwardTile computes the output of a tile of head h.
+func (a Attention) forwardTile(s *Scratch, at Span, x *attentionOperands, packed attentionRoom, h int, t tile, bias []float32) {
+	p := packed.p
+	stripProduct{t.rows, t.keys, a.Dim, x.q.After(t.query).matrix(h * a.Dim), packed.keysT.from(0, t.first), Steps{p, t.width}, false}.byColumns(s)
+	a.adjust(at, t, p, bias)
+	own := x.stats[(h*at.Queries+t.query)*AttentionStats:][:t.rows*AttentionStats]
+	a.softmax(t, p, own)
+	at.Drop.apply(p, h, t)
+	out := x.o.After(t.query).Right(h * a.ValueDim)
+	stripProduct{t.rows, a.ValueDim, t.keys, matrix{p, t.width, 1}, packed.values.from(t.first, 0), out, false}.byColumns(s)
+	a.normalize(out, t.rows, own)
 }
 
 // softmax replaces the scores p of a tile by their powers, and sets the statistics of its rows.
@@ -136,47 +164,76 @@ func (a Attention) normalize(o Steps, rows int, stats []float32) {
 
 // Backward computes the gradients dq, dk and dv from that of the output, do. Empty ones are skipped.
 func (a Attention) Backward(s *Scratch, at Span, q, k, v, do, dq, dk, dv Steps, stats, room []float32) {
-	at = at.measured()
-	packed, width := a.divide(room), spread(at.Keys)
-	p, dp := packed.p, packed.dp
+	at, x := at.measured(), attentionOperands{q, k, v, do, dq, dk, dv, stats, true}
+	if l, d, ok := a.split(s, at, x); ok {
+		l.backward(s, d)
+		return
+	}
+	packed := a.divide(room)
 	for h, end := a.heads(at); h < end; h++ {
-		g, bias := h/(a.Heads/a.Groups), a.biasOf(at, h, room)
-		if h%(a.Heads/a.Groups) == 0 {
-			at.packRows(packed.keys, k, g, a.Dim)
-			at.packColumns(packed.keysT, k, g, a.Dim)
-			at.packColumns(packed.valuesT, v, g, a.ValueDim)
-			clearSteps(dk, g*a.Dim, at.Keys, a.Dim)
-			clearSteps(dv, g*a.ValueDim, at.Keys, a.ValueDim)
+		bias := a.biasOf(at, h, room)
+		if each := a.Heads / a.Groups; h%each == 0 {
+			a.packGroup(at, x, packed, h/each)
+			a.clearKeys(&x, h/each, 0, at.Keys)
 		}
 		for i := 0; i < at.Queries; i += a.tileRows(at) {
 			t := a.tile(at, i)
-			queries, out := matrix{q.from(i, h*a.Dim), q.Stride, 1}, matrix{do.from(i, h*a.ValueDim), do.Stride, 1}
-			stripProduct{t.rows, t.keys, a.Dim, queries, packed.keysT.from(0, t.first), Steps{p, width}, false}.byColumns(s)
-			stripProduct{t.rows, t.keys, a.ValueDim, out, packed.valuesT.from(0, t.first), Steps{dp, width}, false}.byColumns(s)
-			a.adjust(at, t, p, bias)
-			at.Drop.apply(dp, h, t)
-			own := stats[(h*at.Queries+i)*AttentionStats:][:t.rows*AttentionStats]
-			a.eachRows(t, func(r, rows, seen int) {
-				softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(t.keys), a.log2Scale(), a.scale())
-			})
-			for r := 0; r < t.rows && at.BiasGrad.X != nil && t.keys > 0; r++ {
-				AddBias(t.distances(at, at.BiasGrad.from(h, 0), r), t.row(dp, r))
-			}
-			if dq.X != nil {
-				stripProduct{t.rows, a.Dim, t.keys, matrix{dp, width, 1}, packed.keys.from(t.first, 0), dq.After(i).Right(h * a.Dim), false}.byColumns(s)
-			}
-			if dv.X != nil {
-				at.Drop.apply(p, h, t)
-				s.gemm(t.keys, a.ValueDim, t.rows, matrix{p, 1, width}, out, dv.from(t.first, g*a.ValueDim), dv.Stride, true, epilogue{})
-			}
-			if dk.X != nil {
-				s.gemm(t.keys, a.Dim, t.rows, matrix{dp, 1, width}, queries, dk.from(t.first, g*a.Dim), dk.Stride, true, epilogue{})
-			}
+			a.backwardTile(s, at, &x, packed, h, t, bias)
+			a.addTile(s, &x, packed, h, t, 0, at.Keys)
 		}
 		if at.BiasGrad.X != nil {
 			d := at.BiasGrad.from(h, 0)[:len(bias)]
 			Scale(d, d, a.root())
 		}
+	}
+}
+
+// clearKeys sets the gradients of keys and values lo to hi of a group to zero.
+func (a Attention) clearKeys(x *attentionOperands, g, lo, hi int) {
+	if x.dk.X != nil {
+		clearSteps(x.dk.After(lo), g*a.Dim, hi-lo, a.Dim)
+	}
+	if x.dv.X != nil {
+		clearSteps(x.dv.After(lo), g*a.ValueDim, hi-lo, a.ValueDim)
+	}
+}
+
+// backwardTile writes dq for a tile of head h. It leaves the weights in packed.p, and the gradient of the scores in packed.dp.
+func (a Attention) backwardTile(s *Scratch, at Span, x *attentionOperands, packed attentionRoom, h int, t tile, bias []float32) {
+	p, dp, width := packed.p, packed.dp, t.width
+	queries, out := x.q.After(t.query).matrix(h*a.Dim), x.o.After(t.query).matrix(h*a.ValueDim)
+	stripProduct{t.rows, t.keys, a.Dim, queries, packed.keysT.from(0, t.first), Steps{p, width}, false}.byColumns(s)
+	stripProduct{t.rows, t.keys, a.ValueDim, out, packed.valuesT.from(0, t.first), Steps{dp, width}, false}.byColumns(s)
+	a.adjust(at, t, p, bias)
+	at.Drop.apply(dp, h, t)
+	own := x.stats[(h*at.Queries+t.query)*AttentionStats:][:t.rows*AttentionStats]
+	a.eachRows(t, func(r, rows, seen int) {
+		softmaxGradKernel.run(p[r*width:], dp[r*width:], own[r*AttentionStats:], rows, width, seen, a.slope(), padded(t.keys), a.log2Scale(), a.scale())
+	})
+	for r := 0; r < t.rows && at.BiasGrad.X != nil && t.keys > 0; r++ {
+		AddBias(t.distances(at, at.BiasGrad.from(h, 0), r), t.row(dp, r))
+	}
+	if x.dq.X != nil {
+		stripProduct{t.rows, a.Dim, t.keys, matrix{dp, width, 1}, packed.keys.from(t.first, 0), x.dq.After(t.query).Right(h * a.Dim), false}.byColumns(s)
+	}
+	if x.dv.X != nil {
+		at.Drop.apply(p, h, t)
+	}
+}
+
+// addTile adds what backwardTile has left to the gradients of keys and values lo to hi.
+func (a Attention) addTile(s *Scratch, x *attentionOperands, packed attentionRoom, h int, t tile, lo, hi int) {
+	g := h / (a.Heads / a.Groups)
+	if lo, hi = max(lo, t.first), min(hi, t.first+t.keys); lo >= hi {
+		return
+	}
+	if x.dv.X != nil {
+		out := x.o.After(t.query).matrix(h * a.ValueDim)
+		s.gemm(hi-lo, a.ValueDim, t.rows, matrix{packed.p[lo-t.first:], 1, t.width}, out, x.dv.from(lo, g*a.ValueDim), x.dv.Stride, true, epilogue{})
+	}
+	if x.dk.X != nil {
+		queries := x.q.After(t.query).matrix(h * a.Dim)
+		s.gemm(hi-lo, a.Dim, t.rows, matrix{packed.dp[lo-t.first:], 1, t.width}, queries, x.dk.from(lo, g*a.Dim), x.dk.Stride, true, epilogue{})
 	}
 }
 

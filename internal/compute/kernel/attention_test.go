@@ -177,6 +177,33 @@ func TestAttentionMatchesItsLoops(t *testing.T) {
 	all.run(t)
 }
 
+func TestThreadsThatSplitASampleChangeNoBit(t *testing.T) {
+	src := source(32)
+	mask := slices.Repeat([]float32{1}, 70)
+	mask[0], mask[69] = 0, 0
+	for _, c := range []struct {
+		a  Attention
+		at Span
+	}{
+		{Attention{6, 2, 8, 5, true, 0}, Span{Queries: 100, Keys: 100}},
+		{Attention{6, 3, 8, 5, true, 0}, Span{Queries: 40, Keys: 100, Past: 60, First: 1, Groups: 2}},
+		{Attention{2, 2, 5, 7, false, 0}, Span{Queries: 33, Keys: 70, Mask: mask}},
+		{Attention{2, 1, 4, 4, true, 20}, Span{Queries: 99, Keys: 99, Drop: WeightDrop{Threshold: 1 << 22, Scale: 2, Queries: 99, Keys: 99}}},
+		{Attention{2, 1, 1, 1, true, 0}, Span{Queries: 500, Keys: 1500, Past: 1000}}, // more tiles than are kept at a time
+	} {
+		c.at.Split = true
+		x := someAttention(&src, c.a, c.at)
+		sameShared(t, c.a, func(s *Scratch) []float32 {
+			q, k, v, do := x.steps()
+			stats, room := make([]float32, x.at.Queries*x.Heads*AttentionStats), make([]float32, x.Room(x.at.Keys))
+			o, dq, dk, dv := slices.Clone(x.do), slices.Clone(x.q), slices.Clone(x.k), slices.Clone(x.v)
+			x.Forward(s, x.at, q, k, v, Steps{o, do.Stride}, stats, room)
+			x.Backward(s, x.at, q, k, v, do, Steps{dq, q.Stride}, Steps{dk, k.Stride}, Steps{dv, v.Stride}, stats, room)
+			return slices.Concat(o, dq, dk, dv)
+		})
+	}
+}
+
 func TestAWindowCostsByItsWidth(t *testing.T) {
 	const steps, window = 8192, 64
 	for _, causal := range []bool{false, true} {

@@ -9,6 +9,8 @@ type Scratch struct {
 	packedA       []float32 // a block of a
 	wide          []float32 // a part of a 16-bit b
 	thin          []float32 // the small matrix of a low-rank product
+	splitRooms    []float32 // see splitAttention
+	splitTiles    []float32
 	int8          int8Buffers
 	turn          *turnBuffers
 	image         []float32 // of a convolution, with its border

@@ -60,13 +60,18 @@ type stripProduct struct {
 	accumulate bool
 }
 
+// cost includes a pass over the largest matrix, which is most of the time of a low-rank product.
+func (p stripProduct) cost() Cost {
+	return ProductCost(p.m, p.n, p.k) + PassCost(max(p.m*p.n, p.m*p.k, p.k*p.n))
+}
+
 // byColumns computes the product column by column of tiles, each of which keeps its strip of b in the L1 cache.
 func (p stripProduct) byColumns(s *Scratch) {
 	if min(p.m, p.n, p.k) == 0 {
 		s.gemmAlone(p.m, p.n, p.k, p.a, matrix{}, p.c.X, p.c.Stride, p.accumulate, epilogue{})
 		return
 	}
-	sharePatches(s, ProductCost(p.m, p.n, p.k), p.m, p.n, p, func(p stripProduct, s *Scratch, at patch) {
+	sharePatches(s, p.cost(), p.m, p.n, p, func(p stripProduct, s *Scratch, at patch) {
 		steps := kBlock
 		if active.packs && p.n <= active.cols { // nothing of a is read twice, so its rows stay whole
 			steps = streamSteps
@@ -78,7 +83,7 @@ func (p stripProduct) byColumns(s *Scratch) {
 // byRows computes a product that is not empty row by row of tiles, and so goes through b and c in the order of their memory.
 func (p stripProduct) byRows(s *Scratch) {
 	const steps = 16 // rows of b that are read side by side
-	sharePatches(s, ProductCost(p.m, p.n, p.k), p.m, p.n, p, func(p stripProduct, s *Scratch, at patch) { p.compute(s, at, steps, true) })
+	sharePatches(s, p.cost(), p.m, p.n, p, func(p stripProduct, s *Scratch, at patch) { p.compute(s, at, steps, true) })
 }
 
 // compute computes a patch of c in passes of some steps along k.

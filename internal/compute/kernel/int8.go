@@ -40,12 +40,22 @@ const (
 // int8Buffers are those of a Scratch.
 type int8Buffers struct {
 	a, b   []uint32
-	staged []float32 // what the quantizer reads
-	sums   []float32 // of a tile while it runs
-	edge   []float32 // a tile that lies partly outside of c
+	source packedSource // of a
+	shared []uint32     // all columns of b, for several threads
+	staged []float32    // what the quantizer reads
+	sums   []float32    // of a tile while it runs
+	edge   []float32    // a tile that lies partly outside of c
 	tile   int8Tile
 	code   *int8Code
 	codeOf *variant
+}
+
+// packedSource identifies a part of a factor.
+type packedSource struct {
+	first      uintptr // not a pointer, which would keep the memory alive
+	stride     int
+	transposed bool
+	rows       patch
 }
 
 // Quantized is a factor b that is packed for 8-bit products, in the order in which they read it: for each part of k, the strips
@@ -64,7 +74,7 @@ func QuantizedBytes(k, n int) int {
 func (s *Scratch) Quantize(b Factor, k, n int) Quantized {
 	q := Quantized{pages.Make[uint32](QuantizedBytes(k, n) / 4), s.int8Code().cols}
 	for p := 0; p < k; p += int8Depth(k) {
-		s.int8.code.pack(s, q.part(p, n), &b, patch{p, min(p+int8Depth(k), k), 0, n}, q.cols, false)
+		int8Packing{s.int8.code, q.part(p, n), b, patch{p, min(p+int8Depth(k), k), 0, n}, q.cols, false}.run(s)
 	}
 	return q
 }
@@ -82,15 +92,21 @@ type int8Part struct {
 	blocks int
 	code   *int8Code
 	packed []uint32
+	ready  []uint32 // the strips of all columns of b, if they are packed already
+	bands  int      // into which threads cut the rows
 }
 
 // int8Product divides a product among threads by rows, if there are many and b is quantized. A thread then reads only what it has packed
-// itself, and writes the rows that it has in the passes before and after. Otherwise the threads share the columns.
+// itself, and writes the rows that it has in the passes before and after. Otherwise the threads share the columns,
+// and if those are too few, bands of rows as well.
 func (s *Scratch) int8Product(p Product) {
 	const leastStrips = 3 // of a part, which reads all of b
 	strips, d := (p.M+stripRows-1)/stripRows, s.Dynamic(ProductCost(p.M, p.N, p.K)/3)
 	if p.Quantized.words == nil || strips < leastStrips*d.Parts() {
 		d = Division{}
+	}
+	if d.Divides(strips) { // other threads may hold the rows of older products
+		p.SameA, s.int8.source = false, packedSource{}
 	}
 	Share(s, d, strips, p, func(p Product, s *Scratch, lo, hi int) { s.int8Band(p, lo*stripRows, min(hi*stripRows, p.M)) })
 }
@@ -106,16 +122,47 @@ func (s *Scratch) int8Band(p Product, lo, hi int) {
 			strips := (m + stripRows - 1) / stripRows
 			part.rows, part.blocks = patch{i, i + m, q, q + k}, (k+Int8Block-1)/Int8Block
 			part.packed = grow(&s.int8.a, strips*part.blocks*stripWords*stripRows)
-			Share(s, s.Dynamic(PassCost(m*k)), strips, part, int8Part.packRows)
-			Share(s, s.Dynamic(ProductCost(m, p.N, k)/3+PassCost(k*p.N)), (p.N+maxCols-1)/maxCols, part, int8Part.multiply)
+			if source := (packedSource{addressOf(p.A.Float32, 0), p.A.Stride, p.A.Transposed, part.rows}); !p.SameA || s.int8.source != source {
+				int8Packing{part.code, part.packed, part.A, patch{q, q + k, i, i + m}, stripRows, part.code.unsigned}.run(s)
+				s.int8.source = source
+			}
+			d, groups := s.Dynamic(ProductCost(m, p.N, k)/3+PassCost(k*p.N)), (p.N+maxCols-1)/maxCols
+			part.bands, part.ready = 1, nil
+			if d.threads > 1 && groups < leastParts*d.threads {
+				d.each *= 2 // bands differ in height
+				part.bands = min(strips, (d.Parts()+groups-1)/groups)
+			}
+			part.prepareColumns(s)
+			Share(s, d, part.bands*groups, part, int8Part.multiplyBands)
 		}
 	}
 }
 
-// packRows packs strips lo to hi of a.
-func (p int8Part) packRows(s *Scratch, lo, hi int) {
-	lanes := patch{p.rows.j0, p.rows.j1, p.rows.i0 + lo*stripRows, min(p.rows.i0+hi*stripRows, p.rows.i1)}
-	p.code.pack(s, p.packed[lo*p.blocks*stripWords*stripRows:], &p.A, lanes, stripRows, p.code.unsigned)
+// leastParts is the number of parts for each thread below which rows are cut, too.
+const leastParts = 2
+
+// prepareColumns sets ready if b is quantized. If it is not, and several bands read each column, it packs them once for all.
+func (p *int8Part) prepareColumns(s *Scratch) {
+	switch k := p.rows.j1 - p.rows.j0; {
+	case p.Quantized.cols == p.code.cols:
+		p.ready = p.Quantized.part(p.rows.j0, p.N)
+	case p.bands > 1:
+		p.ready = grow(&s.int8.shared, QuantizedBytes(k, p.N)/4)
+		int8Packing{p.code, p.ready, p.B, patch{p.rows.j0, p.rows.j1, 0, p.N}, p.code.cols, false}.run(s)
+	}
+}
+
+// multiplyBands computes items lo to hi. An item is maxCols columns of a band, and those of a band are consecutive.
+func (p int8Part) multiplyBands(s *Scratch, lo, hi int) {
+	groups, strips := (p.N+maxCols-1)/maxCols, (p.rows.i1-p.rows.i0+stripRows-1)/stripRows
+	for lo < hi {
+		band, i := p, lo/groups
+		first, end := cutAt(strips, i, p.bands)*stripRows, min(hi, (i+1)*groups)
+		band.rows.i0, band.rows.i1 = p.rows.i0+first, min(p.rows.i1, p.rows.i0+cutAt(strips, i+1, p.bands)*stripRows)
+		band.packed = p.packed[first*p.blocks*stripWords:]
+		band.multiply(s, lo-i*groups, end-i*groups)
+		lo = end
+	}
 }
 
 // multiply computes the columns from lo to hi times maxCols.
@@ -155,13 +202,15 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 // tiles do that, up to the address end. Otherwise next does, up to column hi.
 func (p *int8Part) columns(s *Scratch, j0, j1, hi int) (b []uint32, next lookahead, end uintptr) {
 	t, size := &s.int8.tile, p.blocks*stripWords
-	if p.Quantized.cols == p.code.cols {
-		b = p.Quantized.part(p.rows.j0, p.N)[j0*size:]
+	if p.ready != nil {
+		b = p.ready[j0*size:]
 		t.ahead = addressOf(b, (j1-j0)*size)
 		return b, lookahead{}, addressOf(b, 2*(j1-j0)*size)
 	}
 	b = grow(&s.int8.b, size*int8Columns)
-	p.code.pack(s, b, &p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, p.code.cols, false)
+	packing := int8Packing{p.code, b, p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, p.code.cols, false}
+	_, blocks, groups := packing.grid()
+	packing.pieces(s, 0, blocks*groups)
 	t.ahead = addressOf(b, 0)
 	return b, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, min(j1+int8Columns, hi)}), t.ahead
 }

@@ -33,30 +33,54 @@ const stagedStride = 72
 // signedBytes makes the bytes of a word signed, if they are their value plus 128.
 const signedBytes = 0x80808080
 
-// pack packs a part of a factor, whose columns are the lanes, into strips. Their bytes are signed, or their values plus 128.
-func (c *int8Code) pack(s *Scratch, dst []uint32, f *Factor, p patch, width int, unsigned bool) {
-	flip, group, quantize := uint32(signedBytes), 64/width*width, quantizeInt8Kernel.run
-	if f.Transposed && width == stripRows { // the hardware prefetcher follows only so many rows
-		group = width
+// int8Packing is a part of a factor, whose columns are the lanes, on its way into strips. Their bytes are signed, or their values plus 128.
+// It is packed in pieces of one block and up to 64 lanes.
+type int8Packing struct {
+	code     *int8Code
+	dst      []uint32
+	f        Factor
+	p        patch
+	width    int // of a strip
+	unsigned bool
+}
+
+// grid returns the lanes of a piece, and the numbers of blocks and of such groups of lanes.
+func (k *int8Packing) grid() (group, blocks, groups int) {
+	group = 64 / k.width * k.width
+	if k.f.Transposed && k.width == stripRows { // the hardware prefetcher follows only so many rows
+		group = k.width
 	}
-	if unsigned {
+	return group, (k.p.i1 - k.p.i0 + Int8Block - 1) / Int8Block, (k.p.j1 - k.p.j0 + group - 1) / group
+}
+
+// run packs all pieces, with the help of idle threads.
+func (k int8Packing) run(s *Scratch) {
+	const passes = 3 // that take as long as quantizing
+	_, blocks, groups := k.grid()
+	Share(s, s.Dynamic(passes*PassCost((k.p.i1-k.p.i0)*(k.p.j1-k.p.j0))), blocks*groups, k, int8Packing.pieces)
+}
+
+// pieces packs pieces lo to hi.
+func (k int8Packing) pieces(s *Scratch, lo, hi int) {
+	flip, quantize, p, width := uint32(signedBytes), quantizeInt8Kernel.run, k.p, k.width
+	if k.unsigned {
 		flip = 0
 	}
-	if c.variants == nil { // the other codes are checked against it
+	if k.code.variants == nil { // the other codes are checked against it
 		quantize = quantizeInt8Generic
 	}
-	blocks, groups := (p.i1-p.i0+Int8Block-1)/Int8Block, (p.j1-p.j0+group-1)/group
-	for i := range blocks * groups {
+	group, blocks, groups := k.grid()
+	for i := lo; i < hi; i++ {
 		block, first := i/groups, i%groups*group // in the order of the factor's memory
-		if f.Transposed {
+		if k.f.Transposed {
 			block, first = i%blocks, i/blocks*group
 		}
 		q, j := p.i0+block*Int8Block, p.j0+first
-		x := s.stage(f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)})
+		x := s.stage(&k.f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)})
 		lanes := min(group, p.j1-j)
 		for lane := first; lane < first+lanes; lane += 8 {
 			at := (lane/width*blocks+block)*stripWords*width + lane%width
-			quantize(dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
+			quantize(k.dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
 		}
 	}
 }

@@ -160,3 +160,29 @@ func TestThreadsThatShareTheRowsOfAnInt8ProductChangeNoBit(t *testing.T) {
 		sameShared(t, kind, func(s *Scratch) []float32 { return multiplied(t, s, p) })
 	}
 }
+
+func TestThreadsThatShareBandsOfANarrowInt8ProductChangeNoBit(t *testing.T) {
+	src := source(59)
+	for kind := range 16 {
+		p, _ := randomProduct(t, &src, 5*stripRows+7, 70, int8Deep+70, kind)
+		p.Int8 = true
+		if kind%3 == 0 {
+			p.Quantized = sharing(3).Quantize(p.B, p.K, p.N)
+		}
+		sameShared(t, kind, func(s *Scratch) []float32 { return multiplied(t, s, p) })
+	}
+}
+
+func TestAnInt8ProductReusesOnlyTheSameFactor(t *testing.T) {
+	src := source(60)
+	p, _ := randomProduct(t, &src, 30, 40, 70, 0)
+	other, _ := randomProduct(t, &src, 30, 40, 70, 0)
+	p.Int8, other.Int8 = true, true
+	want := multiplied(t, new(Scratch), p)
+	p.SameA = true
+	var s Scratch
+	multiplied(t, &s, other)
+	sameBits(t, "after another factor", multiplied(t, &s, p), want)
+	clear(p.A.Float32)
+	sameBits(t, "after the same factor, which is not read again", multiplied(t, &s, p), want)
+}

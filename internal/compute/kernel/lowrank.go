@@ -4,7 +4,7 @@ package kernel
 // gemm would walk down the columns of that matrix. Here it is read once, row by row, which the processor can prefetch.
 const (
 	lowRank   = 16      // the highest rank for which that pays
-	largeFrom = 1 << 15 // and the least elements of the large matrix
+	largeFrom = 1 << 11 // and the least elements of the large matrix
 )
 
 // GemmLowRank is [Gemm], with the same bits, for a product of which one of m, n and k is the rank of an adapter.
@@ -17,7 +17,9 @@ func GemmLowRank(s *Scratch, transA, transB bool, m, n, k int, a []float32, lda 
 		return
 	}
 	switch {
-	case rank == k: // c is large
+	case rank == k && !transB: // c is large, and the few rows of b are read in place
+		stripProduct{m, n, k, x, y.striped(), Steps{c, ldc}, accumulate}.byRows(s)
+	case rank == k:
 		stripProduct{m, n, k, x, s.thinFactor(y, k, n), Steps{c, ldc}, accumulate}.byRows(s)
 	case rank == m && !transB: // b is large
 		stripProduct{m, n, k, x, y.striped(), Steps{c, ldc}, accumulate}.byRows(s)

@@ -39,6 +39,7 @@ type Product struct {
 	ReLU       bool
 	Int8       bool      // quantize both factors: see int8.go
 	Quantized  Quantized // of B, which saves time with Int8; optional
+	SameA      bool      // if the last product with Int8 had this A, its values have not changed since, so the part quantized last can be reused
 }
 
 // Multiply computes a product. Without Int8, it has the bits of [Gemm] and [Affine] for the float32 values of the factors.

@@ -38,7 +38,13 @@ type Division struct {
 }
 
 // Dynamic splits work into several parts per thread, so that the others can steal work from a late or slow thread.
-func (s *Scratch) Dynamic(cost Cost) Division { return Division{s.Threads(cost), 4} }
+func (s *Scratch) Dynamic(cost Cost) Division {
+	threads := s.Threads(cost)
+	return Division{threads, int(min(max(cost/(Cost(threads)*LeastPart), 1), 4))}
+}
+
+// LeastPart is the cost of about 1.5 µs, below which handing over a part takes as long as computing it.
+const LeastPart Cost = 1 << 16
 
 // Static divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
 // weights.

@@ -154,4 +154,6 @@ func bytesOf[T uint16 | float32](x []T) []byte {
 }
 
 // addressOf returns the address of x[i], or that of the last element if x is shorter.
-func addressOf(x []uint32, i int) uintptr { return uintptr(unsafe.Pointer(&x[min(i, len(x)-1)])) }
+func addressOf[T uint32 | float32](x []T, i int) uintptr {
+	return uintptr(unsafe.Pointer(&x[min(i, len(x)-1)]))
+}

@@ -82,6 +82,22 @@ func Rotate(x Steps, turns []float32, n, heads, dim int, reverse bool) {
 	}
 }
 
+// Rotate is the function [Rotate], with the help of idle threads.
+func (s *Scratch) Rotate(x Steps, turns []float32, n, heads, dim int, reverse bool) {
+	type call struct {
+		x          Steps
+		turns      []float32
+		heads, dim int
+		reverse    bool
+	}
+	if x.X == nil {
+		return
+	}
+	Share(s, s.Dynamic(2*PassCost(n*heads*dim)), n, call{x, turns, heads, dim, reverse}, func(c call, _ *Scratch, lo, hi int) {
+		Rotate(c.x.After(lo), c.turns[lo*c.dim:], hi-lo, c.heads, c.dim, c.reverse)
+	})
+}
+
 var rotaryKernel = define("rotary", rotaryGeneric)
 
 // rotaryGeneric rotates each point (x, y) by its angle.

@@ -1,6 +1,8 @@
 package team
 
 import (
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/sys/cputime"
@@ -11,12 +13,11 @@ import (
 //
 // If processes share the CPUs, the other thread may not be running, and polling delays it further. Under a CPU quota, polling
 // consumes the quota. So a search, from the first poll until work is found, is free only if it succeeds within shortSearch. All
-// other polling is charged to a credit, which grows by a small fraction of the process's CPU time.
+// other polling is charged to a credit, which grows with its income.
 type spinner struct {
-	threads int // that share the CPU time
+	income  *income
 	credit  time.Duration
-	counted time.Time     // when credit was given last
-	used    time.Duration // CPU time of the process by then
+	earned  time.Duration // the income so far
 	started time.Time     // of the search; zero if there is none
 	limit   time.Duration // of the search
 	spent   time.Duration // by the search
@@ -34,17 +35,19 @@ const (
 func (l *spinner) poll(ready func() bool) bool {
 	if l.started.IsZero() {
 		now := time.Now()
-		l.earn(now)
+		total := l.income.total(now)
+		l.credit, l.earned = min(l.credit+total-l.earned, maxCredit), total
 		if l.credit < shortSearch {
 			return false
 		}
 		l.started, l.limit = now, max(shortSearch, l.credit-reserve)
 	}
 	for l.spent = time.Since(l.started); l.spent < l.limit; l.spent = time.Since(l.started) {
-		for range 32 {
+		for range 8 {
 			if ready() {
 				return true
 			}
+			pause()
 		}
 	}
 	l.end(l.limit)
@@ -59,22 +62,38 @@ func (l *spinner) end(price time.Duration) {
 	l.credit, l.started, l.spent = l.credit-price, time.Time{}, 0
 }
 
-// sleep ends a search and waits for a channel.
+// sleep ends a search and waits for a channel. The income of that time is for the threads that were awake.
 func (l *spinner) sleep(wake <-chan struct{}) {
 	l.found()
 	<-wake
+	l.earned = l.income.total(time.Now())
 }
 
-// earn credits a fraction of the CPU time used since the last call. If the system doesn't report CPU time, it uses the wall clock.
-func (l *spinner) earn(now time.Time) {
-	passed := now.Sub(l.counted)
-	if passed < countEvery {
-		return
+// income is the credit that each thread of a team receives: a small fraction of the CPU time of a thread that is awake. Those that sleep
+// use none, and don't count. One thread at a time asks the system, since that takes longer the more threads a process has.
+type income struct {
+	awake func() int
+
+	sum     atomic.Int64  // so far, as a time.Duration
+	mu      sync.Mutex    // guards the rest
+	counted time.Time     // when sum grew last
+	used    time.Duration // CPU time of the process by then
+}
+
+// total returns the income so far. If the system doesn't report CPU time, it uses the wall clock.
+func (c *income) total(now time.Time) time.Duration {
+	if !c.mu.TryLock() {
+		return time.Duration(c.sum.Load())
 	}
-	used := cputime.Used()
-	each := passed
-	if used > 0 {
-		each = (used - l.used) / time.Duration(l.threads)
+	defer c.mu.Unlock()
+	if passed := now.Sub(c.counted); passed >= countEvery {
+		used := cputime.Used()
+		each := passed
+		if used > 0 {
+			each = (used - c.used) / time.Duration(max(1, c.awake()))
+		}
+		c.sum.Add(int64(min(each/creditShare, maxCredit)))
+		c.counted, c.used = now, used
 	}
-	l.credit, l.counted, l.used = min(l.credit+each/creditShare, maxCredit), now, used
+	return time.Duration(c.sum.Load())
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestFailedSearchesTakeASmallPartOfTheTime(t *testing.T) {
-	l := spinner{threads: 1}
+	l := spinner{income: &income{awake: func() int { return 1 }}}
 	searches, started := 0, time.Now()
 	for range 10000 {
 		polled := false
@@ -34,9 +34,34 @@ func TestOnlyShortSearchesAreFree(t *testing.T) {
 	}
 }
 
+func TestASleepingThreadEarnsNothing(t *testing.T) {
+	l := spinner{income: &income{awake: func() int { return 1 }, counted: time.Now().Add(time.Hour)}}
+	wake := make(chan struct{})
+	go func() {
+		l.income.sum.Add(int64(maxCredit))
+		close(wake)
+	}()
+	l.sleep(wake)
+	if l.poll(func() bool { return true }) {
+		t.Errorf("the thread polls with a credit of %v", l.credit)
+	}
+}
+
+func TestIncomeIsSharedByTheThreadsThatAreAwake(t *testing.T) {
+	var incomes [2]time.Duration
+	for cputime.Used() < time.Millisecond { // a process may start within one tick of that clock
+	}
+	for i, awake := range []int{1 << 10, 1 << 20} {
+		incomes[i] = (&income{awake: func() int { return awake }}).total(time.Now())
+	}
+	if incomes[0] < 100*incomes[1] || incomes[0] == 0 {
+		t.Errorf("the income is %v, and %v if a thousand times as many threads are awake", incomes[0], incomes[1])
+	}
+}
+
 // A thread that sees loops come and go, and gets no part of any, doesn't poll for ever.
 func TestASearchEndsUnlessSomethingIsFound(t *testing.T) {
-	l := spinner{threads: 1, credit: maxCredit}
+	l := spinner{income: &income{awake: func() int { return 1 }}, credit: maxCredit}
 	for l.poll(func() bool { return true }) {
 	}
 	if l.credit != reserve {

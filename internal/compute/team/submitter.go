@@ -28,7 +28,7 @@ func (s *Submitter) Threads(cost kernel.Cost) int {
 	default:
 		s.large--
 	}
-	return int(min(cost/t.least, kernel.Cost(s.Free())))
+	return int(min(finerShares*cost/t.least, kernel.Cost(s.Free())))
 }
 
 // Free returns how many threads a loop may have now, the caller included. The tasks that run get equal shares of the CPUs.

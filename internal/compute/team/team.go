@@ -17,6 +17,7 @@ package team
 import (
 	"cmp"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -27,14 +28,16 @@ import (
 type Config struct {
 	Threads   int         // at least 1, including the caller's
 	CPUs      int         // how many threads can run at the same time; 0: as many as this process has, by affinity and cgroup quota
-	LeastCost kernel.Cost // minimum cost of a thread's share of a loop; 0: the default
+	LeastCost kernel.Cost // minimum cost of each share of a loop on two threads; 0: the default
 	NoSpin    bool        // threads never poll, as if there were too few CPUs
 }
 
 const (
 	// defaultMinCost is about 6 µs. Handing over a part, and moving its operands to another cache, takes 1 to 2 µs.
 	defaultMinCost = 1 << 18
-	// largeLoop is the number of such shares above which a loop lasts long enough for a sleeping thread to wake up.
+	// finerShares divides that cost once a loop is worth sharing. Further threads take their parts at the same time as the second one.
+	finerShares = defaultMinCost / kernel.LeastPart
+	// largeLoop is the number of shares of defaultMinCost above which a loop lasts long enough for a sleeping thread to wake up.
 	largeLoop = 16
 )
 
@@ -53,12 +56,14 @@ type Team struct {
 	linger     atomic.Bool // see Linger
 	spread     atomic.Bool // the last call of Tasks had several tasks, or a large loop
 	closed     atomic.Bool
+	used       atomic.Int32 // submitters that were handed out, counted from the first; idle threads look only at these
 
-	_      linePad
-	posted atomic.Uint64 // counts the events that idle threads wait for
-	_      linePad
-	asleep atomic.Int32 // threads
-	busy   atomic.Int32 // tasks that have not ended
+	_       linePad
+	posted  atomic.Uint64 // counts the events that idle threads wait for
+	_       linePad
+	missing atomic.Int32 // threads that are still to be woken for them
+	asleep  atomic.Int32 // threads
+	busy    atomic.Int32 // tasks that have not ended
 }
 
 // linePad keeps what different threads write in different cache lines.
@@ -80,11 +85,12 @@ func New(c Config) *Team {
 		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.NoSpin,
 		least: cmp.Or(c.LeastCost, defaultMinCost), tasks: newLoop(c.Threads),
 	}
+	shared := &income{awake: t.awake}
 	for i := range c.Threads {
-		t.threads = append(t.threads, &thread{index: i, spinner: spinner{threads: c.Threads}, wake: make(chan struct{}, 1)})
+		t.threads = append(t.threads, &thread{index: i, spinner: spinner{income: shared}, wake: make(chan struct{}, 1)})
 	}
 	for range c.Threads + 1 {
-		t.submitters = append(t.submitters, &Submitter{team: t, spinner: spinner{threads: c.Threads}, loop: newLoop(t.cpus)})
+		t.submitters = append(t.submitters, &Submitter{team: t, spinner: spinner{income: shared}, loop: newLoop(t.cpus)})
 	}
 	for _, h := range t.threads[1:] {
 		t.wg.Go(func() { t.serve(h, t.closed.Load) })
@@ -117,7 +123,12 @@ func update(flag *atomic.Bool, to bool) {
 }
 
 // Submitter returns the submitter of task i.
-func (t *Team) Submitter(i int) *Submitter { return t.submitters[i] }
+func (t *Team) Submitter(i int) *Submitter {
+	for used := t.used.Load(); int(used) <= i && !t.used.CompareAndSwap(used, int32(i+1)); {
+		used = t.used.Load()
+	}
+	return t.submitters[i]
+}
 
 // Tasks calls do(0) to do(n-1), each on a thread of its own, and returns when all have returned. n is at most the number of threads.
 // A task must not wait for another one to begin: a thread that is done takes over from one that is late. Only one goroutine may call
@@ -175,11 +186,11 @@ func (t *Team) work(h *thread) (found bool) {
 	if t.tasks.work(&h.scratch, h.index) {
 		return true
 	}
-	for i := range t.submitters { // each thread begins with another submitter
-		l := t.submitters[(h.index+i)%len(t.submitters)].loop
-		found = l.work(&h.scratch, h.index) || found
+	used := int(t.used.Load())
+	for i := range used { // each thread begins with another submitter
+		found = t.submitters[(h.index+i)%used].loop.work(&h.scratch, h.index) || found
 	}
-	return found
+	return t.submitters[len(t.threads)].loop.work(&h.scratch, h.index) || found
 }
 
 // polls reports whether threads without work may poll for it.
@@ -190,23 +201,47 @@ func (t *Team) awake() int { return len(t.threads) - int(t.asleep.Load()) }
 
 // sleep returns when the thread is woken, or at once if something was posted since seen.
 func (t *Team) sleep(h *thread, seen uint64) {
+	t.asleep.Add(1) // first, so that the count is never too low
 	h.asleep.Store(true)
-	t.asleep.Add(1)
-	if t.posted.Load() != seen {
-		t.wakeUp(h)
+	if t.posted.Load() != seen && !t.wakeUp(h) {
+		t.missing.Add(1) // the post may have counted this thread as awake, and meant another one
 	}
 	h.spinner.sleep(h.wake)
+	t.wakeMissing()
 }
 
-// post announces work for the given number of threads, and wakes as many as are missing.
+// post announces work for the given number of threads.
 func (t *Team) post(threads int) {
 	t.posted.Add(1)
-	missing := threads - t.awake()
-	for i := 0; missing > 0 && i < len(t.threads); i++ {
-		if t.wakeUp(t.threads[i]) {
-			missing--
+	missing := int32(threads - t.awake())
+	if missing <= 0 {
+		return
+	}
+	for was := t.missing.Load(); was < missing && !t.missing.CompareAndSwap(was, missing); { // an earlier post may still need more
+		was = t.missing.Load()
+	}
+	t.wakeMissing()
+}
+
+// wakeMissing wakes a few of the threads that a post needs. These wake others in turn, so that the thread with the work does not make a
+// system call for each. Those with the lowest indices come first, and surplus threads stay asleep.
+func (t *Team) wakeMissing() {
+	const few = 2
+	for range few {
+		if !t.takeMissing() || !slices.ContainsFunc(t.threads, t.wakeUp) {
+			return
 		}
 	}
+}
+
+// takeMissing takes the duty to wake one thread, and reports whether any was left.
+func (t *Team) takeMissing() bool {
+	for n := t.missing.Load(); n > 0; n = t.missing.Load() {
+		if t.missing.CompareAndSwap(n, n-1) {
+			return true
+		}
+	}
+	return false
 }
 
 // wakeUp wakes a thread, and reports whether it was asleep.

@@ -103,7 +103,7 @@ func TestALoopGetsNoMoreThreadsThanCPUsOrWork(t *testing.T) {
 	team := New(Config{Threads: 32, CPUs: 32})
 	defer team.Close()
 	team.Linger(true)
-	for i, c := range []struct{ shares, want int }{{largeLoop - 1, 1}, {largeLoop, largeLoop}, {1000, 32}, {3, 3}, {1, 1}} {
+	for i, c := range []struct{ shares, want int }{{largeLoop - 1, 1}, {largeLoop, 32}, {1000, 32}, {3, 12}, {1, 1}} {
 		if got := team.Submitter(0).Threads(kernel.Cost(c.shares) * defaultMinCost); got != c.want {
 			t.Errorf("loop %d, of %d shares, gets %d threads, want %d", i, c.shares, got, c.want)
 		}
