@@ -57,7 +57,7 @@
 // ([Model]). All ranks have the same measurements, so they make the same choice. Links beyond the ring's may come up late: until all
 // ranks have reported that theirs are up, every op is a Ring.
 //
-// Elements may be compressed losslessly (package packing). The sender decides this per frame and records it in the frame's encoding.
+// Sums are sent as float32 where that is exact, and elements may be compressed losslessly (package packing). The sender decides this per frame and records it in the frame's encoding.
 //
 // Patarasuk and Yuan, "Bandwidth optimal all-reduce algorithms for clusters of workstations" (2009), prove the bound;
 // Thakur, Rabenseifner and Gropp, "Optimization of collective communication operations in MPICH" (2005), explain why no

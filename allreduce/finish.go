@@ -8,14 +8,23 @@ import (
 // finishBlock is the number of elements that are finished at a time, so that they stay in the L1 cache.
 const finishBlock = 2048
 
+// inOnePass reports whether addAndFinish can do a task.
+func (t *Task) inOnePass() bool {
+	return t.kind == lastSummand && t.frame.Encoding != Packed && t.r.op.Align <= 1
+}
+
 // addAndFinish adds the last summand of a segment that this rank owns and finishes it block by block. The total is never
 // written to memory, only to a block that stays in the cache.
-func (r *Reducer) addAndFinish(s *segment, f Frame) (sum uint64) {
+func (t *Task) addAndFinish() (sum uint64) {
+	r, s, f := t.r, &t.seg, t.frame
 	size := f.width()
+	if t.block == nil {
+		t.block = make([]float64, finishBlock)
+	}
 	f.floats(func(at int, wire []byte) {
 		for len(wire) > 0 {
 			n := min(len(wire)/size, finishBlock)
-			total := r.block[:n]
+			total := t.block[:n]
 			r.addOwn(total, s, at, wire[:size*n], size)
 			if s.partial != nil {
 				addFloats(total, s.partial[at:at+n])
@@ -56,15 +65,11 @@ func (r *Reducer) lengthen(s *segment) {
 }
 
 // add adds a summand of another rank to the local one or to segment.partial.
-func (r *Reducer) add(s *segment, f Frame) error {
-	owner := r.trees[s.chunk].Parent < 0
-	acc, set := s.partial, false
+func (t *Task) add() error {
+	r, s, f := t.r, &t.seg, t.frame
+	acc, set := s.partial, t.fresh
 	switch {
 	case acc != nil:
-	case !s.sent, r.plan.Algorithm == Exchange, s.short && owner:
-		// The local summand is not ready, or still being sent, or shorter than a sum, which is added to it while it is finished.
-		acc, set = r.buffer(s.hi-s.lo), true
-		s.partial = acc
 	case f.Encoding == Packed:
 		r.lengthen(s)
 		acc = r.op.Vec[s.lo:s.hi]
@@ -79,9 +84,9 @@ func (r *Reducer) add(s *segment, f Frame) error {
 	size := f.width()
 	switch {
 	case f.Encoding == Packed && set:
-		return rejectPacked(f, packing.DecodeInts(acc, r.whole(f)))
+		return rejectPacked(f, packing.DecodeInts(acc, t.whole()))
 	case f.Encoding == Packed:
-		return rejectPacked(f, packing.AddInts(acc, r.whole(f)))
+		return rejectPacked(f, packing.AddInts(acc, t.whole()))
 	case set:
 		f.floats(func(at int, wire []byte) { setWire(acc[at:at+len(wire)/size], wire, size) })
 	default:
@@ -114,39 +119,26 @@ func (r *Reducer) gather(i int, sum uint64, emit Emit) {
 
 // finishTotals finishes and forwards the segments whose totals are complete, once all headers have arrived or if the op is Eager.
 func (r *Reducer) finishTotals(emit Emit) {
-	n := len(r.totals)
-	if n == 0 || r.missingHeaders > 0 && !r.op.Eager {
+	if len(r.totals) == 0 || r.missingHeaders > 0 && !r.op.Eager {
 		return
 	}
-	r.sums = append(r.sums[:0], make([]uint64, n)...)
-	if r.op.Each == nil || n == 1 {
-		for i := range n {
-			r.finishTotal(i)
-		}
-	} else {
-		r.op.Each(n, r.finish)
-	}
-	for k, i := range r.totals {
-		r.freePartial(&r.segments[i])
-		r.gather(i, r.sums[k], emit)
-	}
-	r.totals = r.totals[:0]
+	t := r.newTask(finishTotals, r.totals[0])
+	t.totals, r.totals = append(t.totals, r.totals...), r.totals[:0]
+	_ = r.perform(t, emit) // only the task of a frame can fail
 }
 
-// finishTotal finishes the i-th segment of totals.
-func (r *Reducer) finishTotal(i int) {
-	s := &r.segments[r.totals[i]]
+// finishSegment finishes a segment whose summands are all added.
+func (r *Reducer) finishSegment(s *segment) (sum uint64) {
 	if s.partial == nil {
 		r.lengthen(s)
-		r.sums[i] = r.finishPart(s, 0, r.op.Vec[s.lo:s.hi])
-		return
+		return r.finishPart(s, 0, r.op.Vec[s.lo:s.hi])
 	}
-	r.sums[i] = 0
 	for at := 0; at < len(s.partial); at += finishBlock {
 		total := s.partial[at:min(at+finishBlock, len(s.partial))]
 		r.addOwn(total, s, at, wire64(total), 8)
-		r.sums[i] += r.finishPart(s, at, total)
+		sum += r.finishPart(s, at, total)
 	}
+	return sum
 }
 
 // completeIfDone ends the op if nothing is missing, and drops the references to the caller's memory.

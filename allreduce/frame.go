@@ -83,10 +83,11 @@ type Encoding uint8
 
 // The encodings.
 const (
-	Raw    Encoding = iota // as in memory, little-endian
-	Packed                 // by package packing
-	Shared                 // raw, but in memory that both ends of the link have mapped; the payload holds their location
-	Short                  // float32 instead of float64, without loss; over a link only as Shared
+	Raw         Encoding = iota // as in memory, little-endian
+	Packed                      // by package packing
+	Shared                      // raw, but in memory that both ends of the link have mapped; the payload holds their location
+	Short                       // float32 instead of float64, without loss
+	SharedShort                 // Short, in shared memory
 )
 
 // suits reports whether frames of a kind may have the encoding.
@@ -98,7 +99,7 @@ func (e Encoding) suits(k Kind) bool {
 		return Reduce <= k && k <= Share
 	case Shared:
 		return Reduce <= k && k <= Probe
-	case Short:
+	case Short, SharedShort:
 		return k == Reduce || k == Share
 	}
 	return false
@@ -247,7 +248,9 @@ func (f Frame) floats(do func(at int, wire []byte)) {
 		do(0, f.Payload)
 		return
 	}
-	var torn [8]byte
+	var room [8]byte
+	size := f.width()
+	torn := room[:size]
 	at, have := 0, 0 // elements done; bytes of the next one in torn
 	for i := -1; i < len(f.More); i++ {
 		p := f.Payload
@@ -260,13 +263,13 @@ func (f Frame) floats(do func(at int, wire []byte)) {
 			if have < len(torn) {
 				continue
 			}
-			do(at, torn[:])
+			do(at, torn)
 			at, have = at+1, 0
 		}
-		whole := len(p) / 8
-		do(at, p[:8*whole])
+		whole := len(p) / size
+		do(at, p[:size*whole])
 		at += whole
-		have = copy(torn[:], p[8*whole:])
+		have = copy(torn, p[size*whole:])
 	}
 }
 

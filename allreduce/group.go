@@ -140,6 +140,24 @@ func (g *Group) Receive(from int, f Frame) {
 	}
 }
 
+// Defer leaves large tasks to the driver; see Reducer.Defer.
+func (g *Group) Defer() { g.sum.Defer() }
+
+// NextTask returns a task that the driver must run and complete, or nil. A group that has ended has none.
+func (g *Group) NextTask() *Task {
+	if g.ended {
+		return nil
+	}
+	return g.sum.NextTask()
+}
+
+// Complete continues after a task has run. It does nothing if the group has ended.
+func (g *Group) Complete(t *Task) {
+	if !g.ended {
+		g.settle(g.sum.Complete(t, g.outlet.Send))
+	}
+}
+
 // Admit accepts a link that a peer has opened, and returns the peer's rank. An error gives the reason for rejecting the link.
 // If the group has ended, the rank is -1, and the peer should get the closing note.
 func (g *Group) Admit(from string) (rank int, err error) {

@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/packing"
@@ -18,7 +19,7 @@ type heldFrame struct {
 type heldSize struct{ frames, bytes, headers int }
 
 // Receive processes one frame from a peer. Frames of a peer must be passed in the order in which it emitted
-// them. The payload is not retained. After an error, which identifies the rejected frame, the reducer must be discarded.
+// them. The payload is not retained, except by a deferred [Task]. After an error, which identifies the rejected frame, the reducer must be discarded.
 func (r *Reducer) Receive(from int, f Frame, emit Emit) error {
 	if err := r.admit(f); err != nil {
 		return err
@@ -36,7 +37,7 @@ func (r *Reducer) admit(f Frame) error {
 		return reject(f, "this view is %v", r.cfg.Fence)
 	case f.Kind < Header || f.Kind > Share:
 		return reject(f, "it does not belong to an op")
-	case f.Encoding == Shared || f.Encoding == Short && f.More != nil:
+	case f.Encoding == Shared || f.Encoding == SharedShort:
 		return reject(f, "its payload is not in the frame")
 	case f.Algorithm == Auto:
 		return reject(f, "it specifies no algorithm")
@@ -88,7 +89,7 @@ func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	return nil
 }
 
-// acceptSummand adds a summand, or a sum, of a peer to the local summand or, while that is not ready, to
+// acceptSummand adds a summand, or a sum, of a peer to the local summand or, while that is not ready, in use or short, to
 // segment.partial. In an Exchange the local summand is being sent, so the others are always added in partial.
 func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	exchange := r.plan.Algorithm == Exchange
@@ -114,29 +115,17 @@ func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 		return reject(f, "duplicate frame")
 	}
 	r.received[s.children+child] = true
-	completesTotal := s.sent && s.summands == 1 && r.trees[s.chunk].Parent < 0
-	inOnePass := r.op.Eager && f.Encoding != Packed && r.op.Align <= 1
-	if completesTotal && inOnePass {
-		s.summands = 0
-		sum := r.addAndFinish(s, f)
-		r.freePartial(s)
-		r.gather(i, sum, emit)
-		return nil
+	t, owner := r.newTask(addSummand, i), r.trees[s.chunk].Parent < 0
+	t.from, t.frame, t.seg.sent = from, f, s.sent && !s.busy
+	s.partial, s.busy = nil, s.sent
+	if s.sent && s.summands == 1 && owner && r.op.Eager {
+		t.kind = lastSummand
 	}
-	if err := r.add(s, f); err != nil {
-		return err
+	// The local summand may be not ready, or in use, or still being sent, or shorter than a sum, which is added to it while it is finished.
+	if apart := !t.seg.sent || exchange || t.seg.short && owner; apart && t.seg.partial == nil && !t.inOnePass() {
+		t.seg.partial, t.fresh = r.buffer(s.hi-s.lo), true
 	}
-	r.added(i, emit)
-	return nil
-}
-
-// whole returns a payload in one piece, valid until the next call.
-func (r *Reducer) whole(f Frame) []byte {
-	if len(f.More) == 0 {
-		return f.Payload
-	}
-	r.scratch = f.appendPayload(r.scratch[:0])
-	return r.scratch
+	return r.perform(t, emit)
 }
 
 func rejectPacked(f Frame, err error) error {
@@ -157,21 +146,14 @@ func (r *Reducer) acceptGather(from int, f Frame, emit Emit) error {
 	switch {
 	case place.Parent != from:
 		return reject(f, "rank %d expects it from rank %d, not from %d", r.cfg.Rank, place.Parent, from)
-	case s.summands > 0:
+	case s.summands > 0 || s.busy && s.partial != nil:
 		return reject(f, "result received before rank %d sent its contribution", r.cfg.Rank)
-	case s.done:
+	case s.done || s.busy:
 		return reject(f, "duplicate frame")
 	}
-	if f.Encoding == Packed {
-		err = rejectPacked(f, packing.DecodeFloats(r.op.Out[s.lo:s.hi], r.whole(f)))
-	} else {
-		storeWire(r.op.Out[s.lo:s.hi], f)
-	}
-	if err != nil {
-		return err
-	}
-	r.gather(i, f.Sum, emit)
-	return nil
+	t := r.newTask(storeResult, i)
+	t.from, t.frame, s.busy = from, f, true
+	return r.perform(t, emit)
 }
 
 // find returns the index of the segment that a frame belongs to. It checks the payload's length.
@@ -211,6 +193,8 @@ func (r *Reducer) hold(from int, f Frame) error {
 
 // acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that violated the protocol.
 func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
+	defer func(was int) { r.deferFrom = was }(r.deferFrom)
+	r.deferFrom = math.MaxInt // their memory is reused at once
 	for i, e := range r.held {
 		if !r.busy {
 			return e.from, reject(e.frame, "op %d is complete", r.seq)

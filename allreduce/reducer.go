@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -47,7 +48,8 @@ type Op struct {
 	Final func(lo, hi int)
 
 	// Each calls do(0) to do(n-1), in any order, possibly in parallel, and returns when all have returned.
-	// It runs Finish for several segments. If Each is nil, they run sequentially.
+	// It runs Finish for several segments. If Each is nil, they run sequentially; otherwise, tasks may also call Finish and Each
+	// concurrently: see Reducer.Defer.
 	Each func(n int, do func(i int))
 }
 
@@ -81,15 +83,14 @@ type Reducer struct {
 	models         []Model // by rank, from its last header
 	ownModel       Model   // sent with this rank's next header
 
-	totals []int    // segments whose total is here and not finished
-	sums   []uint64 // of the integers of totals
-	finish func(i int)
+	totals    []int // segments whose total is here and not finished
+	deferFrom int   // the elements from which a task is deferred
+	deferred  []*Task
+	freeTasks []*Task
 
 	held         []heldFrame // frames of op seq+1
 	heldFrom     []heldSize  // by rank: size of what is held from it
 	freePartials [][]float64 // for segment.partial and held frames
-	scratch      []byte      // a packed payload in one piece
-	block        []float64   // totals that are being finished
 	to           [1]int
 }
 
@@ -99,9 +100,10 @@ type segment struct {
 	notReady      int       // elements that the caller has not declared ready
 	summands      int       // summands that are still to be added, this rank's own one included
 	children      int       // index in Reducer.received of the first child's entry; those of the others follow
-	partial       []float64 // sum of what arrived before the local summand was ready; in an Exchange, of all that arrived; or nil
+	partial       []float64 // sum of what could not be added to the local summand yet (see acceptSummand), or nil
 	sent          bool      // the local summand is added, or sent
 	short         bool      // the local summand is in Op.Out; see Op.Short
+	busy          bool      // a Task uses the local summand, or stores the result
 	done          bool      // the result is here
 }
 
@@ -111,15 +113,14 @@ func New(cfg Config) *Reducer {
 		panic(err.Error())
 	}
 	r := &Reducer{
-		cfg:      cfg.withDefaults(),
-		allowed:  Algorithms(cfg.World, cfg.Zones),
-		headers:  make([][]byte, cfg.World),
-		arrived:  make([]bool, cfg.World),
-		models:   make([]Model, cfg.World),
-		block:    make([]float64, finishBlock),
-		heldFrom: make([]heldSize, cfg.World),
+		cfg:       cfg.withDefaults(),
+		allowed:   Algorithms(cfg.World, cfg.Zones),
+		headers:   make([][]byte, cfg.World),
+		arrived:   make([]bool, cfg.World),
+		models:    make([]Model, cfg.World),
+		deferFrom: math.MaxInt,
+		heldFrom:  make([]heldSize, cfg.World),
 	}
-	r.finish = r.finishTotal
 	return r
 }
 
@@ -282,10 +283,6 @@ func (r *Reducer) ready(i int, emit Emit) {
 		if others := r.otherRanks(); len(others) > 0 {
 			emit(others, r.frame(Share, r.cfg.Rank, i, wire64(r.op.Vec[s.lo:s.hi])))
 		}
-	} else if s.partial != nil && r.trees[s.chunk].Parent >= 0 { // the owner adds it while it finishes the total
-		r.lengthen(s)
-		addFloats(r.op.Vec[s.lo:s.hi], s.partial)
-		r.freePartial(s)
 	}
 	r.added(i, emit)
 }
@@ -296,19 +293,26 @@ func (r *Reducer) added(i int, emit Emit) {
 	if s.summands--; s.summands > 0 {
 		return
 	}
-	if p := r.trees[s.chunk].Parent; p >= 0 {
-		var f Frame
-		if s.short {
-			f = r.frame(Reduce, s.chunk, i, wire32(r.op.Out[s.lo:s.hi]))
-			f.Encoding = Short
-		} else {
-			f = r.frame(Reduce, s.chunk, i, wire64(r.op.Vec[s.lo:s.hi]))
-		}
-		r.to[0] = p
-		emit(r.to[:], f)
-		return
+	switch {
+	case r.trees[s.chunk].Parent < 0: // the owner adds the partial sum while it finishes the total
+		r.totals = append(r.totals, i)
+	case s.partial != nil:
+		s.busy = true
+		_ = r.perform(r.newTask(foldPartial, i), emit) // only the task of a frame can fail
+	default:
+		r.sendSum(i, emit)
 	}
-	r.totals = append(r.totals, i)
+}
+
+// sendSum sends the complete sum of a segment to the parent.
+func (r *Reducer) sendSum(i int, emit Emit) {
+	s := &r.segments[i]
+	f := r.frame(Reduce, s.chunk, i, wire64(r.op.Vec[s.lo:s.hi]))
+	if s.short {
+		f.Encoding, f.Payload = Short, wire32(r.op.Out[s.lo:s.hi])
+	}
+	r.to[0] = r.trees[s.chunk].Parent
+	emit(r.to[:], f)
 }
 
 // frame returns a frame of the op in progress, about the i-th segment.

@@ -35,7 +35,28 @@ type node struct {
 	ready   [][2]int    // ranges of an open op that are not declared yet
 	mute    bool        // the header of an open op is not passed yet
 	packs   func() bool // reports whether to encode the next frame in fewer bytes; nil never
+	tasks   []pending   // that the reducer has deferred
 	emitted []window    // payloads that must not change until the op is complete
+}
+
+// pending is a deferred task.
+type pending struct {
+	*Task
+	ran bool
+}
+
+// advance runs or completes the i-th pending task.
+func (n *node) advance(i int) error {
+	p := &n.tasks[i]
+	if !p.ran {
+		p.Run()
+		p.ran = true
+		return nil
+	}
+	t := p.Task
+	n.tasks = slices.Delete(n.tasks, i, i+1)
+	_, err := n.sum.Complete(t, n.emit)
+	return err
 }
 
 // window is an emitted payload with a copy of it.
@@ -224,7 +245,7 @@ func (w *world) deliver(from, to int) error {
 	if w.spoilWire != nil {
 		w.spoilWire(to, f)
 	}
-	if w.shuffle != nil && f.Encoding != Short {
+	if w.shuffle != nil {
 		if f, err = inPieces(wire, w.shuffle); err != nil {
 			return err
 		}
@@ -234,7 +255,9 @@ func (w *world) deliver(from, to int) error {
 		return fmt.Errorf("Owes of rank %d does not know that rank %d owes %v", to, from, f)
 	}
 	err = n.sum.Receive(from, f, n.emit)
-	clear(wire) // Receive must not keep the payload
+	if len(n.sum.deferred) == 0 {
+		clear(wire) // only a task may keep the payload
+	}
 	return err
 }
 
@@ -324,6 +347,18 @@ func TestEveryRankGetsTheSumAndAllHeadersInAnyOrderOfDelivery(t *testing.T) {
 				n.packs = func() bool { return w.shuffle(2) > 0 }
 			}
 		}
+		if rapid.Bool().Draw(t, "deferred") {
+			for _, n := range w.nodes {
+				n.sum.deferFrom = 0
+			}
+			for i := range ops {
+				ops[i].Each = func(n int, do func(int)) {
+					for i := range n {
+						do(i)
+					}
+				}
+			}
+		}
 		late := rapid.Bool().Draw(t, "links come late")
 		for rank, n := range w.nodes {
 			if late {
@@ -358,6 +393,9 @@ func (w *world) move(t *rapid.T, ops uint64) {
 		if n.mute || len(n.ready) > 0 {
 			can(rank, func() error { w.declare(n); return nil })
 		}
+		for i := range n.tasks {
+			can(rank, func() error { return n.advance(i) })
+		}
 		for to, l := range n.links {
 			if len(l) > 0 {
 				can(to, func() error { return w.deliver(rank, to) })
@@ -370,6 +408,9 @@ func (w *world) move(t *rapid.T, ops uint64) {
 		t.Fatalf("rank %d: %v", rank, err)
 	}
 	n := w.nodes[rank]
+	for t := n.sum.NextTask(); t != nil; t = n.sum.NextTask() {
+		n.tasks = append(n.tasks, pending{Task: t})
+	}
 	if _, done := n.sum.Done(); done && n.sum.Seq() > n.ops {
 		w.verify(t, rank)
 	}
@@ -637,7 +678,7 @@ func TestUnexpectedFramesAreRejected(t *testing.T) {
 		"a malformed packed sum":     {frame: with(reduce, func(f *Frame) { f.Encoding, f.Payload = Packed, []byte{1} }), want: "packing: "},
 		"a packed result of none":    {frame: with(gather, func(f *Frame) { f.Encoding, f.Payload = Packed, nil }), want: "packing: "},
 		"a sum that is elsewhere":    {frame: with(reduce, func(f *Frame) { f.Encoding = Shared }), want: "its payload is not in the frame"},
-		"a short sum elsewhere":      {frame: with(reduce, func(f *Frame) { f.Encoding, f.More = Short, [][]byte{nil} }), want: "its payload is not in the frame"},
+		"a short sum elsewhere":      {frame: with(reduce, func(f *Frame) { f.Encoding = SharedShort }), want: "its payload is not in the frame"},
 		"a sum too long for float32": {frame: with(reduce, func(f *Frame) { f.Encoding = Short }), want: "2 elements of 4 bytes"},
 		"a share":                    {frame: with(share, func(f *Frame) { f.Algorithm = Direct }), want: "invalid frame kind for the direct algorithm"},
 		"a sum in an exchange":       {frame: with(reduce, func(f *Frame) { f.Algorithm = Exchange }), want: "invalid frame kind for the exchange algorithm"},
@@ -914,7 +955,7 @@ func TestMalformedFramesAreErrors(t *testing.T) {
 		"unknown kind 8":                      change(1, 8),
 		"unknown algorithm 7":                 change(2, 7),
 		"reduce frame has unknown encoding 9": change(3, 9),
-		"reduce frame has unknown encoding 4": change(3, 4),
+		"reduce frame has unknown encoding 5": change(3, 5),
 		"gather frame has unknown encoding 3": frameWith(good, Gather, Short),
 		"header frame has unknown encoding 2": frameWith(good, Header, Shared),
 		"probe frame has unknown encoding 1":  frameWith(good, Probe, Packed),

@@ -10,7 +10,7 @@ import (
 
 // Protocol is the version of the protocol between nodes. It increases with every incompatible change; release d352bc2 has
 // version 1. Nodes with different versions reject each other.
-const Protocol = 4
+const Protocol = 5
 
 // labelPrefix keeps other users of memberlist on the same port out.
 const labelPrefix = "dlnode/"

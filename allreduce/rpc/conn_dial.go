@@ -19,10 +19,11 @@ import (
 )
 
 // Sizes for links and bulk connections. Windows are static: gRPC's estimate starts at 64 KiB and grows by pings, which would
-// slow down the first seconds of every group.
+// slow down the first seconds of every group. A link carries about three quarters of a window in each round trip: 1 Gbit/s at 50 ms. A
+// window takes memory only while the reader lags behind.
 const (
-	streamWindow = 2 << 20
-	connWindow   = 4 << 20
+	streamWindow = 8 << 20
+	connWindow   = 2 * streamWindow
 	wireBuffer   = 512 << 10
 	maxMessage   = 16 << 20 // maximum message size in bytes; also limits a segment plus its header
 )

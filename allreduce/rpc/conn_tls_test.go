@@ -217,7 +217,7 @@ func TestTLSWithinAMachinePacks(t *testing.T) {
 		g.cfg.TLS = c.tls
 		k := g.packerFor(allreduce.Frame{Kind: allreduce.Reduce})
 		k.frames, k.ratio, k.speed = 1, 0.5, c.speed*encryptionSpeed()
-		if got := g.shouldPack(l, k); got != c.want {
+		if got := packs(g, l, k); got != c.want {
 			t.Errorf("TLS %v, packing %g times as fast as encryption: packed %v, want %v", c.tls != nil, c.speed, got, c.want)
 		}
 	}

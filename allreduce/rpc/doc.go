@@ -19,7 +19,10 @@
 //	           └──▶ send queue of a link ──▶ stream    small messages are sent directly by the goroutine that
 //	                                                   produced them, all others by the link's sender
 //
-// So a small all-reduce passes from the socket to the caller without a goroutine switch. Frames are not re-encoded: the codec
+// The arithmetic on a large frame runs outside the lock, on the goroutine that caused it (allreduce.Task), unless the frame arrived before
+// its op began. Each sender packs its own frames.
+//
+// A small all-reduce passes from the socket to the caller without a goroutine switch. Frames are not re-encoded: the codec
 // passes raw messages and protobuf. Small frames share a message. The payload of a large frame stays in its vector until gRPC
 // has copied it into its buffer for the socket, and Done is called only once gRPC has released all of that memory.
 //

@@ -56,7 +56,7 @@ type Group struct {
 	links    []*link // by rank; nil where there is no link
 	activity groupActivity
 
-	mu         sync.Mutex // guards machine, result, delivering, near, far and packers
+	mu         sync.Mutex // guards machine, result, delivering, near and far
 	machine    *allreduce.Group
 	result     *result            // of a completed op, until Done is called
 	delivering bool               // Done is running
@@ -108,6 +108,7 @@ func StartGroup(s *Server, cfg GroupConfig) *Group {
 	g.delivered.L = &g.mu
 	g.poller = newPoller(g)
 	g.machine = allreduce.NewGroup(cfg.Group, outlet{g})
+	g.machine.Defer()
 	for _, rank := range g.machine.Peers() {
 		g.links[rank] = newLink(g, rank)
 	}
@@ -162,18 +163,36 @@ func (g *Group) Close(ending allreduce.Ending, blame, reason string) {
 // Wait returns when Down has returned.
 func (g *Group) Wait() { <-g.ended }
 
-// move calls do, which may change the machine, then sends what the machine has emitted and delivers results.
+// move calls do, which may change the machine. It then sends what the machine has emitted, does its arithmetic outside the lock, and
+// delivers results. Tasks of frames are taken before the lock is released, so each is complete when the move that received its frame ends.
 func (g *Group) move(do func()) {
+	var few [4]*allreduce.Task
+	tasks := g.step(few[:0], do)
+	for i := 0; i < len(tasks); i++ {
+		t := tasks[i]
+		t.Run()
+		tasks = g.step(tasks, func() { g.machine.Complete(t) })
+		g.tasks.Done()
+	}
+	g.deliver(false)
+}
+
+// step calls do with the lock, sends what the machine has emitted, and appends its new tasks.
+func (g *Group) step(tasks []*allreduce.Task, do func()) []*allreduce.Task {
 	g.locked(func() {
 		do()
 		g.poller.update()
+		for t := g.machine.NextTask(); t != nil; t = g.machine.NextTask() {
+			g.tasks.Add(1) // Down must wait for it, since it uses the vectors of the op
+			tasks = append(tasks, t)
+		}
 	})
 	for _, l := range g.links {
 		if l != nil {
 			l.queue.flush(l)
 		}
 	}
-	g.deliver(false)
+	return tasks
 }
 
 func (g *Group) locked(do func()) {
@@ -249,44 +268,30 @@ func (g *Group) tearDown() {
 // outlet implements allreduce.Outlet. It is called with the group's lock held.
 type outlet struct{ g *Group }
 
-// maxPackedAhead is the backlog of a link from which on a frame is packed only when its turn comes. A gradient is computed faster than
-// it is sent, and a packed copy of all of it would take as much memory again.
-const maxPackedAhead = 4
-
 // Send adds a frame to the queues of some peers: a small frame as a copy, a large one with its payload in place.
 func (o outlet) Send(to []int, f allreduce.Frame) {
-	small := f // as it is copied
-	var packer *packer
-	var packed mem.Buffer // one reference is this function's own, since a link may release its own before the next one has one
-	frame := allreduce.Frame{}
+	var packing *sharedPacking
+	packer, nth := o.g.packerFor(f), 0
 	for _, rank := range to {
 		l := o.g.links[rank]
 		if l.copies(f) {
-			if small.Encoding == allreduce.Short {
-				small = f.Lengthen(make([]byte, f.RawSize()))
-			}
-			l.queue.addSmall(small)
+			l.queue.addSmall(f)
 			continue
 		}
-		if packer == nil {
-			packer = o.g.packerFor(f)
-			packer.frames++
+		if nth == 0 {
+			nth = packer.count()
 		}
-		switch packs := o.g.shouldPack(l, packer); {
-		case !packs:
-			l.queue.addLarge(f, l.inPlace(f.Payload))
-		case packed == nil && l.queue.backlog.Load() >= maxPackedAhead:
-			l.queue.add(outgoing{large: f, payload: l.inPlace(f.Payload), packer: packer, nth: packer.frames})
-		case packed == nil:
-			frame, packed = packer.pack(f, packer.frames)
-			fallthrough
-		default:
-			packed.Ref()
-			l.queue.addLarge(frame, packed)
+		c := outgoing{large: f, payload: l.inPlace(f.Payload)}
+		if packs, speed := o.g.shouldPack(l, packer); packs {
+			if packing == nil {
+				packing = &sharedPacking{packer: packer, nth: nth, link: speed}
+				packing.links.Add(1)
+				defer packing.leave()
+			}
+			packing.links.Add(1)
+			c.packing = packing
 		}
-	}
-	if packed != nil {
-		packed.Free()
+		l.queue.add(c)
 	}
 }
 

@@ -75,9 +75,38 @@ func TestPackedFramesGiveTheSameSumsInFewerBytes(t *testing.T) {
 		}
 		bytes[i] = nodes[0].group.Progress().BytesOut
 	}
-	if 2*bytes[1] > bytes[0] {
+	if 3*bytes[1] > 2*bytes[0] {
 		t.Errorf("%d bytes packed, %d raw", bytes[1], bytes[0])
 	}
+}
+
+func packs(g *Group, l *link, k *packer) bool {
+	yes, _ := g.shouldPack(l, k)
+	return yes
+}
+
+// lengthened makes the sums of an op too long for float32.
+func lengthened(op allreduce.Op) allreduce.Op {
+	for i := range op.Vec {
+		op.Vec[i] += 1<<40 + 1<<10
+	}
+	return op
+}
+
+func TestSumsTravelAsFloat32IfThatIsExact(t *testing.T) {
+	const length = 1 << 16
+	nodes := newWorld(t, 2, func(c *GroupConfig) { c.Packing, c.Group.Config.SegmentBytes = PackNever, 256<<10 })
+	up(t, nodes)
+	sent := func() uint64 { return nodes[0].group.Progress().BytesOut }
+	reduce(t, nodes, 1, length)
+	eventually(t, "sums and results of 4 bytes are sent", func() bool { return sent() >= 4*length })
+	if n := sent(); n > 4*length+1000 {
+		t.Errorf("%d bytes for %d small integers", n, length)
+	}
+	for _, n := range nodes {
+		n.group.Start(lengthened(n.op(2, length)))
+	}
+	eventually(t, "sums of 8 bytes are sent", func() bool { return sent() >= (4+6)*length })
 }
 
 func TestPackingDependsOnTheLink(t *testing.T) {
@@ -86,15 +115,15 @@ func TestPackingDependsOnTheLink(t *testing.T) {
 	l := &link{rank: 1}
 	for beta, want := range map[time.Duration]bool{0: true, 200 * time.Microsecond: false, 8 * time.Millisecond: true} {
 		l.measurement.cost.Beta = beta
-		if g.shouldPack(l, k) != want {
+		if packs(g, l, k) != want {
 			t.Errorf("a MiB in %s: packed %v", beta, !want)
 		}
-		if l.local = true; g.shouldPack(l, k) {
+		if l.local = true; packs(g, l, k) {
 			t.Errorf("packed for a node of the same machine")
 		}
 		l.local = false
 	}
-	if l := (&link{rank: 2}); g.shouldPack(l, k) {
+	if l := (&link{rank: 2}); packs(g, l, k) {
 		t.Error("packed for a node with the address of this machine, over a link that was not measured yet")
 	}
 }
@@ -126,17 +155,14 @@ func TestLinksAreMeasuredAndAllRanksChooseTheSame(t *testing.T) {
 
 // A frame for several links is released by each link when it is sent, possibly before the next link has it.
 func TestALinkMayReleaseAFrameBeforeTheNextOneHasIt(t *testing.T) {
-	for name, c := range map[string]struct {
-		packing Packing
-		inUse   int64 // payloads in use before the second link has sent its frame
-	}{"raw": {PackNever, 1}, "packed": {PackAlways, 0}} {
+	for name, packing := range map[string]Packing{"raw": PackNever, "packed": PackAlways} {
 		t.Run(name, func(t *testing.T) {
-			g := &Group{cfg: GroupConfig{Packing: c.packing}, drained: make(chan struct{}, 1)}
+			g := &Group{cfg: GroupConfig{Packing: packing}, drained: make(chan struct{}, 1)}
 			g.links = []*link{nil, newLink(g, 1), newLink(g, 2)}
 			g.links[1].queue.drop() // releases at once what it should send
 			f := allreduce.Frame{Kind: allreduce.Gather, Payload: make([]byte, 2*smallFrame)}
 			outlet{g}.Send([]int{1, 2}, f)
-			if n := len(g.links[2].queue.messages[0].payload.ReadOnlyData()); n == 0 || g.inUse.Load() != c.inUse {
+			if n := len(g.links[2].queue.messages[0].payload.ReadOnlyData()); n == 0 || g.inUse.Load() != 1 {
 				t.Errorf("the second link has %d bytes, and %d payloads are in use", n, g.inUse.Load())
 			}
 			g.links[2].queue.drop()
@@ -663,7 +689,7 @@ func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 	reduce(t, nodes, 1, 1000)
 	nodes[1].listener.freeze()
 	for _, n := range []*node{nodes[0], nodes[2]} {
-		n.group.Start(n.op(2, 2<<20))
+		n.group.Start(lengthened(n.op(2, streamWindow/2)))
 	}
 	var before Progress
 	eventually(t, "a send to the frozen node lasts", func() bool {
@@ -689,14 +715,14 @@ func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 // the result.
 func TestProgressShowsAPeerThatHoldsUpAResult(t *testing.T) {
 	nodes := newWorld(t, 2, func(c *GroupConfig) {
-		c.Linger, c.Group.Config.SegmentBytes = 50*time.Millisecond, 2*streamWindow
+		c.Linger, c.Group.Config.SegmentBytes = 50*time.Millisecond, 3*streamWindow/2
 		c.Packing = []Packing{PackNever, PackAlways}[c.Group.Config.Rank]
 	})
 	reduce(t, nodes, 1, 1000)
 	probed(t, nodes) // since large probes use up some of the window, which is not refilled later
 	nodes[1].listener.freeze()
 	for rank, n := range nodes {
-		op := n.op(2, streamWindow/4) // one frame each; rank 0's is twice as large as what gRPC sends before the peer reads
+		op := lengthened(n.op(2, 3*streamWindow/16)) // one frame each; rank 0's is larger than what gRPC sends before the peer reads
 		op.Algorithm = allreduce.Exchange
 		clear(op.Vec[:rank*len(op.Vec)]) // and rank 1's is short when packed
 		n.group.Start(op)
@@ -724,18 +750,18 @@ func TestSendingAtOnceDoesNotBlock(t *testing.T) {
 	for name, length := range map[string]int{
 		"the window is open":      0,
 		"the window is shut":      streamWindow/8 - 64,
-		"gRPC has more than fits": streamWindow / 4,
+		"gRPC has more than fits": 3 * streamWindow / 16,
 	} {
 		t.Run(name, func(t *testing.T) {
 			n, other := newNode(t, 1), newNode(t, 0)
 			n.start(1, []*node{other, n}, func(c *GroupConfig) {
-				c.Packing, c.Group.Config.SegmentBytes = PackNever, 2*streamWindow
+				c.Packing, c.Group.Config.SegmentBytes = PackNever, 3*streamWindow/2
 			})
 			if _, err := openRaw(t, n, other.id, fence); err != nil { // which reads nothing
 				t.Fatal(err)
 			}
 			up(t, []*node{n})
-			op := n.op(1, length)
+			op := lengthened(n.op(1, length))
 			op.Algorithm, op.Open, op.Header, op.Eager = allreduce.Exchange, true, nil, true
 			n.group.Start(op)
 			n.group.Ready(0, length)

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/sys/errno"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -54,7 +55,9 @@ type link struct {
 	probesReceived int
 	nextDue        bool // the reader should start the next step of the measurement
 
-	streamSent uint64 // messages sent over the stream so far; belongs to the goroutine that sends
+	// These belong to the goroutine that sends.
+	streamSent uint64 // messages sent over the stream so far
+	coder      packing.Coder
 
 	reading        sync.Mutex // guards what reads messages: pieces, the reader's part of memory, and the next two
 	streamReceived uint64     // messages of the stream that are processed
@@ -258,36 +261,38 @@ func (l *link) isProbe(f allreduce.Frame) bool {
 // receive processes the frames of one message.
 func (l *link) receive(b []byte) (err error) {
 	l.g.shared.Load()
-	l.update(func(m *allreduce.Group) {
-		for first := true; err == nil && (first || len(b) > 0); first = false {
-			var f allreduce.Frame
-			if f, b, err = allreduce.NextFrame(b); err != nil {
-				return
-			}
-			shared := f.Encoding == allreduce.Shared || f.Encoding == allreduce.Short
-			if shared {
-				if f, err = l.fromSharedMemory(f); err != nil {
-					return
-				}
-			}
-			if l.isProbe(f) {
-				l.receiveProbe(f)
-			} else {
-				if l.closed = f.Kind == allreduce.Closing; !l.closed {
-					n := len(f.Payload)
-					if f.Encoding == allreduce.Short {
-						n *= 2 // as the sender counts it
-					}
-					l.activity.received(&l.g.activity, n)
-				}
-				m.Receive(l.rank, f)
-			}
-			if shared {
-				l.memory.Release()
+	for more := true; more; more = err == nil && len(b) > 0 {
+		shared := false
+		l.update(func(m *allreduce.Group) { b, shared, err = l.receiveSome(m, b) })
+		if shared { // the frame's task is complete
+			l.memory.Release()
+		}
+	}
+	return err
+}
+
+// receiveSome processes frames up to the first whose payload is in shared memory, and returns the rest.
+func (l *link) receiveSome(m *allreduce.Group, b []byte) (rest []byte, shared bool, err error) {
+	for more := true; more; more = !shared && len(b) > 0 {
+		var f allreduce.Frame
+		if f, b, err = allreduce.NextFrame(b); err != nil {
+			return nil, false, err
+		}
+		if shared = f.Encoding == allreduce.Shared || f.Encoding == allreduce.SharedShort; shared {
+			if f, err = l.fromSharedMemory(f); err != nil {
+				return nil, false, err
 			}
 		}
-	})
-	return err
+		if l.isProbe(f) {
+			l.receiveProbe(f)
+			continue
+		}
+		if l.closed = f.Kind == allreduce.Closing; !l.closed {
+			l.activity.received(&l.g.activity, len(f.Payload))
+		}
+		m.Receive(l.rank, f)
+	}
+	return b, shared, nil
 }
 
 // fromSharedMemory returns a frame with its payload, which is in shared memory.
@@ -299,6 +304,8 @@ func (l *link) fromSharedMemory(f allreduce.Frame) (allreduce.Frame, error) {
 	f.Payload = payload
 	if f.Encoding == allreduce.Shared {
 		f.Encoding = allreduce.Raw
+	} else {
+		f.Encoding = allreduce.Short
 	}
 	return f, err
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"net"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -24,17 +25,16 @@ const (
 // sampled is the number of large frames after which one is packed as a test, even if packing has not been worthwhile.
 const sampled = 64
 
-// packer measures whether packing is worthwhile. The group's lock guards it.
+// packer measures whether packing is worthwhile.
 type packer struct {
-	frames int     // large frames so far
-	speed  float64 // packing speed in bytes per second: the recent maximum, since slower samples are noise
-	ratio  float64 // moving average of packed size / raw size; 0 if unknown
+	mu     sync.Mutex // guards the rest, and is not held while a frame is packed
+	frames int        // large frames so far
+	speed  float64    // packing speed in bytes per second: the recent maximum, since slower samples are noise
+	ratio  float64    // moving average of packed size / plain size; 0 if unknown
 
 	// The same for the Huffman code, which only quantized vectors can have.
-	coder      packing.Coder
-	codedTime  float64 // moving average of seconds per raw byte
+	codedTime  float64 // moving average of seconds per plain byte
 	codedRatio float64 // 1 if the last frame that was tried could not be coded
-	link       float64 // bytes per second of the link that shouldPack last decided for; 0 if unknown
 }
 
 // packerFor returns the packer for frames of this kind.
@@ -48,25 +48,24 @@ func (g *Group) packerFor(f allreduce.Frame) *packer {
 // shouldPack decides whether to pack the next large frame for a peer. Within a machine packing takes CPU time from
 // sending, so frames are packed only if they have to be encrypted, which takes even longer. On a link that has not been
 // measured yet all frames are packed, since the other choice costs more if the link is slow.
-func (g *Group) shouldPack(l *link, packer *packer) bool {
-	packer.link = 0
+//
+// speed is that of the link in bytes per second, or 0 if it is unknown.
+func (g *Group) shouldPack(l *link, packer *packer) (packs bool, speed float64) {
 	switch {
 	case g.cfg.Packing != PackIfItPays:
-		return g.cfg.Packing == PackAlways
+		return g.cfg.Packing == PackAlways, 0
 	case l.local && (g.cfg.TLS == nil || l.trusted):
-		return false
+		return false, 0
 	case l.local:
-		packer.link = encryptionSpeed()
-		return packer.pays(packer.link)
+		return packer.pays(encryptionSpeed()), encryptionSpeed()
 	}
 	bytesPerSecond := l.load.rate(l.socket)
 	if beta := l.measurement.cost.Beta; beta > 0 && bytesPerSecond == 0 {
 		bytesPerSecond = float64(1<<20) / beta.Seconds()
 	} else if bytesPerSecond == 0 && g.sameHost(l.rank) {
-		return false
+		return false, 0
 	}
-	packer.link = bytesPerSecond
-	return packer.pays(bytesPerSecond)
+	return packer.pays(bytesPerSecond), bytesPerSecond
 }
 
 // rateMeter queries the kernel for a link's throughput under load. That can be far below the rate measured on the idle link,
@@ -103,14 +102,26 @@ func (g *Group) sameHost(rank int) bool {
 // pays reports whether to pack the next frame for a link with the given throughput in bytes per second (0 if unknown). It is
 // always true until there are measurements, and for one in every sampled frames.
 func (p *packer) pays(link float64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.ratio == 0 || p.frames%sampled == 0 {
 		return true
 	}
 	return packing.Pays(packing.Speeds{Link: link, Pack: p.speed, Unpack: p.speed}, p.ratio)
 }
 
+// count counts a large frame, and returns its number.
+func (p *packer) count() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.frames++
+	return p.frames
+}
+
 // learn records how long packing took, and the bytes before and after.
 func (p *packer) learn(raw, packed float64, took time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	average(&p.ratio, packed/raw)
 	p.speed = max(0.99*p.speed, raw/max(took.Seconds(), 1e-9))
 }
@@ -123,46 +134,69 @@ func average(mean *float64, x float64) {
 	*mean += (x - *mean) / 8
 }
 
-// pack returns the packed form of the nth frame, and the buffer that its payload is in.
-func (p *packer) pack(f allreduce.Frame, nth int) (allreduce.Frame, mem.Buffer) {
-	start := time.Now()
+// pack returns the packed form of a frame, and the buffer that its payload is in.
+func (p *packer) pack(f allreduce.Frame, how *sharedPacking, coder *packing.Coder) (allreduce.Frame, mem.Buffer) {
+	start, plain := time.Now(), plainSize(f)
 	if f.Encoding == allreduce.Short {
 		long := bulkPool.Get(f.RawSize())
 		defer bulkPool.Put(long)
 		f = f.Lengthen(*long)
 	}
 	buf := bulkPool.Get(f.PackedSize())
-	packed, ok := p.code(f, nth, (*buf)[:0])
+	packed, ok := p.code(f, plain, how, coder, (*buf)[:0])
 	if !ok {
 		var err error
 		if packed, err = f.Pack((*buf)[:0]); err != nil {
 			panic("rpc: " + err.Error())
 		}
-		p.learn(float64(f.RawSize()), float64(len(packed.Payload)), time.Since(start))
+		p.learn(plain, float64(len(packed.Payload)), time.Since(start))
 	}
 	*buf = packed.Payload
 	return packed, mem.NewBuffer(buf, bulkPool)
 }
 
-// code returns a Raw frame with a Huffman code, if that is possible and saves more time than plain packing. One of sampled frames
-// is packed plainly and the next one coded, regardless of earlier measurements.
-func (p *packer) code(f allreduce.Frame, nth int, buf []byte) (coded allreduce.Frame, ok bool) {
-	switch turn := nth % sampled; {
-	case p.ratio == 0 || turn == 0:
-		return f, false
-	case p.codedRatio == 0 || turn == 1:
-	case !packing.Pays(packing.Speeds{Link: p.link, Pack: 1 / p.codedTime, Unpack: 2 / p.codedTime}, 1-(p.ratio-p.codedRatio)):
+// plainSize returns the bytes that a frame is sent with if it is not packed. That is what packing has to beat.
+func plainSize(f allreduce.Frame) float64 {
+	half := bulkPool.Get(len(f.Payload) / 2)
+	defer bulkPool.Put(half)
+	if f.Shorten(*half) {
+		return float64(len(*half))
+	}
+	return float64(len(f.Payload))
+}
+
+// code returns a Raw frame with a Huffman code, if that is possible and worthwhile.
+func (p *packer) code(f allreduce.Frame, plain float64, how *sharedPacking, coder *packing.Coder, buf []byte) (coded allreduce.Frame, ok bool) {
+	if !p.codingPays(how) {
 		return f, false
 	}
-	start, raw := time.Now(), float64(f.RawSize())
-	if coded, ok = f.Code(&p.coder, buf); !ok {
+	start := time.Now()
+	coded, ok = f.Code(coder, buf)
+	took := max(time.Since(start).Seconds(), 1e-9)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !ok {
 		p.codedRatio = 1
 		return f, false
 	}
 	if p.codedRatio == 1 {
 		p.codedRatio = 0
 	}
-	average(&p.codedRatio, float64(len(coded.Payload))/raw)
-	average(&p.codedTime, max(time.Since(start).Seconds(), 1e-9)/raw)
+	average(&p.codedRatio, float64(len(coded.Payload))/plain)
+	average(&p.codedTime, took/plain)
 	return coded, true
+}
+
+// codingPays reports whether the Huffman code saves more time than plain packing. One of sampled frames is packed plainly and the next one
+// coded, regardless of earlier measurements.
+func (p *packer) codingPays(how *sharedPacking) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch turn := how.nth % sampled; {
+	case p.ratio == 0 || turn == 0:
+		return false
+	case p.codedRatio == 0 || turn == 1:
+		return true
+	}
+	return packing.Pays(packing.Speeds{Link: how.link, Pack: 1 / p.codedTime, Unpack: 2 / p.codedTime}, 1-(p.ratio-p.codedRatio))
 }

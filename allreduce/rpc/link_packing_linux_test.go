@@ -40,10 +40,10 @@ func TestPackingDependsOnTheRateUnderLoad(t *testing.T) {
 	g.cfg.Addrs = []string{"10.0.0.1:7000", "10.0.0.2:7000"}
 	to := &link{rank: 1, socket: c}
 	to.measurement.cost.Beta = 1 // a MiB in a nanosecond: only the rate of the connection counts
-	if g.shouldPack(to, k) {
+	if packs(g, to, k) {
 		t.Error("packed at a quarter of the speed of the link")
 	}
-	if k.speed = 100 * rate; !g.shouldPack(to, k) {
+	if k.speed = 100 * rate; !packs(g, to, k) {
 		t.Error("not packed, with packing a hundred times as fast as the link")
 	}
 	if err := c.(*net.TCPConn).CloseWrite(); err != nil {

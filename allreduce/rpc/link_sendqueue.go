@@ -27,8 +27,7 @@ type outgoing struct {
 	small   *[]byte         // small frames, one after another, in memory of newSmallMessage
 	large   allreduce.Frame // a large frame
 	payload mem.Buffer      // the payload of large, in place
-	packer  *packer         // packs large before it is sent; nil if it is sent as it is
-	nth     int             // of the frames of packer
+	packing *sharedPacking  // nil if large is not packed
 	frames  int
 	bytes   int // of payload
 }
@@ -36,7 +35,7 @@ type outgoing struct {
 // sendQueue holds the messages for one peer. A small message is sent directly by the goroutine that produced it, if no
 // other one is sending; the rest is sent by the link's own goroutine.
 //
-// The queue needs no bound: large frames stay in the memory of the op, but for maxPackedAhead of them. With a bound, all ranks could
+// The queue needs no bound: large frames stay in the memory of the op. With a bound, all ranks could
 // block each other, each waiting to send and none receiving.
 //
 // The goroutine that sends directly may be the node's main loop or the reader of another link, so it must not be blocked by a
@@ -53,8 +52,7 @@ type sendQueue struct {
 	closed   bool // new messages are dropped
 	spare    []outgoing
 
-	inUse   atomic.Int64 // bytes of messages that gRPC has not released
-	backlog atomic.Int64 // large frames that were not passed to gRPC yet
+	inUse atomic.Int64 // bytes of messages that gRPC has not released
 
 	wakeup notify.Signal // the link's goroutine has something to do
 }
@@ -115,9 +113,8 @@ func (q *sendQueue) add(c outgoing) {
 		c.drop()
 		return
 	}
-	q.backlog.Add(1)
 	if c.large.Kind < allreduce.Probe {
-		c.frames, c.bytes = 1, c.large.RawSize()
+		c.frames = 1
 	}
 	q.messages = append(q.messages, c)
 }
@@ -208,22 +205,23 @@ func (c *outgoing) drop() {
 	if c.payload != nil {
 		c.payload.Free()
 	}
+	if c.packing != nil {
+		c.packing.leave()
+	}
 }
 
 // send passes a message to gRPC.
 func (c *outgoing) send(l *link, s stream) {
 	l.activity.sendStarted.Store(l.g.activity.now())
-	if c.packer != nil {
-		raw := c.payload
-		l.g.locked(func() { c.large, c.payload = c.packer.pack(c.large, c.nth) })
-		raw.Free()
+	if c.packing != nil {
+		c.pack(l)
 	}
 	if c.payload != nil {
-		l.queue.backlog.Add(-1)
 		c.toSharedMemory(l)
 	}
-	if c.payload != nil && c.large.Encoding == allreduce.Short {
-		c.lengthen()
+	if c.payload != nil {
+		c.shorten()
+		c.bytes = c.frames * len(c.large.Payload)
 	}
 	if c.payload == nil && l.post(frames(*c.small), s) {
 		bulkPool.Put(c.small)
@@ -271,14 +269,6 @@ func (q *sendQueue) buffer(last *[]byte, bytes int, payload mem.Buffer) mem.Buff
 	}))
 }
 
-// lengthen replaces a Short payload, which only shared memory can have, by a Raw one.
-func (c *outgoing) lengthen() {
-	long := bulkPool.Get(c.large.RawSize())
-	c.large = c.large.Lengthen(*long)
-	c.payload.Free()
-	c.payload = mem.NewBuffer(long, bulkPool)
-}
-
 // toSharedMemory copies a payload to the memory that both ends share, if possible, and replaces the message with a small one
 // that refers to it.
 func (c *outgoing) toSharedMemory(l *link) {
@@ -295,7 +285,10 @@ func (c *outgoing) toSharedMemory(l *link) {
 		return
 	}
 	c.payload.Free()
-	c.payload = nil
+	c.payload, c.bytes = nil, c.frames*len(f.Payload)
+	if encoding == allreduce.SharedShort {
+		c.bytes = f.RawSize() / 2
+	}
 	f.Encoding, f.Payload = encoding, place[:]
 	c.small = newSmallMessage(samehost.RefBytes)
 	*c.small = f.Append(*c.small)
@@ -305,11 +298,11 @@ func (c *outgoing) toSharedMemory(l *link) {
 func putFrame(m *samehost.Memory, f allreduce.Frame) (e allreduce.Encoding, place [samehost.RefBytes]byte, ok bool, err error) {
 	if f.Encoding == allreduce.Short {
 		place, ok, err = m.Put(f.Payload)
-		return allreduce.Short, place, ok, err
+		return allreduce.SharedShort, place, ok, err
 	}
 	short, place, ok, err := m.PutShort(f.Payload, f.Shorten)
 	if short {
-		return allreduce.Short, place, ok, err
+		return allreduce.SharedShort, place, ok, err
 	}
 	return allreduce.Shared, place, ok, err
 }

@@ -13,7 +13,7 @@ func TestABacklogOfFramesIsNotPackedAhead(t *testing.T) {
 	for range 100 {
 		outlet{g}.Send([]int{0}, allreduce.Frame{Kind: allreduce.Reduce, Payload: make([]byte, 16<<10)})
 	}
-	if packed := 100 - g.inUse.Load(); packed != maxPackedAhead {
+	if packed := 100 - g.inUse.Load(); packed != 0 {
 		t.Errorf("%d frames were packed", packed)
 	}
 }

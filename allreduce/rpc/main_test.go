@@ -182,6 +182,11 @@ func (n *node) op(seq uint64, length int) allreduce.Op {
 		Finish: func(_, _ int, total []float64, _ [][]byte, out []float32) uint64 {
 			return kernel.Narrow(out, total, 1)
 		},
+		Each: func(n int, do func(int)) {
+			for i := range n {
+				do(i)
+			}
+		},
 	}
 	for i := range op.Vec {
 		op.Vec[i] = float64(i)
