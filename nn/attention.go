@@ -107,7 +107,8 @@ type attention struct {
 	positions     int     // the maximum length of a Decoder's sequences; 0 outside a Decoder
 	tail          tailMark
 
-	maxKeys int // of a sample, within the capacity of the workspace
+	split   bool // all threads share each sample of the current pass: see kernel.Span.Split
+	maxKeys int  // of a sample, within the capacity of the workspace
 	stats   []float32
 	turns   []float32 // [steps, dim]: cosines and sines of rotary embeddings
 }
@@ -172,7 +173,7 @@ func (a *attention) bindTo(mem *arena, maxBatch int) {
 func (a *attention) of(p part, i int) (at kernel.Span, stats []float32) {
 	queries, _ := a.queries.stored(p.w, i)
 	keys, _ := a.keys.stored(p.w, i)
-	at = kernel.Span{Queries: queries.len(), Keys: keys.len(), Mask: a.keys.mask(p.w, i), First: max(p.lo-i*a.Groups, 0)}
+	at = kernel.Span{Queries: queries.len(), Keys: keys.len(), Mask: a.keys.mask(p.w, i), First: max(p.lo-i*a.Groups, 0), Split: a.split}
 	at.Groups = min(p.hi-i*a.Groups, a.Groups) - at.First
 	if a.drop.active {
 		at.Drop = kernel.WeightDrop{
@@ -184,14 +185,15 @@ func (a *attention) of(p part, i int) (at kernel.Span, stats []float32) {
 }
 
 // rotate applies rotary embeddings, if any, to the queries and keys of a span of sample i.
-func (a *attention) rotate(w *Workspace, i int, at kernel.Span, x qkv, reverse bool) {
-	heads := a.Heads / a.Groups
-	if a.wavelength > 0 {
-		queries, _ := a.queries.stored(w, i)
-		keys, _ := a.keys.stored(w, i)
-		kernel.Rotate(x.q.of(w, i).Right(at.First*heads*a.Dim), a.turns[queries.lo*a.Dim:], at.Queries, at.Groups*heads, a.Dim, reverse)
-		kernel.Rotate(x.k.of(w, i).Right(at.First*a.Dim), a.turns[keys.lo*a.Dim:], at.Keys, at.Groups, a.Dim, reverse)
+func (a *attention) rotate(p part, i int, at kernel.Span, x qkv, reverse bool) {
+	if a.wavelength == 0 {
+		return
 	}
+	queries, _ := a.queries.stored(p.w, i)
+	keys, _ := a.keys.stored(p.w, i)
+	heads := a.Heads / a.Groups
+	p.s.Rotate(x.q.of(p.w, i).Right(at.First*heads*a.Dim), a.turns[queries.lo*a.Dim:], at.Queries, at.Groups*heads, a.Dim, reverse)
+	p.s.Rotate(x.k.of(p.w, i).Right(at.First*a.Dim), a.turns[keys.lo*a.Dim:], at.Keys, at.Groups, a.Dim, reverse)
 }
 
 // qkv holds the operands of attention, or their gradients.
@@ -237,11 +239,17 @@ type attentionArgs struct {
 
 // divide distributes the head groups of all samples among threads. y is the output or its gradient.
 func (a attentionArgs) divide(w *Workspace, y []float32, do func(attentionArgs, part)) {
-	divide(w, a.division(w), w.n*a.Groups, a, y, nil, do)
+	divide(w, a.division(w, a.x.bias == nil), w.n*a.Groups, a, y, nil, do)
 }
 
-func (a *attention) division(w *Workspace) kernel.Division {
-	return w.scratch.Dynamic(kernel.ProductCost(a.queries.rows(w), a.within(a.keys.rows(w)/w.n), a.Heads*(a.Dim+a.ValueDim)))
+// division returns the division of the head groups. If they are fewer than the threads and the pass can be split, it sets split instead.
+func (a *attention) division(w *Workspace, splittable bool) kernel.Division {
+	keys := a.keys.rows(w) / w.n
+	cost := kernel.ProductCost(a.queries.rows(w), a.within(keys), a.Heads*(a.Dim+a.ValueDim))
+	if a.split = splittable && keys <= kernel.MostSplitKeys && w.n*a.Groups < w.scratch.Threads(cost); a.split {
+		return kernel.Division{}
+	}
+	return w.scratch.Dynamic(cost)
 }
 
 func (a *attention) forward(w *Workspace, x qkv) []float32 {
@@ -259,7 +267,7 @@ func (a *attention) forward(w *Workspace, x qkv) []float32 {
 		for i := p.lo / a.Groups; i*a.Groups < p.hi && !p.cancelled(); i++ {
 			at, stats := a.of(p, i)
 			at.Bias = a.biasOf(x.bias, i, at.Keys)
-			a.rotate(p.w, i, at, x, false)
+			a.rotate(p, i, at, x, false)
 			a.Forward(p.s, at, x.q.of(p.w, i), x.k.of(p.w, i), x.v.of(p.w, i), y.of(p.w, i), stats, p.work(a.Room(at.Keys)))
 		}
 	})
@@ -277,7 +285,7 @@ func (a *attention) backward(w *Workspace, dy []float32, x, dx qkv) {
 			at, stats := a.of(p, i)
 			at.Bias, at.BiasGrad = a.biasOf(x.bias, i, at.Keys), a.biasOf(dx.bias, i, at.Keys)
 			a.Backward(p.s, at, x.q.of(p.w, i), x.k.of(p.w, i), x.v.of(p.w, i), dy.of(p.w, i), dx.q.of(p.w, i), dx.k.of(p.w, i), dx.v.of(p.w, i), stats, p.work(a.Room(at.Keys)))
-			a.rotate(p.w, i, at, dx, true)
+			a.rotate(p, i, at, dx, true)
 		}
 	})
 }

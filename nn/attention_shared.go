@@ -10,14 +10,14 @@ import "github.com/dlnode/dlnode/internal/compute/kernel"
 
 func (a attentionArgs) forwardShared(w *Workspace, y []float32) {
 	if a.wavelength > 0 {
-		a.eachGroup(w, y, func(g headGroup) { g.rotateStored(g.x, false) })
+		a.eachGroup(w, y, false, func(g headGroup) { g.rotateStored(g.x, false) })
 	}
-	a.eachGroup(w, y, headGroup.attend)
+	a.eachGroup(w, y, true, headGroup.attend)
 }
 
 func (a attentionArgs) backwardShared(w *Workspace, dy []float32) {
-	a.eachGroup(w, dy, headGroup.differentiate)
-	a.eachGroup(w, dy, func(g headGroup) {
+	a.eachGroup(w, dy, true, headGroup.differentiate)
+	a.eachGroup(w, dy, false, func(g headGroup) {
 		g.sum()
 		g.rotateStored(g.dx, true)
 	})
@@ -42,16 +42,16 @@ type headGroup struct {
 }
 
 // eachGroup calls do for the head groups of all samples. A sample that stores a prefix has far more work than the others, so its groups
-// are far apart, and go to different threads.
-func (a attentionArgs) eachGroup(w *Workspace, y []float32, do func(headGroup)) {
+// are far apart, and go to different threads. splittable says whether do can share a single group among threads.
+func (a attentionArgs) eachGroup(w *Workspace, y []float32, splittable bool, do func(headGroup)) {
 	type call struct {
 		attentionArgs
 		do func(headGroup)
 	}
-	divide(w, a.division(w), w.n*a.Groups, call{a, do}, y, nil, func(c call, p part) {
+	divide(w, a.division(w, splittable), w.n*a.Groups, call{a, do}, y, nil, func(c call, p part) {
 		for item := p.lo; item < p.hi && !p.cancelled(); item++ {
 			sample := item % p.w.n
-			c.do(headGroup{c.attentionArgs, p, sample, item / p.w.n, item > p.lo && sample > 0})
+			c.do(headGroup{c.attentionArgs, p, sample, item / p.w.n, item > p.lo && sample > 0 && !c.split})
 		}
 	})
 }
@@ -61,7 +61,7 @@ func (g headGroup) alone() (core kernel.Attention, at kernel.Span, stats []float
 	core = g.Attention
 	core.Heads, core.Groups = g.Heads/g.Groups, 1
 	keys, past := g.keys.withPrefix(g.w, g.sample), g.w.prefixes[g.sample].steps+g.unread()
-	at = kernel.Span{Queries: keys.len() - past, Keys: keys.len(), Past: past, Mask: g.w.masks[g.keys.slot].of(g.sample)[keys.lo:keys.hi]}
+	at = kernel.Span{Queries: keys.len() - past, Keys: keys.len(), Past: past, Split: g.split, Mask: g.w.masks[g.keys.slot].of(g.sample)[keys.lo:keys.hi]}
 	if g.follows {
 		at.Known = g.w.sharedWithPrevious(g.sample)
 	}
@@ -71,10 +71,10 @@ func (g headGroup) alone() (core kernel.Attention, at kernel.Span, stats []float
 
 // unread returns the number of the sample's first queries that are skipped: see unread.go.
 func (g headGroup) unread() int {
-	if g.sample > 0 {
+	if samples := g.w.microbatchOf(g.sample); g.sample > samples.lo || !g.w.shares(samples) {
 		return 0
 	}
-	return g.w.unreadRows(g.tail)
+	return g.w.unreadRows(g.tail, g.sample)
 }
 
 // heads returns the group's part of vectors that have dim elements for each query head, without the skipped queries.
@@ -96,7 +96,7 @@ func (g headGroup) output() vectors { return vectors{x: g.dst, time: g.queries, 
 
 func (g headGroup) rotateStored(x qkv, reverse bool) {
 	stored, _ := g.queries.stored(g.w, g.sample)
-	g.rotate(g.w, g.sample, kernel.Span{Queries: stored.len(), Keys: stored.len(), First: g.group, Groups: 1}, x, reverse)
+	g.rotate(g.part, g.sample, kernel.Span{Queries: stored.len(), Keys: stored.len(), First: g.group, Groups: 1}, x, reverse)
 }
 
 // gather copies the sample's keys and values to scratch memory, where the known ones already are. It returns them side by side, and the

@@ -20,6 +20,8 @@ type blockedLoss struct {
 	loss          sparseCrossEntropy
 	block, logits []float32
 	counted       []countedStep // of the block
+	metrics       int           // of the model
+	scores        []float64     // see scoresOf
 }
 
 // countedStep is a timestep with a label.
@@ -64,9 +66,10 @@ func blockedLossOf(m *Model) *blockedLoss {
 	return l
 }
 
-func (l *blockedLoss) bind(mem *arena, maxBatch int) {
+func (l *blockedLoss) bind(mem *arena, maxBatch, metrics int) {
 	rows := min(mem.lossRows, mem.fill.of(maxBatch*l.steps))
 	l.block, l.logits, l.counted = mem.take(rows*l.in), mem.take(rows*l.units), make([]countedStep, 0, rows)
+	l.metrics, l.scores = metrics, mem.wider(rows*(1+metrics))
 	l.loss = sparseCrossEntropy{softmax{rows: rows, width: l.units}.bind(mem, 1).(*softmax), l.smoothing}
 }
 
@@ -82,7 +85,7 @@ func (l *blockedLoss) run(w *Workspace, x []float32, learn bool) (dx []float32) 
 	clear(w.values)
 	for _, t := range w.tallies {
 		if t != nil {
-			t.marks, t.train = t.marks[:0], w.train
+			t.reset(w.train)
 		}
 	}
 	sample, more := 0, false
@@ -94,7 +97,14 @@ func (l *blockedLoss) run(w *Workspace, x []float32, learn bool) (dx []float32) 
 		}
 		l.counted, more = l.counted[:0], true
 	}
+	trained := learn && (!l.frozen || len(l.tokens.ids) > 0)
 	for i := 0; i < w.n && !w.cancelled(); i++ {
+		if trained && i%w.micro == 0 { // a block adds to the gradient of one microbatch
+			if i > 0 {
+				flush()
+			}
+			w.grads, more = w.gradients[i/w.micro], false
+		}
 		steps, at := l.time.stored(w, i)
 		y := row(w.y, i, l.steps)
 		share := 1 / float32(countedSteps(y))
@@ -109,7 +119,7 @@ func (l *blockedLoss) run(w *Workspace, x []float32, learn bool) (dx []float32) 
 		}
 	}
 	flush()
-	l.endSample(w)
+	l.endSample(w, sample)
 	l.average(w)
 	if learn && !l.frozen && l.table < 0 && !w.aborted {
 		w.final(l.logit.kernel)
@@ -132,28 +142,48 @@ func (l *blockedLoss) forward(w *Workspace, x []float32) {
 
 // score adds the block to the sums of its samples. It receives and returns the sample that the tallies are counting.
 func (l *blockedLoss) score(w *Workspace, sample int) int {
+	pass(w, len(l.counted), l, nil, l.loss.end.y[:len(l.counted)*l.units], (*blockedLoss).measure)
 	for k, c := range l.counted {
 		if c.sample != sample {
-			l.endSample(w)
+			l.endSample(w, sample)
 			sample = c.sample
 		}
-		w.losses[sample] += l.loss.ofStep(k, classOf(c.label))
+		scores := l.scoresOf(k)
+		w.losses[sample] += scores[0]
 		for j, t := range w.tallies {
-			m, p := &w.m.metrics[j], row(l.loss.end.y, k, l.units)
-			if t != nil {
-				m.counter.count(t, p, c.label)
-			} else if m.number != nil {
-				w.values[j*w.maxBatch+sample] += m.number(p, c.label)
+			switch m := &w.m.metrics[j]; {
+			case m.number != nil && t != nil:
+				t.addStep(scores[1+j])
+			case m.number != nil:
+				w.values[j*w.maxBatch+sample] += scores[1+j]
+			case t != nil:
+				m.counter.count(t, row(l.loss.end.y, k, l.units), c.label)
 			}
 		}
 	}
 	return sample
 }
 
-func (*blockedLoss) endSample(w *Workspace) {
+// measure sets the scores of some rows of the block. An accuracy scans the whole vocabulary.
+func (l *blockedLoss) measure(p part) {
+	for k := p.lo; k < p.hi; k++ {
+		label, scores := l.counted[k].label, l.scoresOf(k)
+		scores[0] = l.loss.ofStep(k, classOf(label))
+		for j := range p.w.m.metrics {
+			if number := p.w.m.metrics[j].number; number != nil {
+				scores[1+j] = number(row(p.src, k, l.units), label)
+			}
+		}
+	}
+}
+
+// scoresOf returns the loss of a row of the block, followed by a value for each metric.
+func (l *blockedLoss) scoresOf(k int) []float64 { return l.scores[k*(1+l.metrics):][:1+l.metrics] }
+
+func (*blockedLoss) endSample(w *Workspace, sample int) {
 	for _, t := range w.tallies {
 		if t != nil {
-			t.next()
+			t.next(sample)
 		}
 	}
 }

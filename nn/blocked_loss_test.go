@@ -58,7 +58,7 @@ func TestALossWorkspaceChangesNoBit(t *testing.T) {
 		if rows := b.N * words; c.masks && blocked.masks[0].start[b.N] == rows {
 			t.Errorf("%s: all %d timesteps are computed", name, rows)
 		}
-		if saved := whole.Bytes() - blocked.Bytes(); saved < 7*(b.N*words-lossRows)*c.classes {
+		if saved := whole.Bytes() - blocked.Bytes(); saved < 7*(b.N*words-lossRows)*c.classes-8*lossRows*(1+len(m.Metrics())) { // a block keeps its scores
 			t.Errorf("%s: %d bytes saved, want the logits and probabilities of all but one block", name, saved)
 		}
 	}

@@ -33,6 +33,7 @@ type builder struct {
 	unfused  bool   // every primitive layer is added on its own, for Spec.Graph
 
 	adaptable []string // names of the layers that could have adapters
+	separated int      // trained parameters whose gradients are computed for each microbatch: see fuse.go
 	kept      int      // timesteps in a Decoder's KV cache; 0: not a Decoder
 	cached    int      // values of a timestep in that cache, for the layers so far
 

@@ -56,6 +56,7 @@ func (d *Dense) add(b *builder) error {
 	if a.adapter, err = b.adapt(d.Adapted, a.kernel, a.in); err != nil {
 		return err
 	}
+	b.separates(weights, bias, a.adapter.a, a.adapter.b)
 	if b.predictsTokens(d) {
 		if a.tokens, err = b.adaptTokens(a.kernel, true); err != nil {
 			return err
@@ -111,17 +112,9 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		w.apply2(kernel.ReLUGrad, dy, dy, a.y)
 	}
 	if !a.frozen {
-		if a.bias.Len > 0 {
-			w.scratch.SumRows(a.bias.of(w.grads), dy, false)
-		}
-		if w.ready.bands && a.band > 0 {
-			a.inBands(w, rows, dy)
-		} else {
-			a.weightGradient(w, rows, a.x, dy, a.units, false)
-			w.final(a.kernel)
-		}
+		a.ownGradients(w, rows, dy)
 	}
-	a.tokens.weightGradient(w, a.x, dy, a.units)
+	a.tokens.weightGradients(w, &a.linear, a.x, dy)
 	var dx []float32
 	if a.inner {
 		dx = w.otherGrad(rows * a.in)
@@ -129,10 +122,31 @@ func (a *affine) backward(w *Workspace, dy []float32) []float32 {
 		a.tokens.inputGradient(w, dx, dy, a.units)
 	}
 	if a.adapter.rank > 0 {
-		a.adapter.backward(w, rows, a.x, dy, a.units, dx)
+		for r := range w.microbatches(a.mask, rows) {
+			a.adapter.backward(w, r, a.x, dy, a.units, dx)
+		}
 		w.final(a.adapter.a)
 	}
 	return dx
+}
+
+// ownGradients delivers dW and db.
+func (a *affine) ownGradients(w *Workspace, rows int, dy []float32) {
+	inBands := w.ready.bands && a.band > 0
+	for r := range w.microbatches(a.mask, rows) {
+		d := dy[r.lo*a.units : r.hi*a.units]
+		if a.bias.Len > 0 {
+			w.scratch.SumRows(a.bias.of(w.grads), d, false)
+		}
+		if !inBands {
+			a.weightGradient(w, r.len(), a.x[r.lo*a.in:], d, a.units, false)
+		}
+	}
+	if inBands {
+		a.inBands(w, rows, dy)
+	} else {
+		w.final(a.kernel)
+	}
 }
 
 // bandLen returns the number of elements in a band of dW for the given rows of dy. It returns 0 if bands don't help: if dW fits

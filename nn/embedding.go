@@ -159,7 +159,9 @@ func (e *embedding) index(v float32) (int, bool) {
 // added to the gradient from a tied output projection, if there is one.
 func (e *embedding) backward(w *Workspace, dy []float32) []float32 {
 	if e.frozen {
-		e.tokens.embedBackward(w, e.x, dy)
+		for r := range w.microbatches(e.slot, len(e.x)) {
+			e.tokens.embedBackward(w, e.x[r.lo:r.hi], dy[r.lo*e.d:])
+		}
 		return nil
 	}
 	grads := e.table.of(w.grads)

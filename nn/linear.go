@@ -15,6 +15,8 @@ type linear struct {
 	kernel, bias Tensor // bias has Len 0 if there is none
 	transposed   bool
 	int8         bool
+	follows      bool // its input is that of the product before it
+	mask         int  // of the rows, in Workspace.masks; -1: none
 	tail         tailMark
 }
 
@@ -22,7 +24,7 @@ func (b *builder) linear(weights, bias Tensor, in int, transposed bool) linear {
 	weights.mayStayHalf()
 	units := weights.Len / in
 	l := linear{in: in, units: units, kernel: weights, bias: bias, transposed: transposed, int8: b.int8 && min(in, units) >= kernel.Int8Block}
-	l.tail = b.markTail(b.mask, l.int8 && !b.frozen) // the gradient of the kernel quantizes blocks of rows
+	l.mask, l.tail = b.mask, b.markTail(b.mask, l.int8 && !b.frozen) // the gradient of the kernel quantizes blocks of rows
 	if l.int8 && weights.held != nil {
 		b.m.quantizable = append(b.m.quantizable, l)
 	}
@@ -97,24 +99,22 @@ func factorOf(x []float32, stride int, transposed bool) kernel.Factor {
 
 // output computes y, optionally with relu.
 func (l *linear) output(w *Workspace, rows int, x, y []float32, stride int, relu bool) {
-	unread := w.unreadRows(l.tail)
-	clearRows(y, unread, l.units, stride)
-	rows, x, y = rows-unread, x[unread*l.in:], y[unread*stride:]
-	w.scratch.Multiply(&kernel.Product{
-		M: rows, N: l.units, K: l.in, A: factorOf(x, l.in, false), B: l.factor(w.params, false), C: y, Stride: stride,
-		Bias: l.bias.orNil(w.params), ReLU: relu, Int8: l.int8 && w.train, Quantized: w.Quantized[heldFactor{l.kernel.held, l.transposed}],
-	})
+	for r := range l.readRows(w, rows, y, l.units, stride) {
+		w.scratch.Multiply(&kernel.Product{
+			M: r.len(), N: l.units, K: l.in, A: factorOf(x[r.lo*l.in:], l.in, false), B: l.factor(w.params, false), C: y[r.lo*stride:], Stride: stride,
+			Bias: l.bias.orNil(w.params), ReLU: relu, Int8: l.int8 && w.train, SameA: l.follows, Quantized: w.Quantized[heldFactor{l.kernel.held, l.transposed}],
+		})
+	}
 }
 
 // inputGradient computes dx = dy·Wᵀ, or adds that.
 func (l *linear) inputGradient(w *Workspace, rows int, dy []float32, stride int, dx []float32, add bool) {
-	unread := w.unreadRows(l.tail)
-	clear(dx[:unread*l.in])
-	rows, dy, dx = rows-unread, dy[unread*stride:], dx[unread*l.in:]
-	w.scratch.Multiply(&kernel.Product{
-		M: rows, N: l.in, K: l.units, A: factorOf(dy, stride, false), B: l.factor(w.params, true), C: dx, Stride: l.in,
-		Accumulate: add, Int8: l.int8 && w.train, Quantized: w.Quantized[heldFactor{l.kernel.held, !l.transposed}],
-	})
+	for r := range l.readRows(w, rows, dx, l.in, l.in) {
+		w.scratch.Multiply(&kernel.Product{
+			M: r.len(), N: l.in, K: l.units, A: factorOf(dy[r.lo*stride:], stride, false), B: l.factor(w.params, true), C: dx[r.lo*l.in:], Stride: l.in,
+			Accumulate: add, Int8: l.int8 && w.train, Quantized: w.Quantized[heldFactor{l.kernel.held, !l.transposed}],
+		})
+	}
 }
 
 // weightGradient computes dW = xᵀ·dy, or adds that. With int8, its blocks are made of the rows as they are stored: see packing.go.

@@ -249,29 +249,73 @@ func (a *adapter) bind(mem *arena, rows int) {
 	mem.share(rows * a.rank)
 }
 
+// adapterPass holds the operands of an adapter for some rows. In a backward pass, y is the gradient of the output.
+type adapterPass struct {
+	*adapter
+	x, y, dx []float32
+	kept     []float32 // the rows of adapter.low
+	rows     int
+	stride   int // between the rows of y
+}
+
+// division returns that of a loop that reads x and y once. Each of its products is too short to share on its own.
+func (a adapterPass) division(w *Workspace) kernel.Division {
+	n := a.rows * (a.in + a.units)
+	return w.scratch.Dynamic(kernel.PassCost(n) + kernel.Cost(n*a.rank)).Coarse()
+}
+
 // forward adds to y, whose rows are stride apart.
 func (a *adapter) forward(w *Workspace, rows int, x, y []float32, stride int) {
 	if a.rank == 0 {
 		return
 	}
-	low := a.low[:rows*a.rank]
-	kernel.GemmLowRank(&w.scratch, false, false, rows, a.rank, a.in, x, a.in, a.a.of(w.params), a.rank, low, a.rank, false)
-	a.scaled(low)
-	kernel.GemmLowRank(&w.scratch, false, false, rows, a.units, a.rank, low, a.rank, a.b.of(w.params), a.units, y, stride, true)
+	pass := adapterPass{adapter: a, x: x, y: y, kept: a.low, rows: rows, stride: stride}
+	divide(w, pass.division(w), rows, pass, nil, nil, func(a adapterPass, p part) {
+		rows, low := p.hi-p.lo, p.rows(a.kept, a.rank)
+		kernel.GemmLowRank(p.s, false, false, rows, a.rank, a.in, a.x[p.lo*a.in:], a.in, a.a.of(p.w.params), a.rank, low, a.rank, false)
+		a.scaled(low)
+		kernel.GemmLowRank(p.s, false, false, rows, a.units, a.rank, low, a.rank, a.b.of(p.w.params), a.units, a.y[p.lo*a.stride:], a.stride, true)
+	})
 }
 
-// backward writes the gradients of A and B, and adds that of x to dx, unless it is nil.
-func (a *adapter) backward(w *Workspace, rows int, x, dy []float32, stride int, dx []float32) {
+// backward writes the gradients of A and B for some rows, and adds that of x to dx, unless it is nil.
+func (a *adapter) backward(w *Workspace, r interval, x, dy []float32, stride int, dx []float32) {
 	if a.rank == 0 {
 		return
 	}
-	low := w.work[:rows*a.rank]
-	kernel.GemmLowRank(&w.scratch, true, false, a.rank, a.units, rows, a.low, a.rank, dy, stride, a.b.of(w.grads), a.units, false)
-	kernel.GemmLowRank(&w.scratch, false, true, rows, a.rank, a.units, dy, stride, a.b.of(w.params), a.units, low, a.rank, false)
-	a.scaled(low)
-	kernel.GemmLowRank(&w.scratch, true, false, a.in, a.rank, rows, x, a.in, low, a.rank, a.a.of(w.grads), a.rank, false)
+	pass := adapterPass{adapter: a, x: x[r.lo*a.in:], y: dy[r.lo*stride:], kept: a.low[r.lo*a.rank:], rows: r.len(), stride: stride}
 	if dx != nil {
-		kernel.GemmLowRank(&w.scratch, false, true, rows, a.in, a.rank, low, a.rank, a.a.of(w.params), a.rank, dx, a.in, true)
+		pass.dx = dx[r.lo*a.in:]
+	}
+	d, low := pass.division(w), w.work[:r.len()*a.rank]
+	divide(w, d, r.len(), pass, low, nil, adapterPass.inputGradient)
+	divide(w, d, columnGroups(a.units)+columnGroups(a.in), pass, nil, low, adapterPass.weightGradients)
+}
+
+// inputGradient sets some rows of dst to the gradient of x·A, and adds that of x to dx.
+func (a adapterPass) inputGradient(p part) {
+	rows, low := p.hi-p.lo, p.rows(p.dst, a.rank)
+	kernel.GemmLowRank(p.s, false, true, rows, a.rank, a.units, a.y[p.lo*a.stride:], a.stride, a.b.of(p.w.params), a.units, low, a.rank, false)
+	a.scaled(low)
+	if a.dx != nil {
+		kernel.GemmLowRank(p.s, false, true, rows, a.in, a.rank, low, a.rank, a.a.of(p.w.params), a.rank, a.dx[p.lo*a.in:], a.in, true)
+	}
+}
+
+// columnGroup is the number of columns that a thread takes at least: two cache lines of each row.
+const columnGroup = 32
+
+func columnGroups(n int) int { return (n + columnGroup - 1) / columnGroup }
+
+// weightGradients computes the gradient of B from groups of columns of y, and that of A from those of x, which follow. src is the gradient
+// of x·A.
+func (a adapterPass) weightGradients(p part) {
+	if lo, hi := p.lo*columnGroup, min(p.hi*columnGroup, a.units); lo < hi {
+		kernel.GemmLowRank(p.s, true, false, a.rank, hi-lo, a.rows, a.kept, a.rank, a.y[lo:], a.stride, a.b.of(p.w.grads)[lo:], a.units, false)
+	}
+	first := columnGroups(a.units)
+	if lo, hi := max(0, p.lo-first)*columnGroup, min((p.hi-first)*columnGroup, a.in); lo < hi {
+		kernel.GemmLowRank(p.s, true, false, hi-lo, a.rank, a.rows, a.x[lo:], a.in, p.src, a.rank, a.a.of(p.w.grads)[lo*a.rank:], a.rank, false)
 	}
 }
 

@@ -36,6 +36,7 @@ func (b *builder) adaptTokens(table Tensor, transposed bool) (a tokenAdapter, er
 	b.frozen = false
 	a.delta, err = b.tensor(loraTokens, "zeros", len(a.ids), d)
 	b.frozen, a.slot = true, b.m.tableSlot(a.delta)
+	b.separates(a.delta)
 	if b.reused == nil {
 		b.m.adapted = append(b.m.adapted, adapted{kernel: table, tokens: a, transposed: transposed})
 	}
@@ -63,7 +64,7 @@ func (a *tokenAdapter) of(vector []float32, j int) []float32 { return row(a.delt
 // beginGradient clears the gradient, unless another operation has already added to it in this backward pass.
 func (a *tokenAdapter) beginGradient(w *Workspace) {
 	if len(a.ids) > 0 && !w.written[a.slot] {
-		clear(a.delta.of(w.grads))
+		w.clearGradients(a.delta)
 		w.written[a.slot] = true
 	}
 }
@@ -112,6 +113,16 @@ func (a *tokenAdapter) weightGradient(w *Workspace, x, dy []float32, vocabulary 
 		for i := range len(dy) / vocabulary {
 			addMultiple(a.of(w.grads, j), dy[i*vocabulary+id], row(x, i, a.d))
 		}
+	}
+}
+
+// weightGradients is weightGradient for each microbatch of a product.
+func (a *tokenAdapter) weightGradients(w *Workspace, l *linear, x, dy []float32) {
+	if len(a.ids) == 0 {
+		return
+	}
+	for r := range w.microbatches(l.mask, len(dy)/l.units) {
+		a.weightGradient(w, x[r.lo*l.in:], rows(dy, r.lo, r.hi, l.units), l.units)
 	}
 }
 

@@ -29,7 +29,7 @@ type Metric struct {
 	Averaging  Averaging // which classes it describes, if its name does not say so
 
 	head    *head                        // whose outputs and labels it compares
-	number  func(p, y []float32) float64 // of a Mean; nil for the loss of the head
+	number  func(p, y []float32) float64 // of a Mean or a stepMean; nil for the loss of the head
 	counter counter                      // of any other
 }
 
@@ -121,12 +121,23 @@ type tally struct {
 	sums    []float64 // [Width], of the current sample
 	touched []int     // sums that the sample has added to
 	marks   []Mark
-	train   bool // the batch is a training batch
+	samples []int // of the marks
+	train   bool  // the batch is a training batch
 }
 
 // newTally returns a tally for samples that each add to at most most sums.
 func newTally(width, most, samples int) *tally {
-	return &tally{sums: make([]float64, width), touched: make([]int, 0, most), marks: make([]Mark, 0, most*samples)}
+	return &tally{sums: make([]float64, width), touched: make([]int, 0, most), marks: make([]Mark, 0, most*samples), samples: make([]int, 0, most*samples)}
+}
+
+// reset begins a batch.
+func (t *tally) reset(train bool) { t.marks, t.samples, t.train = t.marks[:0], t.samples[:0], train }
+
+// of returns the marks of some samples.
+func (t *tally) of(samples interval) []Mark {
+	lo, _ := slices.BinarySearch(t.samples, samples.lo)
+	hi, _ := slices.BinarySearch(t.samples, samples.hi)
+	return t.marks[lo:hi]
 }
 
 // add adds v to sum i.
@@ -141,17 +152,17 @@ func (t *tally) add(i int, v float64) {
 }
 
 // next ends a sample.
-func (t *tally) next() {
+func (t *tally) next(sample int) {
 	for _, i := range t.touched {
 		if t.sums[i] != 0 { // a sum whose terms cancel may be listed twice
-			t.marks = append(t.marks, Mark{i, t.sums[i]})
+			t.marks, t.samples = append(t.marks, Mark{i, t.sums[i]}), append(t.samples, sample)
 		}
 		t.sums[i] = 0
 	}
 	t.touched = t.touched[:0]
 }
 
-func (t *tally) bytes() int { return 8*(len(t.sums)+cap(t.touched)) + 16*cap(t.marks) }
+func (t *tally) bytes() int { return 8*(len(t.sums)+cap(t.touched)) + 24*cap(t.marks) }
 
 // maxSums bounds the total TrainWidth of a model's metrics. In each step, every node sends its sums to every other node.
 const maxSums = 1 << 16
@@ -205,7 +216,9 @@ func (b *builder) addMetricsOf(h *head, o Output, poolSteps bool) error {
 		}
 		m := kind.make(h)
 		if poolSteps && m.Mean && h.mask >= 0 && !h.keras {
-			m = counted(2, stepMean(m.number))
+			number := m.number
+			m = counted(2, stepMean(number))
+			m.number = number
 		}
 		m.Name, m.head = name, h
 		if h.name != "" {
@@ -327,8 +340,11 @@ type stepMean func(p, y []float32) float64
 
 func (stepMean) maxMarks(int) int { return 2 }
 
-func (number stepMean) count(t *tally, p, y []float32) {
-	t.add(0, number(p, y))
+func (number stepMean) count(t *tally, p, y []float32) { t.addStep(number(p, y)) }
+
+// addStep adds the value of a timestep to the sums of a stepMean.
+func (t *tally) addStep(value float64) {
+	t.add(0, value)
 	t.add(1, 1)
 }
 

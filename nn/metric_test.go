@@ -61,7 +61,7 @@ func sumsOf(m Metric, p, y []float32, outputs int, order []int) []float64 {
 	t := newTally(m.Width, m.counter.maxMarks(outputs), n)
 	for _, i := range order {
 		m.counter.count(t, row(p, i, outputs), row(y, i, len(y)/n))
-		t.next()
+		t.next(i)
 	}
 	sums := make([]float64, m.Width)
 	for _, k := range t.marks {

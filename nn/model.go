@@ -22,6 +22,7 @@ type Model struct {
 	sparse         bool // Spec.SparseSteps
 	rowReaders     int  // operations that need all rows of their input: see unread.go
 	sharesPrefixes bool // see prefix.go
+	fuses          bool // see fuse.go
 	siamese        bool // the loss compares texts
 	texts          int  // in a sample, of which input and output describe one; 1 without Spec.Siamese
 
@@ -114,7 +115,7 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	}
 	b.measure()
 	b.account()
-	b.m.sharesPrefixes = b.canSharePrefixes()
+	b.m.sharesPrefixes, b.m.fuses = b.canSharePrefixes(), b.canFuse()
 	if err := b.addMetrics(spec); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -8,7 +9,7 @@ import (
 )
 
 // In a causal model, samples that begin with the same tokens have the same values at these timesteps, in every layer. So a loss workspace
-// stores and computes them only for the first such sample of a batch, and the stored rows (packing.go) form a trie:
+// stores and computes them only for the first such sample of a microbatch, and the stored rows (packing.go) form a trie:
 //
 //	tokens   a b c d e │ a b c f g │ x y z │ a b c f h
 //	stored   a b c d e │       f g │ x y z │         h
@@ -66,7 +67,7 @@ func (m *Model) prefixOf(b *Batch, i int) (longest prefix) {
 	for end+1 < len(x) && x[end] != padding && x[end+1] != padding && y[end] == padding {
 		end++
 	}
-	for j := range i {
+	for j := i - i%cmp.Or(b.Microbatch, b.N); j < i; j++ {
 		if t := commonSteps(x[:end], row(b.X, j, m.input)); t > longest.steps {
 			longest = prefix{j, t}
 		}
@@ -94,6 +95,11 @@ func (w *Workspace) findPrefixes(b *Batch) {
 		w.prefixes[i] = w.m.prefixOf(b, i)
 		w.sharing = w.sharing || w.prefixes[i].steps > 0
 	}
+}
+
+// shares reports whether one of some samples has a prefix.
+func (w *Workspace) shares(samples interval) bool {
+	return slices.ContainsFunc(w.prefixes[samples.lo:samples.hi], func(p prefix) bool { return p.steps > 0 })
 }
 
 // withPrefix returns the stored timesteps of sample i together with those that it shares.

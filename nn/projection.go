@@ -68,7 +68,7 @@ func (b *builder) project(layers ...namedLayer) (rows []Row, err error) {
 		if err != nil {
 			return nil, err
 		}
-		c.at = p.width
+		c.at, c.follows = p.width, len(p.parts) > 0 && p.parts[len(p.parts)-1].int8
 		p.parts, p.width = append(p.parts, c), p.width+c.units
 		own := int64(steps)*int64(2*c.kernel.Len+c.bias.Len) + c.adapter.flops(steps)
 		rows = append(rows, Row{Output: spec.shape(steps), Params: b.m.params - before, FLOPs: own})
@@ -92,6 +92,7 @@ func (p *Projection) columns(b *builder, in int) (c columns, err error) {
 	}
 	c.linear = b.linear(c.kernel, c.bias, in, false)
 	c.adapter, err = b.adapt(p.Adapted, c.kernel, in)
+	b.separates(c.adapter.a, c.adapter.b)
 	return c, err
 }
 
@@ -126,7 +127,8 @@ func (p *projections) forward(w *Workspace, x []float32) []float32 {
 	p.x = x
 	rows := len(x) / p.in
 	y := w.output(rows * p.width)
-	for _, c := range p.parts {
+	for i := range p.parts {
+		c := &p.parts[i]
 		c.output(w, rows, x, y[c.at:], p.width, false)
 		c.adapter.forward(w, rows, x, y[c.at:], p.width)
 	}
@@ -152,11 +154,14 @@ func (p *projections) backward(w *Workspace, dy []float32) []float32 {
 	if p.inner {
 		dx = w.otherGrad(rows * p.in)
 	}
-	for i, c := range p.parts {
+	for i := range p.parts {
+		c := &p.parts[i]
 		if p.inner {
 			c.inputGradient(w, rows, dy[c.at:], p.width, dx, i > 0)
 		}
-		c.adapter.backward(w, rows, p.x, dy[c.at:], p.width, dx)
+		for r := range w.microbatches(c.mask, rows) {
+			c.adapter.backward(w, r, p.x, dy[c.at:], p.width, dx)
+		}
 	}
 	if i := slices.IndexFunc(p.parts, func(c columns) bool { return c.adapter.rank > 0 }); i >= 0 {
 		w.final(p.parts[i].adapter.a)

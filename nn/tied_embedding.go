@@ -108,7 +108,7 @@ func (r *tiedProjection) backward(w *Workspace, dy []float32) []float32 {
 		r.weightGradient(w, rows, r.x, dy, r.units, w.written[r.slot])
 		w.written[r.slot] = true
 	}
-	r.tokens.weightGradient(w, r.x, dy, r.units)
+	r.tokens.weightGradients(w, &r.linear, r.x, dy)
 	if !r.inner {
 		return nil
 	}

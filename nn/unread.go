@@ -1,7 +1,9 @@
 package nn
 
+import "iter"
+
 // After the last attention of a causal model, each row is computed on its own, and the loss reads only those with a label. So a loss
-// workspace skips the costly operations from there on for the rows before the first label of the batch, which hold a shared prompt:
+// workspace skips the costly operations from there on for the rows before the first label of a microbatch, which hold a shared prompt:
 //
 //	stored rows                    a b c d E │ f G │ h I      capitals have labels
 //	up to the keys and values      • • • • • │ • • │ • •
@@ -23,17 +25,40 @@ func (b *builder) markTail(mask int, readsAllRows bool) tailMark {
 	return tailMark{mask >= 0, b.m.rowReaders}
 }
 
-// unreadRows returns how many of the first rows of an operation's output affect no result. They belong to sample 0, and leave it a row.
-func (w *Workspace) unreadRows(t tailMark) (n int) {
-	if !t.packed || t.readers < w.m.rowReaders || !w.m.sharesPrefixes || w.blocked == nil || w.y == nil {
+// skips reports whether an operation may have unread rows.
+func (w *Workspace) skips(t tailMark) bool {
+	return t.packed && t.readers >= w.m.rowReaders && w.m.sharesPrefixes && w.blocked != nil && w.y != nil
+}
+
+// unreadRows returns how many rows of an operation's output affect no result, in the microbatch that begins with a sample. They are the
+// first rows of that sample, and leave it one.
+func (w *Workspace) unreadRows(t tailMark, first int) (n int) {
+	if !w.skips(t) {
 		return 0
 	}
-	steps, _ := w.blocked.time.stored(w, 0)
-	labels, mask := w.y[steps.lo:], w.blocked.time.mask(w, 0)
+	steps, _ := w.blocked.time.stored(w, first)
+	labels, mask := row(w.y, first, w.labels)[steps.lo:], w.blocked.time.mask(w, first)
 	for n+1 < len(mask) && (labels[n] == padding || mask[n] == 0) {
 		n++
 	}
 	return n
+}
+
+// readRows yields the ranges of a product's rows that must be computed. It clears width elements of the other rows of the result y.
+func (l *linear) readRows(w *Workspace, rows int, y []float32, width, stride int) iter.Seq[interval] {
+	return func(yield func(interval) bool) {
+		if !w.skips(l.tail) {
+			yield(interval{0, rows})
+			return
+		}
+		for first := 0; first < w.n; first += w.micro {
+			r, unread := w.rowsOf(w.microbatchOf(first), l.mask, rows), w.unreadRows(l.tail, first)
+			clearRows(y[r.lo*stride:], unread, width, stride)
+			if !yield(interval{r.lo + unread, r.hi}) {
+				return
+			}
+		}
+	}
 }
 
 // clearRows sets width elements in each of the first n rows of x to zero.

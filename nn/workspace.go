@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -16,6 +17,10 @@ type Batch struct {
 	Y   []float32 // [N, Target.Len], labels, with class indices as integers; nil for inference
 	W   []float32 // [N], sample weights; nil means 1 each
 	IDs []uint64  // [N], sample IDs; required only in training
+
+	// Microbatch, if not 0, divides the batch into microbatches of so many samples, of which the last may be short. Each has the results
+	// that it has as a batch of its own. In training, that requires [Model.Fuses] and [Workspace.BackwardFused].
+	Microbatch int
 }
 
 // Key selects the random numbers of a forward pass in training.
@@ -80,14 +85,17 @@ type Workspace struct {
 	segments        []interval // of the model; a batch recomputes the first few
 	inSegment       bool       // the current stage is recomputed, so its outputs are transient
 
-	// Of the current batch; params, grads and ready only during a call.
+	// Of the current batch; params, grads, gradients and ready only during a call.
 	n             int
+	micro         int          // samples of a microbatch: see fuse.go
+	selected      interval     // see Select
 	decoding      *decoderPass // nil outside a Decoder
 	labels        int          // values of a label
 	train         bool
 	key           Key
 	ids           []uint64
 	params, grads []float32
+	gradients     [][]float32 // of each microbatch; grads is one of them
 	ready         gradSink
 	low           int // grads[low:] is final
 	x, out, y     []float32
@@ -184,7 +192,7 @@ func (m *Model) newWorkspace(maxBatch int, predicts bool, blocked *blockedLoss) 
 		w.maxBatch *= m.texts
 		w.siamese = &siamese{k: m.texts, width: m.output}
 	}
-	w.prefixes = make([]prefix, w.maxBatch)
+	w.prefixes, w.gradients = make([]prefix, w.maxBatch), make([][]float32, 0, 1)
 	if predicts {
 		w.pool.last = m.lastConsumers()
 	}
@@ -214,7 +222,7 @@ func (w *Workspace) bind(mem *arena) {
 		mem.fill = w.fillOf(s, mem.tokens)
 		if w.blocked != nil && i == w.blocked.stage {
 			end -= blockedOps
-			w.blocked.bind(mem, w.maxBatch)
+			w.blocked.bind(mem, w.maxBatch, len(w.m.metrics))
 			widest = max(widest, mem.fill.of(w.maxBatch*w.blocked.steps*w.blocked.in))
 		}
 		widest = max(widest, mem.fill.of(w.maxBatch*s.chain.widest(end)))
@@ -280,11 +288,14 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 		panic("nn: Forward: wrong number of sample weights")
 	case train && len(b.IDs) != b.N:
 		panic("nn: Forward: training requires sample IDs")
+	case b.Microbatch < 0 || train && !m.fuses && 0 < b.Microbatch && b.Microbatch < b.N:
+		panic("nn: Forward: the model cannot fuse microbatches")
 	}
+	w.selected = interval{0, b.N}
 	if w.siamese != nil {
 		b = w.siamese.spread(w.m, b)
 	}
-	w.labels, w.x = w.m.TargetLen(), b.X
+	w.labels, w.x, w.micro = w.m.TargetLen(), b.X, cmp.Or(b.Microbatch, b.N)
 	w.findPrefixes(b)
 	tokens := w.tokensIn(b)
 	w.fitCapacity(tokens, train)
@@ -371,7 +382,7 @@ func (w *Workspace) scoreSample(i int) {
 
 // count computes the marks of all samples for a count-based metric.
 func (w *Workspace) count(m *Metric, tally *tally) {
-	tally.marks, tally.train = tally.marks[:0], w.train
+	tally.reset(w.train)
 	for i := range w.n {
 		p, y := m.head.p(row(w.out, i, w.m.output)), m.head.y(row(w.y, i, w.labels))
 		for t := range m.head.steps {
@@ -379,7 +390,7 @@ func (w *Workspace) count(m *Metric, tally *tally) {
 				m.counter.count(tally, pt, yt)
 			}
 		}
-		tally.next()
+		tally.next(i)
 	}
 }
 
@@ -403,7 +414,7 @@ func (w *Workspace) Losses() []float64 {
 	if !w.scored {
 		return nil
 	}
-	return w.losses[:w.n/w.m.texts]
+	return w.losses[w.selected.lo:w.selected.hi]
 }
 
 // MetricValues returns the per-sample values, [N], of metric i of [Model.Metrics]. It returns nil if the metric is not a mean, or
@@ -412,7 +423,7 @@ func (w *Workspace) MetricValues(i int) []float64 {
 	if !w.scored || w.tallies[i] != nil {
 		return nil
 	}
-	return w.values[i*w.maxBatch:][:w.n]
+	return w.values[i*w.maxBatch:][w.selected.lo:w.selected.hi]
 }
 
 // Marks returns the batch's contributions to the sums of metric i of [Model.Metrics]. It returns nil if the metric is a mean, or
@@ -421,7 +432,7 @@ func (w *Workspace) Marks(i int) []Mark {
 	if !w.scored || w.tallies[i] == nil {
 		return nil
 	}
-	return w.tallies[i].marks
+	return w.tallies[i].of(w.selected)
 }
 
 // Backward computes the gradient of the summed losses of the last Forward, which must have used the same params. It may be called
@@ -431,7 +442,7 @@ func (w *Workspace) Marks(i int) []Mark {
 // last layer to the first; the ranges cover grads exactly once. The gradient of a frozen tensor is zero; for moving statistics see
 // [Statistic]. After a cancelled call, the ranges that were not reported are undefined.
 func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
-	w.backward(params, grads, gradSink{window: ready})
+	w.backward(params, [][]float32{grads}, gradSink{window: ready})
 }
 
 // BandUnit is the alignment of each band within its tensor, in elements: see [Workspace.BackwardInParts]. Training relies on it
@@ -444,7 +455,7 @@ const BandUnit = 8192
 // to grads. Such a part is valid only until ready returns.
 func (w *Workspace) BackwardInParts(params, grads []float32, bands bool, ready func(lo int, part []float32)) {
 	// The gradient of a shared tensor is a sum, which finalFrom makes in grads.
-	w.backward(params, grads, gradSink{part: ready, bands: bands && len(w.m.shared) == 0})
+	w.backward(params, [][]float32{grads}, gradSink{part: ready, bands: bands && len(w.m.shared) == 0})
 }
 
 // gradSink receives the gradient during a backward pass. At most one of its functions is set.
@@ -454,30 +465,40 @@ type gradSink struct {
 	bands  bool
 }
 
-func (w *Workspace) backward(params, grads []float32, ready gradSink) {
+func (w *Workspace) backward(params []float32, grads [][]float32, ready gradSink) {
 	if w.aborted {
 		return
 	}
 	if w.predicts {
 		panic("nn: Backward called on an inference workspace")
 	}
-	if !w.scored || len(params) != w.m.params || len(grads) != w.m.params {
+	if !w.scored || len(params) != w.m.params {
 		panic("nn: Backward called without a Forward with labels, or with vectors of the wrong length")
 	}
+	w.checkGradients(grads)
 	if w.consumed {
 		panic("nn: Backward called twice after one Forward")
 	}
 	w.consumed = true
-	w.params, w.grads, w.ready, w.low = params, grads, ready, len(grads)
+	w.params, w.grads, w.ready, w.low = params, grads[0], ready, len(params)
+	w.gradients = append(w.gradients[:0], grads...)
 	for _, t := range w.m.tensors {
 		if t.Use == Frozen {
-			w.clear(t.of(grads))
+			w.clearGradients(t)
 		}
 	}
 	w.clear(w.others)
 	clear(w.written)
 	w.propagate()
 	w.params, w.grads, w.ready = nil, nil, gradSink{}
+	clear(w.gradients)
+}
+
+// clearGradients sets the gradient of a tensor to zero, for each microbatch.
+func (w *Workspace) clearGradients(t Tensor) {
+	for _, grads := range w.gradients {
+		w.clear(t.of(grads))
+	}
 }
 
 // propagate runs backward from the losses to the first trainable op.
