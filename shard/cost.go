@@ -2,6 +2,8 @@ package shard
 
 // AssignByCost is [Pace.Assign] for microbatches whose costs differ, such as those of texts. Costs are positive, in any unit. Of all
 // assignments of contiguous ranges in rank order, it returns one whose slowest rank finishes first.
+//
+// Deprecated: Use [Pace.Deal], which is not limited to ranges.
 func (p *Pace) AssignByCost(costs []uint16, rotation int) []Range {
 	if len(costs) <= len(p.speeds) { // no rank needs a second microbatch
 		return p.Assign(len(costs), rotation)
@@ -35,6 +37,3 @@ func (p *Pace) fill(ranges []Range, costs []uint16, time float64) bool {
 	}
 	return next == len(costs)
 }
-
-// timeFor returns the time for work of a cost, which all threads share.
-func (s Speed) timeFor(cost int) float64 { return float64(float64(cost)*s.Wave) / float64(s.Threads) }
