@@ -113,6 +113,9 @@ func (d *decoder) validate(j *Job, exempt func(field string) bool) {
 	if _, given := d.lines["batch.microbatch"]; !given && j.Batch.Global > 0 {
 		j.Batch.Microbatch = j.Sync.microbatch(j.Batch.Global, min(j.Batch.Microbatch, j.Batch.Global))
 	}
+	if _, given := d.lines["sync.virtual_workers"]; !given && j.Sync != nil && j.Sync.LocalSteps == 1 && j.Batch.Microbatch > 0 {
+		j.Sync.VirtualWorkers = j.Batch.Microbatches()
+	}
 	if d.lines["checkpoint.every_steps"] > 0 && d.lines["checkpoint.every_minutes"] == 0 {
 		j.Checkpoint.EveryMinutes = 0
 	}

@@ -10,7 +10,8 @@ import (
 // so the trained model depends on the "sync" settings but not on the number of nodes.
 type Sync struct {
 	// The number of virtual workers, which must divide the number of microbatches in a step. At most VirtualWorkers nodes receive
-	// work. The load is balanced if VirtualWorkers is a multiple of the number of nodes.
+	// work. The load is balanced if VirtualWorkers is a multiple of the number of nodes. It may be left out if local_steps is 1. Each
+	// microbatch is then a virtual worker.
 	VirtualWorkers int `yaml:"virtual_workers"`
 	// The maximum number of local steps that a virtual worker performs before the weight updates are averaged, from 1 to 1000. If
 	// the value is 1, gradients are averaged in every step. Larger values require the "adam" or "adamw" optimizer. The optimizer's

@@ -22,6 +22,9 @@ func (j *nodeJournal) computed(r *journal.Record) {
 		j.work = n
 	}
 	j.world, j.first = r.World, r.Lo
+	if r.Rank != nil {
+		j.first = *r.Rank
+	}
 	j.work += (n - j.work) / 16
 }
 

@@ -23,6 +23,7 @@ import (
 //	digest      all states of one version are equal, on all nodes and disks and at all times
 //	samples     a step uses the same samples each time it is computed; an epoch uses each sample once
 //	regress     no process goes back to an earlier version; a restart finds what was reported as durable
+//	base        all views that validate the initial state get the same results
 //	generation  the generations of a process's views increase (at equal generations, the names do)
 //	fence       a group accepts frames of its own view only
 //	overlap     one computation, copy and save at a time; nothing changes the parameters meanwhile
@@ -53,6 +54,8 @@ type checks struct {
 	flipped       *bitFlip // the bit that has flipped in memory, if any
 	allEnded      bool     // all nodes have the final state: see joinFinishedRun
 	expectedError string   // part of the error that a directed schedule provokes
+
+	abandoned []allreduce.Fence // groups whose step a slow link has made too long for a node that leaves
 }
 
 func newChecks(c *Cluster) checks {
@@ -248,7 +251,10 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 	})
 	overtaken = overtaken || strings.HasSuffix(note.Reason, "starts from a later state") // it had begun without the others
 	breaksEarly := note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done
-	if k.c.opt.NoFailures && breaksEarly && !overtaken {
+	if len(k.c.linkRates) > 0 && strings.HasSuffix(note.Reason, "does not wait for the end of the step") {
+		k.abandoned = append(k.abandoned, g.cfg.Config.Fence)
+	}
+	if k.c.opt.NoFailures && breaksEarly && !overtaken && !slices.Contains(k.abandoned, g.cfg.Config.Fence) {
 		k.fail("peace", "%s: group %s breaks without a fault: %s (by %s)", p.name(), g.cfg.Config.Fence, note.Reason, note.By)
 	}
 }

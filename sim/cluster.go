@@ -39,7 +39,9 @@ type Cluster struct {
 	recentFrames    []packet    // a sample of the frames sent, which strayFrame delivers to later groups
 
 	// Set by directed schedules.
-	hook        func(p *process, e any)                   // observes each event and effect of a process: see hook.go
+	hook func(p *process, e any) // observes each event and effect of a process: see hook.go
+	base baseResults
+
 	replaceRead func(p *process, i int, id uint64) uint64 // replaces the ID of a sample that is read
 	unitTime    func(p *process) time.Duration            // compute time of one microbatch or virtual worker; overrides Options.Compute
 }

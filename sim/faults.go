@@ -29,6 +29,7 @@ type Options struct {
 	Stay       bool // finished nodes keep running and serve the final state
 	Standby    bool // nodes may go on standby
 	Large      bool // nodes treat the state as large, and keep no copy of it
+	Base       bool // the run begins by validating its initial state
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
 	FormBound time.Duration // time limit from the last fault to a view of all nodes
@@ -195,6 +196,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 		o.withStandby()
 	}
 	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
+	o.Base = o.Workload.Task.Validation != nil && newRand(seed, 0xba5e).IntN(3) == 0
 	o.sometimesSlow()
 	return o
 }

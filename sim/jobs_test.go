@@ -125,9 +125,13 @@ func wholeWorkload(t *testing.T, name string) *Workload {
 func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
 	t.Parallel()
 	w := wholeWorkload(t, "uneven")
-	tokens := func(step uint64, r shard.Range) (n int) {
+	tokens := func(step uint64, r shard.Range, units []int) (n int) {
 		x, y := make([]float32, w.Task.Trained.InputLen()), make([]float32, 1)
-		for unit := r.Lo; unit < r.Hi; unit++ {
+		for place := r.Lo; place < r.Hi; place++ {
+			unit := place
+			if units != nil {
+				unit = units[place-r.Lo]
+			}
 			for _, i := range w.Task.Plan.Samples(step, unit, nil) {
 				if _, err := w.Task.Train.Read(i, x, y); err != nil {
 					t.Fatal(err)
@@ -141,7 +145,7 @@ func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
 	mustRun(t, quietOptions(1, w, 3), func(c *Cluster) {
 		c.hook = func(_ *process, e any) {
 			if done, ok := e.(replica.Committed); ok && done.Kind == step.Update && done.World == 3 {
-				longest[done.Step-1] = max(longest[done.Step-1], tokens(done.Step-1, done.Range))
+				longest[done.Step-1] = max(longest[done.Step-1], tokens(done.Step-1, done.Range, done.Units))
 			}
 		}
 		c.startNodes()
@@ -150,7 +154,7 @@ func TestNodesGetEqualNumbersOfTokens(t *testing.T) {
 	for s, n := range longest {
 		most := 0
 		for _, r := range shard.NewPace(3).Assign(w.Task.Plan.Microbatches(s), 0) {
-			most = max(most, tokens(s, r))
+			most = max(most, tokens(s, r, nil))
 		}
 		got, even = got+n, even+most
 	}

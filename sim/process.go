@@ -139,7 +139,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.host = replica.NewHost(replica.HostConfig{
 		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
-		Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store,
+		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store,
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)
@@ -501,7 +501,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.readIDs = p.readIDs[:0]
 		c, err := p.engine.Compute(context.Background(), a, r, params, ready)
-		if !p.rehearsing {
+		if !p.rehearsing && !a.Base {
 			p.c.checks.computed(p, a, p.trainedIDs(a, c))
 		}
 		done(c, err)

@@ -41,7 +41,7 @@ type Config struct {
 	// Run, which does not wait for the last upload.
 	Mirror *mirror.Mirror
 
-	// Threads is the number of compute threads; 0 means GOMAXPROCS.
+	// Threads is the number of compute threads; 0 means one for each physical core.
 	Threads int
 	// ReserveProc raises GOMAXPROCS to Threads+1 during training, as "dlnode run" does. Without a spare slot, Go's scheduler polls the
 	// network only every 10 ms while all threads compute, which slows a cluster down. GOMAXPROCS applies to the whole process, so use

@@ -7,7 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 )
 
-// Fit trains a task in this process, without network or files, on the given number of threads (0 means GOMAXPROCS). If epoch is not
+// Fit trains a task in this process, without network or files, on the given number of threads (0 means one for each physical core). If epoch is not
 // nil, it is called after each epoch. The model is the same as with [Run], which also writes checkpoints and resumes from them.
 func Fit(ctx context.Context, t *Task, threads int, epoch func(Epoch)) (*Fitted, error) {
 	return publicFitted(step.Fit(ctx, t.engine(), threads, epoch))

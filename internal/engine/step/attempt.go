@@ -24,6 +24,8 @@ type Attempt struct {
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
 	SpotChecks []int     `json:"-"`                 // microbatches whose digests this rank reports, in its share or not
+	Order      []int     `json:"-"`                 // the units as they were dealt, of which each rank has a range; nil: ascending
+	Base       bool      `json:"-"`                 // it validates the initial state: see BaseAttempt
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 
 	// These are valid as long as the state is unchanged.
@@ -132,17 +134,36 @@ func Microbatches(t *Task, a *Attempt) int {
 	return 0
 }
 
+// Unit returns the unit at a place in Order. The share of a rank is a range of such places.
+func (a *Attempt) Unit(place int) int {
+	if a.Order == nil {
+		return place
+	}
+	return a.Order[place]
+}
+
 // extraSpotChecks lists the spot checks of a rank that are not in its share r.
 func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
-	if a.Kind == Update && !a.Dispute.aboutVirtualWorker() {
-		r = t.microbatchesOf(a.Step, r)
-	}
 	for _, mb := range a.SpotChecks {
-		if a.spotChecked(mb).kind != a.Kind || mb < r.Lo || mb >= r.Hi {
+		if a.spotChecked(mb).kind != a.Kind || !a.computes(t, r, mb) {
 			mbs = append(mbs, mb)
 		}
 	}
 	return mbs
+}
+
+// computes reports whether a share includes the entry mb of SpotChecks.
+func (a *Attempt) computes(t *Task, share shard.Range, mb int) bool {
+	for i := share.Lo; i < share.Hi; i++ {
+		r := shard.Range{Lo: a.Unit(i), Hi: a.Unit(i) + 1}
+		if a.Kind == Update && !a.Dispute.aboutVirtualWorker() {
+			r = t.microbatchesOf(a.Step, r)
+		}
+		if r.Lo <= mb && mb < r.Hi {
+			return true
+		}
+	}
+	return false
 }
 
 // spotChecked returns the microbatch that the entry mb of SpotChecks refers to. Attempts other than updates have no gradient, so they

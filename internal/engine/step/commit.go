@@ -62,11 +62,16 @@ func (t *Task) endEpochs(s *State) {
 	t.decideNext(s)
 }
 
+// validated returns the results of a successful evaluation of a state.
+func (t *Task) validated(s *State, a *Attempt, vd *Verdict) *Evaluation {
+	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
+	return t.evaluationOf(a, vd.scalars, exact.Bits(max(1, t.EvalPlan.N)), vd.Count, t.Trained.Penalty(s.params), bad)
+}
+
 // endEvaluation adds the validation metrics to the last epoch, and to the earlier epochs of its round.
 func (t *Task) endEvaluation(s *State, a *Attempt, vd *Verdict) {
 	e := &s.History[len(s.History)-1]
-	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
-	v := t.evaluationOf(a, vd.scalars, exact.Bits(max(1, t.EvalPlan.N)), vd.Count, t.Trained.Penalty(s.params), bad)
+	v := t.validated(s, a, vd)
 	for _, x := range v.Scalars {
 		e.Validation = append(e.Validation, report.Number(x))
 	}

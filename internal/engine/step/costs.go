@@ -12,16 +12,20 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// If a model skips padding, a microbatch takes time in proportion to its tokens. Each rank that computes a microbatch therefore also counts
-// the tokens of the microbatch with the same index in the next step, and sends that cost in its header. All ranks then know all costs of the
-// next step and agree on a balanced assignment, and each has read only its share of the samples a second time. Costs affect no result.
+// If a model skips padding, a unit of work takes time in proportion to its tokens. Each rank therefore also counts the tokens of as many
+// units of the next step as it computes, and sends these costs in its header. All ranks then know all costs of the next step and agree on a
+// balanced deal (shard.Deal), and each has read only its share of the samples a second time. Costs affect no result. Rounds have none,
+// since their virtual workers are balanced by deal.go.
 
 // hasCosts reports whether the headers of a kind of attempt have costs.
 func (t *Task) hasCosts(k Kind) bool {
-	return k == Update && t.Trained != nil && t.Job.Sync == nil && t.Backbone == nil && t.Trained.SkipsPadding()
+	if _, inRounds := t.scheme.(*rounds); inRounds {
+		return false
+	}
+	return k == Update && t.Trained != nil && t.Backbone == nil && t.Trained.SkipsPadding()
 }
 
-// costs are those of consecutive microbatches: the mean number of tokens of a sample, in sixteenths. 0 means unknown.
+// costs are those of consecutive units: the mean number of tokens of a sample, in sixteenths. 0 means unknown.
 type costs struct {
 	first  int
 	values []uint16
@@ -34,23 +38,23 @@ type costMemory struct {
 	values  []uint16
 }
 
-// nextCosts returns the costs of a rank's microbatches r in the step after an attempt. They are valid until the next call.
+// nextCosts returns the costs of the units r in the step after an attempt. They are valid until the next call.
 func (w *worker) nextCosts(a *Attempt, r shard.Range) costs {
 	t := w.task
 	if a.Alone || !t.hasCosts(a.Kind) || a.Step+1 >= t.TotalSteps() {
 		return costs{}
 	}
-	n := t.Plan.Microbatches(a.Step + 1)
+	n, samples := UpdateUnits(t, a.Step+1), max(1, t.Plan.Count(0)/UpdateUnits(t, 0))
 	if w.costs.values == nil {
-		w.costs.values = make([]uint16, t.Plan.Microbatches(0))
+		w.costs.values = make([]uint16, UpdateUnits(t, 0))
 	}
 	c := costs{min(r.Lo, n), w.costs.values[:0]}
 	for unit := r.Lo; unit < min(r.Hi, n); unit++ {
-		tokens, err := w.countTokens(a.Step+1, shard.Range{Lo: unit, Hi: unit + 1})
+		tokens, err := w.countTokens(a.Step+1, t.scheme.share(t, a.Step+1, unit))
 		if err != nil {
 			break // the other costs stay unknown, and the next step reports the error
 		}
-		c.values = append(c.values, uint16(min(1+16*tokens/t.Plan.Micro, math.MaxUint16)))
+		c.values = append(c.values, uint16(min(1+16*tokens/samples, math.MaxUint16)))
 	}
 	return c
 }
@@ -92,7 +96,7 @@ func (t *Task) costsLen(k Kind) int {
 	if !t.hasCosts(k) {
 		return 0
 	}
-	return 8 + 2*t.Plan.Microbatches(0)
+	return 8 + 2*UpdateUnits(t, 0)
 }
 
 func (c costs) append(b []byte) []byte {

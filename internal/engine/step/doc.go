@@ -31,6 +31,7 @@
 //	state_numerics2.go                      how runs of numerics version 2 differ
 //	attempt.go                              Attempt and its retries
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
+//	fuse.go, allotment.go                   several microbatches in one pass; what a node does with its memory
 //	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large embeddings
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
@@ -40,6 +41,7 @@
 //	commit.go, callbacks.go                 the next state; early stopping and learning rate reduction
 //	metrics.go, metrics_numerics3.go        the loss and the metrics; how they differ up to numerics version 3
 //	solo.go, evaluate.go, epochstate.go     training and evaluation in one process; the model after each epoch
+//	base.go                                 the validation of the initial weights
 //	notes.go, memory.go, drill.go           warnings about a task; memory estimates; the all-reduce benchmark
 //
 // The neighboring packages build the model and optimizer of a job (task), cache the features of frozen layers (backbone), transfer the

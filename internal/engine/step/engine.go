@@ -106,7 +106,7 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 		}
 	})
 	for i := range a.workers {
-		e.workers = append(e.workers, newWorker(e, i, a.workspace))
+		e.workers = append(e.workers, newWorker(e, i, a))
 		e.workers[i].ws.Quantized = quantized
 	}
 	return e
@@ -287,16 +287,19 @@ func (e *Engine) input() Input {
 	return Input{Waited: (e.totalLoadTime() - e.loadTime) / time.Duration(len(e.workers)), Read: e.readTime - before}
 }
 
-// Compute computes the microbatches in r with one worker, in the caller's goroutine. ready is as
+// Compute computes the units in r (see Attempt.Unit) with one worker, in the caller's goroutine. ready is as
 // in Pool.Compute.
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
 	e.begin(a, r, ready)
 	w := e.workers[0]
 	w.ctx = ctx
-	for unit := r.Lo; unit < r.Hi; unit++ {
-		if err := w.computeUnit(a, unit, params, microbatch{}); err != nil {
+	for i := r.Lo; i < r.Hi; i++ {
+		if _, err := w.take(a, a.Unit(i), w.fused.microbatches, params, microbatch{}); err != nil {
 			return Contribution{}, err
 		}
+	}
+	if _, err := w.flush(params); err != nil {
+		return Contribution{}, err
 	}
 	for _, mb := range a.extraSpotChecks(e.task, r) {
 		if err := w.spotCheck(ctx, a, mb, params); err != nil {

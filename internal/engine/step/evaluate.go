@@ -58,16 +58,6 @@ func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset
 	return p.evaluate(ctx, params, exps, progress)
 }
 
-// Validate returns the loss and the metrics of a state's parameters on the validation set, without a state change. It uses the memory and
-// the cached features of training, so no other computation may be running. progress is as in [Task.EvaluateWithProgress].
-func (p *Pool) Validate(ctx context.Context, params []float32, progress func(done, total int)) (*Evaluation, error) {
-	p.busy.Store(true)
-	defer p.busy.Store(false)
-	// Usual losses fit the grid of counts, so the samples are read once.
-	t := p.engine.task
-	return p.evaluate(ctx, params, slices.Repeat([]int16{t.countExponent()}, len(t.metrics)), progress)
-}
-
 // evaluate evaluates the validation set of the pool's task. It raises exps until they fit.
 func (p *Pool) evaluate(ctx context.Context, params []float32, exps []int16, progress func(done, total int)) (*Evaluation, error) {
 	t, a := p.engine.task, &Attempt{Kind: Evaluate, ScalarExps: exps}

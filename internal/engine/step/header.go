@@ -35,10 +35,11 @@ type header struct {
 
 // The flags of a header.
 const (
-	FlagStop     = 1 << iota // the group ends after this all-reduce
-	FlagLeave                // and the sender leaves
-	FlagAudit                // all ranks audit the state at the next all-reduce: the sender will write it
-	flagOverflow             // CheckedAt[0] is the rank's microbatch with the largest overflow
+	FlagStop      = 1 << iota // the group ends after this all-reduce
+	FlagLeave                 // and the sender leaves
+	FlagAudit                 // all ranks audit the state at the next all-reduce: the sender will write it
+	flagOverflow              // CheckedAt[0] is the rank's microbatch with the largest overflow
+	FlagBaseKnown             // see Verdict.BaseKnown
 )
 
 var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5}

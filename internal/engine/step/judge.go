@@ -27,8 +27,10 @@ type Verdict struct {
 	Leave []int // ranks that leave then
 	Audit bool  // the next headers compare the whole state
 
+	BaseKnown bool // a rank already has the results of this BaseAttempt, so the sums are incomplete
+
 	Work        []shard.Work // of each rank
-	NextCosts   []uint16     // of the microbatches of the next step, 0 if unknown; nil if the task has no costs
+	NextCosts   []uint16     // of the units of the next step, 0 if unknown; nil if the task has no costs
 	AuditNanos  uint64       // time of an audit on the slowest rank
 	Count       uint64       // samples
 	GradSum     uint64       // of the ranks' integers, mod 2^64, before the all-reduce
@@ -64,7 +66,7 @@ type judge struct {
 func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]byte, total uint64) *Verdict {
 	vd := &Verdict{grad: nothingSeen(len(t.windows)), scalar: nothingSeen(len(t.metricsOf(a.Kind))), scalars: make([]float64, t.numSums(a.Kind))}
 	if t.hasCosts(a.Kind) {
-		vd.NextCosts = make([]uint16, t.Plan.Microbatches(a.Step+1))
+		vd.NextCosts = make([]uint16, UpdateUnits(t, a.Step+1))
 	}
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
@@ -82,7 +84,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	}
 	j := judge{t, a, v, hs, vd}
 	j.compareReplicas()
-	if vd.Fatal != nil || vd.Faults != nil {
+	if vd.Fatal != nil || vd.Faults != nil || a.Base && vd.BaseKnown {
 		return vd
 	}
 	if vd.Fatal = j.checkSamples(ranges); vd.Fatal != nil {
@@ -103,6 +105,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 func (vd *Verdict) add(rank int, h *header) {
 	vd.Stop = vd.Stop || h.Flags&FlagStop != 0
 	vd.Audit = vd.Audit || h.Flags&FlagAudit != 0
+	vd.BaseKnown = vd.BaseKnown || h.Flags&FlagBaseKnown != 0
 	if h.Flags&FlagLeave != 0 {
 		vd.Leave = append(vd.Leave, rank)
 	}
@@ -189,20 +192,20 @@ func (j *judge) describeWrongSamples(ranges []shard.Range) string {
 	return text
 }
 
-// listMicrobatches returns all microbatches of the given units.
-func (j *judge) listMicrobatches(units shard.Range) (all []microbatch) {
+// listMicrobatches returns all microbatches of a share.
+func (j *judge) listMicrobatches(share shard.Range) (all []microbatch) {
 	t, a := j.task, j.attempt
-	add := func(step uint64, r shard.Range) {
-		for mb := r.Lo; mb < r.Hi; mb++ {
-			all = append(all, microbatch{a.Kind, step, mb})
+	for place := share.Lo; place < share.Hi; place++ {
+		if a.Kind != Update {
+			all = append(all, microbatch{a.Kind, a.Step, a.Unit(place)})
+			continue
 		}
-	}
-	if a.Kind != Update {
-		add(a.Step, units)
-		return all
-	}
-	for i := range UpdateSteps(t, a.Step) {
-		add(a.Step+i, t.microbatchesOf(a.Step+i, units))
+		for step := a.Step; step < a.Step+UpdateSteps(t, a.Step); step++ {
+			r := t.scheme.share(t, step, a.Unit(place))
+			for mb := r.Lo; mb < r.Hi; mb++ {
+				all = append(all, microbatch{Update, step, mb})
+			}
+		}
 	}
 	return all
 }
@@ -304,7 +307,7 @@ func (j *judge) checkExponents() {
 		vd.Retry = a.retry() // confirm it on other ranks
 		vd.Retry.NonfiniteRetries++
 		vd.Retry.Dispute = a.worstOverflow(t, hs)
-	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && t.Job.OnNonfinite == "skip":
+	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && (t.Job.OnNonfinite == "skip" || a.Base):
 		vd.Skip = true
 	case badGrad:
 		vd.nonfinite = fail(t.describeWindow(tensor))

@@ -25,7 +25,7 @@ func (t *Task) planLength() {
 	if t.Backbone != nil || !t.Trained.SkipsPadding() || dataset.Remote(t.Train) {
 		return
 	}
-	if least, most := t.workspaceBytes(); most >= minSurveyedBytes && least < most {
+	if least, most := t.workspaceBytes(fusion{}); most >= minSurveyedBytes && least < most {
 		t.surveyed = t.surveyLengths()
 	}
 }

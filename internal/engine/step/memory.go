@@ -24,7 +24,8 @@ const LargeState = 192 << 20
 //	Sum     8·P         the fixed-point gradient sum
 //	Mean    4·P         the mean gradient, which arrives while workers still compute
 //	Worker  4·P         per thread that gets microbatches: a gradient, plus the activations of a long microbatch and the samples of
-//	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step
+//	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step.
+//	                    A worker that fuses has the vectors and the samples of up to eight microbatches
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
@@ -54,10 +55,17 @@ func (t *Task) Memory() Memory {
 	if m.State <= LargeState {
 		m.Copy = m.State
 	}
-	result, gradient, second := t.virtualLengths()
-	_, workspace := t.workspaceBytes()
-	m.Worker = 4*p + 4*int64(result+gradient+second) + 2*newSamples(t).bytes() + workspace
+	m.Worker = t.workerBytes(t.fusion())
 	return m
+}
+
+// workerBytes returns the memory of a worker that recomputes nothing.
+func (t *Task) workerBytes(f fusion) int64 {
+	result, gradient, second := t.virtualLengths()
+	_, workspace := t.workspaceBytes(f)
+	slots, samples := int64(max(1, f.microbatches)), newSamples(t).bytes()
+	copies := 1 + int64(f.microbatches) // of samples: those that are prefetched, and those of a fused pass
+	return slots*(4*int64(t.Trained.NumParams()+result+gradient+second)+samples) + copies*samples + workspace
 }
 
 // HeapBytes returns the size of the vectors that the task itself has allocated. Unlike Memory.Start, it includes an initial optimizer
@@ -77,19 +85,19 @@ func (t *Task) HeapBytes() int64 {
 }
 
 // workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none
-// for microbatches of the planned length.
-func (t *Task) workspaceBytes() (least, most int64) {
+// for passes of the planned length.
+func (t *Task) workspaceBytes(f fusion) (least, most int64) {
 	a, b := t.Trained.WorkspaceBytes(t.Plan.Micro, t.longest())
-	if t.surveyed > 0 {
-		_, b = t.Trained.WorkspaceBytes(t.Plan.Micro, t.surveyed)
+	if t.surveyed > 0 || f.microbatches > 0 {
+		_, b = t.Trained.WorkspaceBytes(t.passShape(f))
 	}
 	return int64(a), int64(max(a, b))
 }
 
 // leastWorker returns the memory of a worker that recomputes all activations that it can.
 func (t *Task) leastWorker() int64 {
-	least, most := t.workspaceBytes()
-	return t.Memory().Worker - most + least
+	least, most := t.workspaceBytes(fusion{})
+	return t.workerBytes(fusion{}) - most + least
 }
 
 // Total returns the total for a node with the given number of threads.
@@ -106,7 +114,7 @@ const linkBytes, maxBusyLinks = 8 << 20, 8
 // Resident returns the peak memory of a process that is one of some nodes, excluding the dataset. It differs from Memory.Total because pages
 // use no memory until they are written. It is safe as a limit: a node may get all of a step, since the others may be slow or fail.
 func (t *Task) Resident(threads, nodes int) int64 {
-	return t.resident(nodes, int64(min(threads, UpdateUnits(t, 0)))*t.Memory().Worker+int64(t.Trained.QuantizedBytes()))
+	return t.resident(nodes, int64(t.usefulWorkers(threads))*t.Memory().Worker+int64(t.Trained.QuantizedBytes()))
 }
 
 // LeastResident is Resident for a process that has no memory to spare, with any number of threads: see allotment.

@@ -174,9 +174,9 @@ func TestOneLongChatDoesNotMultiplyTheMemoryOfAMicrobatch(t *testing.T) {
 		lines += fmt.Sprintf(`{"prompt": "%c%c", "completion": "a"}`+"\n", 'a'+i%8, 'a'+i/8)
 	}
 	task := taskOfChats(t, lines, 256, "batch: {global: 8, microbatch: 8}")
-	least, bound := task.workspaceBytes()
+	least, bound := task.workspaceBytes(fusion{})
 	task.surveyed = task.surveyLengths()
-	_, planned := task.workspaceBytes()
+	_, planned := task.workspaceBytes(fusion{})
 	allotted := task.allot(1024, 1, func() int64 { return 1 << 40 }).workspace
 	if 3*task.plannedLength() > task.longest() || planned >= bound || planned < least || int64(allotted) != planned {
 		t.Errorf("length %d of %d: %d bytes are planned, between %d and %d, and %d allotted", task.surveyed, task.longest(), planned, least, bound, allotted)

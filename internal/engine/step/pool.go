@@ -21,7 +21,7 @@ type Pool struct {
 	team     *team.Team
 	started  chan func()    // computations of Compute
 	reserved []atomic.Int64 // the microbatch that each worker computes next, or none; an idle worker may take it over
-	busy     atomic.Bool    // a computation of Compute or Validate is running
+	busy     atomic.Bool    // a computation of Compute is running
 	wg       sync.WaitGroup
 }
 
@@ -33,7 +33,8 @@ type computation struct {
 	ctx         context.Context
 	attempt     *Attempt
 	params      []float32
-	lo, hi      int64        // the microbatches of this rank
+	lo, hi      int64        // the microbatches of this rank; like all in this file, as places in Attempt.Order
+	fused       int          // the most that a worker computes in one pass, so that the others get their part
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
 	checks      []int        // spot checks outside these microbatches
 	checksTaken atomic.Int32
@@ -88,9 +89,12 @@ func (p *Pool) Retire() (garbage int) {
 	}
 	Sums{p.engine.grad, p.engine.mean}.Release()
 	for _, w := range p.engine.workers {
-		pages.Release(w.grads)
+		for _, s := range w.slots {
+			pages.Release(s.grads)
+			s.virtual = nil
+		}
 		garbage += w.ws.Bytes()
-		w.ws, w.virtual = nil, nil
+		w.ws = nil
 	}
 	return garbage
 }
@@ -116,6 +120,7 @@ func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []fl
 	p.engine.begin(a, r, ready)
 	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
 	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
+	c.fused = min(p.engine.workers[0].fused.microbatches, (r.Len()+workers-1)/workers)
 	for i := range p.reserved {
 		p.reserved[i].Store(none)
 		if first := c.lo + int64(i); i < workers && first < c.hi {
@@ -133,11 +138,10 @@ func (p *Pool) work(w *worker, c *computation) {
 		yieldToSenders()
 	}
 	for mb := p.claim(w.index, c); mb != none && !c.failed.Load(); mb = p.claim(w.index, c) {
-		if err := w.computeUnit(c.attempt, int(mb), c.params, p.reserveNext(w.index, c)); err != nil {
-			c.fail(err)
-			break
-		}
-		c.countUnit()
+		c.count(w.take(c.attempt, c.attempt.Unit(int(mb)), c.fused, c.params, p.reserveNext(w.index, c)))
+	}
+	if !c.failed.Load() {
+		c.count(w.flush(c.params))
 	}
 	for i := int(c.checksTaken.Add(1)) - 1; i < len(c.checks) && !c.failed.Load(); i = int(c.checksTaken.Add(1)) - 1 {
 		if err := w.spotCheck(c.ctx, c.attempt, c.checks[i], c.params); err != nil {
@@ -185,22 +189,25 @@ func (p *Pool) reserveNext(i int, c *computation) microbatch {
 	a, t := c.attempt, p.engine.task
 	if mb := c.takeFree(); mb != none {
 		p.reserved[i].Store(mb)
-		return t.firstMicrobatch(a.Kind, a.Step, int(mb))
+		return t.firstMicrobatch(a.Kind, a.Step, a.Unit(int(mb)))
 	}
-	if a.Kind != Update {
+	if a.Kind != Update || a.Order != nil { // the next step is dealt anew
 		return microbatch{}
 	}
 	return t.firstMicrobatch(Update, a.Step+UpdateSteps(t, a.Step), int(c.lo)+i)
 }
 
-// countUnit reports the progress after a unit of work.
-func (c *computation) countUnit() {
-	if c.progress == nil {
+// count reports the progress after some units of work, or their failure.
+func (c *computation) count(units int, err error) {
+	if err != nil {
+		c.fail(err)
+	}
+	if c.progress == nil || err != nil || units == 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unitsDone++
+	c.unitsDone += units
 	c.progress(c.unitsDone)
 }
 

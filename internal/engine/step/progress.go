@@ -12,6 +12,7 @@ type passMeter struct {
 	attempt *Attempt      // owned by the goroutine that begins computations
 	done    atomic.Int64  // passes of the attempt
 	running atomic.Uint64 // the bits of nn.Workspace.Progress in the running pass; 0 between passes
+	fused   atomic.Int64  // microbatches of the running pass after its first
 
 	busy, backbone atomic.Int64  // see Engine.BackboneTime
 	head           time.Duration // of the last pass, without the backbone
@@ -28,7 +29,7 @@ func (e *Engine) Progress() (a *Attempt, done float64) {
 		passes = int(UpdateSteps(e.task, a.Step)) * e.task.microbatchesOf(a.Step, e.share).Len()
 	}
 	for _, w := range e.workers {
-		done += float64(w.meter.done.Load()) + math.Float64frombits(w.meter.running.Load())
+		done += float64(w.meter.done.Load()) + float64(math.Float64frombits(w.meter.running.Load())*float64(1+w.meter.fused.Load()))
 	}
 	return a, min(1, done/float64(max(1, passes)))
 }

@@ -45,7 +45,7 @@ func checkParts(t *testing.T, r *Solo, got Recomputed) {
 	if all := fmt.Sprintf("%016x", sum); all != got.Gradient {
 		t.Fatalf("state version %d: the parts add up to %s, want %s", got.Transition, all, got.Gradient)
 	}
-	if _, err := r.Part(context.Background(), 1, got.Microbatches+1); err == nil {
+	if _, err := PartOf(context.Background(), r, []int{1, got.Microbatches}); err == nil {
 		t.Fatal("Part accepts a microbatch that doesn't exist")
 	}
 }

@@ -139,7 +139,7 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 	}
 	inPieces(w.parallel, 0, len(local), func(lo, hi int) { kernel.Blend(local[lo:hi], local[lo:hi], params[lo:hi], 1, -1) })
 	r.moments.factor(v.result, v.second, w.parallel)
-	w.contribute(unit, 0, len(v.result))
+	w.contribute(unit, 0, len(v.result), nil)
 	return nil
 }
 

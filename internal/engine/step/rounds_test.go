@@ -252,8 +252,12 @@ func TestEachVirtualWorkerNeedsSamples(t *testing.T) {
 	t.Parallel()
 	small := linearTask(t, "")
 	j := *small.Job
-	j.Batch, j.Sync = job.Batch{Global: 64, Microbatch: 8}, &job.Sync{VirtualWorkers: 8, LocalSteps: 1}
+	j.Batch, j.Sync = job.Batch{Global: 64, Microbatch: 8}, &job.Sync{VirtualWorkers: 4, LocalSteps: 1}
 	if _, err := NewTask(&j, small.Train, nil); err == nil || !strings.Contains(err.Error(), "with 22 training samples a step has only 3 microbatches") {
 		t.Errorf("got %v, want an error that says why", err)
+	}
+	j.Sync.VirtualWorkers = 8 // the default, which the job's author has not chosen
+	if s := finalState(t, must(NewTask(&j, small.Train, nil))(t)); s.Step == 0 {
+		t.Error("a job with a virtual worker for each microbatch has not trained")
 	}
 }

@@ -43,6 +43,8 @@ func (t *Task) setScheme() error {
 	switch s := t.Job.Sync; {
 	case s == nil:
 		t.scheme = exactSteps{}
+	case s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches(): // the default, which suits a set smaller than a batch too
+		t.scheme = quantizedSteps{}
 	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
 		return t.Job.Blame("sync.virtual_workers", fmt.Errorf("got %d, but with %d training samples a step has only %d microbatches (use 1 to %[3]d, or reduce batch.microbatch)",
 			s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches()))

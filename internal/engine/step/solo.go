@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -54,8 +55,8 @@ type Fitted struct {
 // modified.
 func (f *Fitted) Snapshot() *checkpoint.Snapshot { return f.snapshot }
 
-// Fit trains a task in this process, without network or files, on the given number of threads (0 means GOMAXPROCS). If epoch is not nil,
-// it is called after each epoch.
+// Fit trains a task in this process, without network or files, on the given number of threads (0 means one for each physical core).
+// If epoch is not nil, it is called after each epoch.
 func Fit(ctx context.Context, t *Task, threads int, epoch func(report.Epoch)) (*Fitted, error) {
 	if epoch == nil {
 		return fitAlone(ctx, t, threads, nil, nil)
@@ -99,7 +100,7 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 }
 
 // NewRecomputer returns a Solo that starts from a checkpoint of the task's run, or from the initial state if from is nil. It uses the given
-// number of threads (0 means GOMAXPROCS). The caller closes it.
+// number of threads (0 means one for each physical core). The caller closes it.
 func NewRecomputer(t *Task, from *checkpoint.Snapshot, threads int) (*Solo, error) {
 	r, err := openSolo(t, from, threads)
 	if err != nil {
@@ -129,12 +130,20 @@ func openSolo(t *Task, from *checkpoint.Snapshot, threads int) (*Solo, error) {
 }
 
 func newSolo(t *Task, s *State, threads int) *Solo {
-	return soloOn(NewPool(NewEngine(t, cmp.Or(threads, runtime.GOMAXPROCS(0)))), s)
+	return soloOn(NewPool(NewEngine(t, cmp.Or(threads, cores.Threads()))), s)
 }
 
 func soloOn(p *Pool, s *State) *Solo {
 	t := p.engine.task
 	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: AnonymousView(1)}
+}
+
+// ShareWith makes a Solo of one thread run its parallel loops on another team. A benchmark times their parts that way.
+func ShareWith(r *Solo, t kernel.Team, parallel ParallelFor) {
+	w := r.pool.engine.workers[0]
+	w.ws.ShareWith(t)
+	w.scratch.ShareWith(t)
+	w.parallel, r.parallel = parallel, parallel
 }
 
 // Close stops the goroutines.
@@ -233,14 +242,32 @@ func (r *Solo) try(ctx context.Context, a *Attempt) error {
 	return r.verdict.OutOfSync
 }
 
-// Part recomputes microbatches [lo, hi) of the update from the last Compute, and returns the sum of their fixed-point gradients, as
-// journals record it for each node.
+// Part is [PartOf] for the units from lo to hi-1.
 func (r *Solo) Part(ctx context.Context, lo, hi int) (string, error) {
 	a := r.attempt
 	if n := Microbatches(r.task, a); a.Kind != Update || lo < 0 || hi < lo || hi > n {
 		return "", fmt.Errorf("invalid microbatch range [%d, %d) for %s %d, which has %d microbatches", lo, hi, a.Kind, a.Step+1, n)
 	}
-	c, err := r.pool.computeAndWait(ctx, a, shard.Range{Lo: lo, Hi: hi}, r.state.params)
+	units := make([]int, hi-lo)
+	for i := range units {
+		units[i] = lo + i
+	}
+	return PartOf(ctx, r, units)
+}
+
+// PartOf recomputes some units of the update from the last Compute, which must ascend. It returns the sum of their fixed-point gradients, as
+// journals record it for each node.
+func PartOf(ctx context.Context, r *Solo, units []int) (string, error) {
+	a := *r.attempt
+	n, previous := Microbatches(r.task, &a), -1
+	for _, unit := range units {
+		if a.Kind != Update || unit <= previous || unit >= n {
+			return "", fmt.Errorf("invalid microbatches %v for %s %d, which has %d microbatches", units, a.Kind, a.Step+1, n)
+		}
+		previous = unit
+	}
+	a.Order = units
+	c, err := r.pool.computeAndWait(ctx, &a, shard.Range{Hi: len(units)}, r.state.params)
 	if err != nil {
 		return "", err
 	}

@@ -1,7 +1,10 @@
 package step
 
 import (
+	"sort"
+
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -25,24 +28,42 @@ func (e *Engine) acceptsSparse() bool { return !e.grad.Direct() && !e.grad.Short
 
 // roundSparse is worker.round for a sparse table.
 func (w *worker) roundSparse(t sparseTable) {
-	e, last := w.engine, len(t.rows)-1
+	e, end := w.engine, w.unsummed
 	w.sparse = append(w.sparse, t)
 	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= t.Off {
 		w.unsummed--
-		block := e.grad.Block(w.unsummed)
-		for last >= 0 && t.row(last).Lo >= block.Hi {
-			last--
-		}
-		w.windows = w.windows[:0]
-		for i := last; i >= 0 && t.row(i).Hi > block.Lo; i-- {
-			w.windows = append(w.windows, exact.Window{Lo: max(t.row(i).Lo, block.Lo), Hi: min(t.row(i).Hi, block.Hi)})
-		}
-		e.locks[w.unsummed].Lock()
-		added, excess := e.grad.AddSparse(w.unsummed, w.grads, w.windows)
-		e.locks[w.unsummed].Unlock()
-		e.added(w.unsummed, added)
-		w.excess = max(w.excess, excess)
 	}
+	// The first microbatch of a step clears the sum of the whole table.
+	kernel.Share(&w.scratch, w.scratch.Dynamic(kernel.PassCost(t.Len)), end-w.unsummed, sparseRounding{w, t}, sparseRounding.blocks)
+}
+
+// sparseRounding holds the arguments of worker.roundSparse.
+type sparseRounding struct {
+	*worker
+	table sparseTable
+}
+
+// blocks rounds blocks [first, end), relative to worker.unsummed.
+func (r sparseRounding) blocks(s *kernel.Scratch, first, end int) {
+	e, t, most := r.engine, r.table, 0
+	var windows []exact.Window
+	if s == &r.scratch {
+		windows = r.windows
+		defer func() { r.windows = windows }()
+	}
+	for b := r.unsummed + end - 1; b >= r.unsummed+first; b-- {
+		block := e.grad.Block(b)
+		windows = windows[:0]
+		for i := sort.Search(len(t.rows), func(i int) bool { return t.row(i).Hi > block.Lo }); i < len(t.rows) && t.row(i).Lo < block.Hi; i++ {
+			windows = append(windows, exact.Window{Lo: max(t.row(i).Lo, block.Lo), Hi: min(t.row(i).Hi, block.Hi)})
+		}
+		e.locks[b].Lock()
+		added, excess := e.grad.AddSparse(b, r.grads, windows)
+		e.locks[b].Unlock()
+		e.added(b, added)
+		most = max(most, excess)
+	}
+	r.noteExcess(most)
 }
 
 // fillSparse writes the zeros that sparse tables have left out of worker.grads.

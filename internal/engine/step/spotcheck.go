@@ -115,16 +115,20 @@ func (h *sampleHash) add(values []float64) {
 	h.bad = h.bad || exact.SeenOf(values) == exact.NonFinite
 }
 
-// DrawMicrobatch picks a pseudorandom microbatch of the given units in the step that an attempt checks, or of the whole step if they have
+// DrawMicrobatch picks a pseudorandom microbatch of a share in the step that an attempt checks, or of the whole step if the share has
 // none. For a given rank and attempt, all ranks pick the same one.
-func DrawMicrobatch(t *Task, a *Attempt, rank int, units shard.Range) int {
-	r := t.microbatchesOf(a.SpotCheckStep(), units)
-	if r.Len() == 0 {
-		r = shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
-	}
+func DrawMicrobatch(t *Task, a *Attempt, rank int, share shard.Range) int {
 	x := shard.Mix(t.Job.Seed)
 	for _, y := range [...]uint64{a.Transition, uint64(a.Retries), uint64(rank)} {
 		x = shard.Mix(x ^ y)
+	}
+	if a.Order != nil && share.Len() > 0 {
+		unit := a.Order[share.Lo+int(shard.Mix(x)%uint64(share.Len()))]
+		share = shard.Range{Lo: unit, Hi: unit + 1}
+	}
+	r := t.microbatchesOf(a.SpotCheckStep(), share)
+	if r.Len() == 0 {
+		r = shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
 	}
 	return r.Lo + int(x%uint64(r.Len()))
 }

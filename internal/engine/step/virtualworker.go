@@ -100,14 +100,37 @@ func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
 }
 
 // contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All later elements must have been added.
-func (w *worker) contribute(unit, lo, hi int) {
+// If from is not nil, they are copied from there first.
+func (w *worker) contribute(unit, lo, hi int, from []float32) {
 	t, result := w.task, w.virtual.result
 	w.timed(&w.roundTime, func() {
-		noise := t.noise(w.attempt.Step, unit)
-		inPieces(w.parallel, lo, hi, func(lo, hi int) { t.quantize(result[lo:hi], lo, noise) })
+		const block = kernel.QuantizeBlock
+		first, end := lo/block, (hi+block-1)/block
+		q := quantizing{t, t.noise(w.attempt.Step, unit), result, from, lo, hi}
+		kernel.Share(&w.scratch, w.scratch.Dynamic(6*kernel.PassCost(hi-lo)), end-first, q, quantizing.blocks)
 		if !w.checking {
 			w.round(lo, result[lo:hi])
 		}
+	})
+}
+
+// quantizing holds the arguments of worker.contribute.
+type quantizing struct {
+	task         *Task
+	noise        rng.Stream
+	result, from []float32
+	lo, hi       int
+}
+
+// blocks quantizes some blocks of kernel.Quantize, counted from that of element lo.
+func (q quantizing) blocks(_ *kernel.Scratch, first, end int) {
+	const block = kernel.QuantizeBlock
+	at := q.lo - q.lo%block
+	inPieces(Sequential, max(q.lo, at+first*block), min(q.hi, at+end*block), func(lo, hi int) {
+		if q.from != nil {
+			copy(q.result[lo:hi], q.from[lo:hi])
+		}
+		q.task.quantize(q.result[lo:hi], lo, q.noise)
 	})
 }
 
@@ -147,9 +170,9 @@ func (q quantizedSteps) compute(w *worker, unit int, params []float32, then micr
 	share := q.share(w.task, step, unit)
 	if share.Len() == 0 {
 		clear(result)
-		w.contribute(unit, 0, len(result))
+		w.contribute(unit, 0, len(result), nil)
 		return nil
 	}
-	_, err := w.shareGradient(step, share, then, params, result, func(lo, hi int) { w.contribute(unit, lo, hi) })
+	_, err := w.shareGradient(step, share, then, params, result, func(lo, hi int) { w.contribute(unit, lo, hi, nil) })
 	return err
 }

@@ -128,16 +128,15 @@ func TestAForkValidatesLikeItsSourceInOnePass(t *testing.T) {
 	if !fork.StartsTrained() {
 		t.Error("a fork doesn't count as trained")
 	}
-	p := NewPool(NewEngine(fork, 2))
-	defer p.Close()
-	var progress []int
-	got := must(p.Validate(t.Context(), fork.Start().params, func(done, _ int) { progress = append(progress, done) }))(t)
-	for i, want := range final.History[final.Stopping.BestEpoch-1].Validation {
-		if !(math.Abs(got.Scalars[i]-float64(want)) < 1e-9) {
-			t.Errorf("%s is %v, want %v", task.Scalars()[i], got.Scalars[i], want)
-		}
+	r, a := newSolo(fork, fork.Start(), 2), BaseAttempt(fork)
+	defer r.Close()
+	if err := r.try(t.Context(), a); err != nil || r.verdict.Retry != nil {
+		t.Fatalf("the first attempt fails with %v, or is retried", err)
 	}
-	if n := fork.EvalPlan.Microbatches(); len(progress) != n || progress[n-1] != fork.EvalPlan.N {
-		t.Errorf("the progress of %+v is %v", fork.EvalPlan, progress)
+	got := BaseResults(fork, r.state, a, r.verdict)
+	for i, want := range final.History[final.Stopping.BestEpoch-1].Validation {
+		if !(math.Abs(got[i]-float64(want)) < 1e-9) {
+			t.Errorf("%s is %v, want %v", task.Scalars()[i], got[i], want)
+		}
 	}
 }

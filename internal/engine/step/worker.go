@@ -13,21 +13,19 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// worker computes one unit of work at a time and adds it to the engine's sums.
+// worker computes units of work, one or a few at a time, and adds them to the engine's sums.
 type worker struct {
+	*slot             // of the unit that the worker is handling; the first of slots, except while it fuses
+	slots     []*slot // one for each microbatch of a pass
+	fused     fusedPass
 	task      *Task
 	engine    *Engine
 	index     int // in Engine.workers
 	ws        *nn.Workspace
-	current   *samples        // the microbatch being computed
 	prefetch  *prefetcher     // of the next one; nil without a Pool
 	submitter *team.Submitter // through which idle threads help; nil without a Pool
 	scratch   kernel.Scratch  // for its loops outside the model
-	grads     []float32       // gradient of the current microbatch, except for parts delivered in bands
-	sparse    []sparseTable   // the tables in grads of which only some rows were written
 	windows   []exact.Window  // memory for roundSparse
-	unsummed  int             // blocks of grads below this one are not in the engine's sum yet
-	excess    int             // how far the current unit exceeds its grids, see exact.Beyond; 0 if it fits
 	costs     costMemory
 	deal      deal // of the last round
 	hash      sampleHash
@@ -36,9 +34,8 @@ type worker struct {
 	scalars   map[Kind]*exact.Scalars // sums of loss and metrics, in updates and in evaluations
 	ctx       context.Context         // of the computation; the model checks it between layers
 	attempt   *Attempt
-	checking  bool           // computing only for a digest: nothing is added to the sums
-	virtual   *virtualMemory // nil without sync
-	parallel  ParallelFor    // runs on the idle threads
+	checking  bool        // computing only for a digest: nothing is added to the sums
+	parallel  ParallelFor // runs on the idle threads
 
 	gradReady   func(lo int, g []float32)         // the backward pass calls it with each part of the gradient that is final
 	sparseReady func(table nn.Tensor, rows []int) // or this one, with the rows of an embedding table
@@ -50,15 +47,29 @@ type worker struct {
 	meter       passMeter
 }
 
-func newWorker(e *Engine, index, workspaceBytes int) *worker {
+// slot holds a unit of work while a worker computes it.
+type slot struct {
+	current  *samples       // the microbatch being computed
+	grads    []float32      // its gradient, except for parts delivered in bands
+	sparse   []sparseTable  // the tables in grads of which only some rows were written
+	unsummed int            // blocks of grads below this one are not in the engine's sum yet
+	excess   int            // how far the unit exceeds its grids, see exact.Beyond; 0 if it fits
+	virtual  *virtualMemory // nil without sync
+}
+
+func newWorker(e *Engine, index int, a allotment) *worker {
 	t := e.task
+	samples, length := t.passShape(a.fusion)
 	w := &worker{
-		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(t.Plan.Micro, t.plannedLength(), workspaceBytes), current: newSamples(t),
-		grads:   pages.Float32s(t.Trained.NumParams()),
+		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(samples, length, a.workspace), fused: fusedPass{fusion: a.fusion},
 		scalars: map[Kind]*exact.Scalars{Update: t.newScalars(Update, t.maxUpdateSamples()), Evaluate: t.newScalars(Evaluate, max(1, t.EvalPlan.N))},
-		ctx:     context.Background(), virtual: newVirtualMemory(t), parallel: Sequential,
+		ctx:     context.Background(), parallel: Sequential,
 	}
-	w.current.work = &w.work
+	for range max(1, a.fusion.microbatches) {
+		s := &slot{current: newSamples(t), grads: pages.Float32s(t.Trained.NumParams()), virtual: newVirtualMemory(t)}
+		s.current.work, w.slots = &w.work, append(w.slots, s)
+	}
+	w.slot = w.slots[0]
 	w.ws.Cancelled = func() bool {
 		w.advancePass()
 		return w.ctx.Err() != nil
@@ -78,11 +89,14 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 	w.submitter, w.parallel = s, s.ParallelFor
 	w.ws.ShareWith(s)
 	w.scratch.ShareWith(s)
-	w.current.helpers.Store(s)
+	for _, slot := range w.slots {
+		slot.current.helpers.Store(s)
+	}
 }
 
 func (w *worker) begin(a *Attempt) {
 	w.count, w.idSum, w.meter.attempt = 0, 0, a
+	w.fused.units, w.fused.filled = w.fused.units[:0], 0
 	w.meter.done.Store(0)
 	w.meter.running.Store(0)
 	if s := w.scalars[a.Kind]; s != nil {
@@ -143,23 +157,32 @@ func (w *worker) fetch(mb, then microbatch) error {
 
 // computeUnit adds a unit of work to the sums of an attempt. then is the microbatch that the worker will probably need afterwards.
 func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microbatch) (err error) {
-	w.attempt, w.excess, w.unsummed = a, 0, w.engine.grad.Blocks()
-	if w.virtual != nil {
-		w.virtual.hash = sampleHash{}
-	}
+	w.beginUnit(a)
 	if a.Kind == Update {
 		err = w.task.scheme.compute(w, unit, params, then)
 	} else {
 		err = w.pass(microbatch{a.Kind, a.Step, unit}, then, params, false, nil)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		w.endUnit(unit)
 	}
-	if i := slices.Index(a.SpotChecks, unit); i >= 0 && a.Dispute.aboutVirtualWorker() {
+	return err
+}
+
+// beginUnit prepares the current slot for a unit of an attempt.
+func (w *worker) beginUnit(a *Attempt) {
+	w.attempt, w.excess, w.unsummed, w.sparse = a, 0, w.engine.grad.Blocks(), w.sparse[:0]
+	if w.virtual != nil {
+		w.virtual.hash = sampleHash{}
+	}
+}
+
+// endUnit records what other ranks may compare of the unit in the current slot.
+func (w *worker) endUnit(unit int) {
+	if i := slices.Index(w.attempt.SpotChecks, unit); i >= 0 && w.attempt.Dispute.aboutVirtualWorker() {
 		w.engine.spotDigests[i] = w.unitDigest()
 	}
 	w.noteOverflow(unit)
-	return nil
 }
 
 // pass computes a microbatch and adds its losses and metrics to the sums. In an update, ready receives the gradient as in
@@ -178,6 +201,12 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	if w.ws.Aborted() {
 		return context.Cause(w.ctx)
 	}
+	w.recordPass(began, loaded)
+	return nil
+}
+
+// recordPass adds the losses and metrics of the current microbatch to the sums. The times are those of endPass.
+func (w *worker) recordPass(began, loaded time.Duration) {
 	if !w.checking {
 		w.count += uint64(w.current.batch.N)
 		w.idSum += w.current.idSum
@@ -186,7 +215,6 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
 	w.endPass(began, loaded)
-	return nil
 }
 
 // round converts g, the gradient from element lo on, to fixed point and adds it to the engine's sum while it is in the cache. Workers reach
@@ -214,10 +242,15 @@ func (r rounding) blocks(s *kernel.Scratch, first, end int) {
 		part := e.grad.Block(block)
 		excess = max(excess, e.add(block, r.g[part.Lo-r.lo:part.Hi-r.lo], s.WideRoom(part.Hi-part.Lo)))
 	}
+	r.noteExcess(excess)
+}
+
+// noteExcess raises the excess of the current unit. Several threads may call it.
+func (w *worker) noteExcess(excess int) {
 	if excess > 0 {
-		e.overflowMu.Lock()
-		defer e.overflowMu.Unlock()
-		r.excess = max(r.excess, excess)
+		w.engine.overflowMu.Lock()
+		defer w.engine.overflowMu.Unlock()
+		w.excess = max(w.excess, excess)
 	}
 }
 

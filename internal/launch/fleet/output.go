@@ -25,7 +25,7 @@ var hidden = []report.EventKind{report.EventViewRejected, report.EventStandbySyn
 //
 //   - The end of an epoch is shown once, by the first report.
 //   - Progress comes from one node, the reporter. Another one takes over when the reporter dies, is
-//     silent, or leaves the view. So does the node that validates the base, for which the others wait.
+//     silent, or leaves the view.
 //   - An event that several nodes report is shown once. An event that concerns a single node gets
 //     its name.
 //   - A generation starts with the event that says why. A vague one ("generation 4: 4 nodes start
@@ -139,7 +139,7 @@ func (o *Output) Line(now time.Time, id string, line []byte) (l train.Line) {
 func (o *Output) progress(now time.Time, id string, p *train.Progress) {
 	r := o.nodes[o.reporter]
 	reporting := r != nil && r.alive && now.Sub(r.heard) < reporterTimeout
-	if id != o.reporter && reporting && (r.world > 0 || p.World == 0) && p.Doing != journal.ValidatingBase {
+	if id != o.reporter && reporting && (r.world > 0 || p.World == 0) {
 		return
 	}
 	o.reporter = id

@@ -184,34 +184,42 @@ func (p *Replay) compareParts(ctx context.Context, d *Difference, got step.Recom
 		group := all[key]
 		slices.SortStableFunc(group, func(a, b *journal.Record) int { return a.Lo - b.Lo })
 		d.add("  generation %d, %s:", group[0].Generation, ui.Plural(group[0].World, "node"))
-		at := 0
+		recorded := make([]bool, got.Microbatches)
 		for _, r := range group {
-			if r.Lo > at {
-				d.add("    %s [%d, %d) are not recorded in any journal", units(got), at, r.Lo)
-			}
-			at = max(at, r.Hi)
-			if err := p.comparePart(ctx, d, got, r); err != nil {
+			if err := p.comparePart(ctx, d, got, r, recorded); err != nil {
 				return err
 			}
 		}
-		if at < got.Microbatches {
-			d.add("    %s [%d, %d) are not recorded in any journal", units(got), at, got.Microbatches)
+		for lo := slices.Index(recorded, false); lo >= 0; lo = slices.Index(recorded, false) {
+			hi := lo
+			for ; hi < len(recorded) && !recorded[hi]; hi++ {
+				recorded[hi] = true
+			}
+			d.add("    %s [%d, %d) are not recorded in any journal", units(got), lo, hi)
 		}
 	}
 	return nil
 }
 
-func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomputed, r *journal.Record) error {
+// comparePart checks the part of one node, and marks its units as recorded.
+func (p *Replay) comparePart(ctx context.Context, d *Difference, got step.Recomputed, r *journal.Record, recorded []bool) error {
 	where := fmt.Sprintf("    %s, %s [%d, %d)", r.Node, units(got), r.Lo, r.Hi)
+	if r.Units != nil {
+		where = fmt.Sprintf("    %s, %s %s", r.Node, units(got), strings.Trim(fmt.Sprint(r.Units), "[]"))
+	}
+	computed, ok := journal.UnitsOf(r, got.Microbatches)
+	for i := 0; ok && i < len(computed); i++ {
+		recorded[computed[i]] = true
+	}
 	switch {
-	case r.Lo < 0 || r.Hi < r.Lo || r.Hi > got.Microbatches:
+	case !ok:
 		d.add("%s: invalid, the step has only %d", where, got.Microbatches)
 		return nil
 	case r.Own == "":
 		d.add("%s: its journal does not record its partial gradient", where)
 		return nil
 	}
-	part, err := p.Run.Part(ctx, r.Lo, r.Hi)
+	part, err := step.PartOf(ctx, p.Run, computed)
 	if err != nil {
 		return fmt.Errorf("recomputing the microbatches assigned to %s: %w", r.Node, err)
 	}

@@ -61,7 +61,8 @@ func recorded(t *testing.T, task *step.Task) *Log {
 				Watch: got.Watch, Gradient: got.Gradient, Lo: i, Hi: 1 + i*(got.Microbatches-1),
 			}
 			if got.Kind == step.Update {
-				if r.Own, err = run.Part(context.Background(), r.Lo, r.Hi); err != nil {
+				units, _ := journal.UnitsOf(r, got.Microbatches)
+				if r.Own, err = step.PartOf(context.Background(), run, units); err != nil {
 					t.Fatal(err)
 				}
 			} else {

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +26,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -90,7 +90,7 @@ func (e *ConfigError) Unwrap() error { return e.Err }
 
 // withDefaults validates a Config and fills in the defaults.
 func (cfg Config) withDefaults() (Config, error) {
-	cfg.Threads = cmp.Or(cfg.Threads, runtime.GOMAXPROCS(0))
+	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Past = cmp.Or(cfg.Past, NewPast())
 	cfg.Health = cmp.Or(cfg.Health, NewHealth())

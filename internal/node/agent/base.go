@@ -10,20 +10,16 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/files"
-	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // base is the validation of the initial weights of a fine-tuning. Its results are in the journals, and never in the state.
 //
-// The member that has the first microbatch of the run computes it before that microbatch, with the engine that trains. To the Host and to
-// the other nodes, this is a slow attempt that makes progress and can be canceled. The others ask for the results after their first step.
+// The members of the first view compute it together: see replica.Base. A node that comes later asks for the results after its first step.
 type base struct {
 	missing bool                           // the run should have results, and this node has neither got them nor asked for them
-	running bool                           // another goroutine uses the pool
-	samples atomic.Int64                   // that it has validated
 	values  atomic.Pointer[[]report.Value] // nil until they are known
 }
 
@@ -41,7 +37,7 @@ func (b *base) encode(context.Context, int64) ([]byte, error) {
 // loadBase looks for the results of an earlier process. s is the state that this one starts from.
 func (a *agent) loadBase(s *step.State) {
 	a.cfg.Past.Tell(pastBase, a.base.encode)
-	if a.task.Validation == nil || !a.task.StartsTrained() {
+	if !a.task.HasBase() {
 		return
 	}
 	values, run, err := journal.Base(filepath.Join(a.cfg.Dir, journal.FileName))
@@ -54,40 +50,29 @@ func (a *agent) loadBase(s *step.State) {
 	}
 }
 
-// baseIsDue reports whether this node validates the base before it computes its share of an attempt.
-func (a *agent) baseIsDue(t *step.Attempt, share shard.Range) bool {
-	v, _ := a.host.Node().View() // nil in a rehearsal on standby
-	return a.base.missing && v != nil && t.Transition == 0 && t.Retries == 0 && share.Lo == 0 && share.Len() > 0
+// state returns what the replica needs to know.
+func (b *base) state() replica.Base {
+	switch {
+	case b.missing:
+		return replica.BaseMissing
+	case b.values.Load() != nil:
+		return replica.BaseKnown
+	}
+	return replica.NoBase
 }
 
-// validateBase validates the initial parameters in the background, and then calls done on the loop.
-func (a *agent) validateBase(ctx context.Context, params []float32, done func(error)) {
-	v, _ := a.host.Node().View()
-	a.base.running = true
-	a.base.samples.Store(0)
-	validated := func(e *step.Evaluation, err error) {
-		a.base.running = false
-		// The time counts neither for this node's share of the steps nor for the ETA.
-		a.host.Node().Computing(time.Now(), v.Name())
-		a.report.activity.forecast = speedup.Forecast{}
-		if err == nil {
-			var results report.Epoch
-			for _, x := range e.Scalars {
-				results.Validation = append(results.Validation, report.Number(x))
-			}
-			a.reportBase(journal.EpochValues(a.task.Scalars(), results), a.self.ID)
-		}
-		done(err)
+// BaseValidated implements World.
+func (a *agent) BaseValidated(scalars []float64) {
+	var results report.Epoch
+	for _, x := range scalars {
+		results.Validation = append(results.Validation, report.Number(x))
 	}
-	call(a, validated, func() (*step.Evaluation, error) {
-		return a.pool.Validate(ctx, params, func(n, _ int) { a.base.samples.Store(int64(n)) })
-	})
+	a.reportBase(journal.EpochValues(a.task.Scalars(), results), a.self.ID)
 }
 
 // copyBase asks the other nodes for the results, in the background.
 func (a *agent) copyBase() {
 	a.base.missing = false
-	a.report.activity.forecast = speedup.Forecast{} // this node may have waited for them
 	a.calls.Go(func() {
 		a.cfg.Past.Ask(a.ctx, pastBase, 0, func(node string, answer []byte) bool {
 			var values []report.Value

@@ -24,14 +24,36 @@ func (f *testCluster) baseRecords(name string) []journal.Record {
 	return slices.DeleteFunc(all, func(r journal.Record) bool { return r.T != "base" })
 }
 
-func TestOneNodeValidatesTheBaseForAll(t *testing.T) {
+func TestNodesValidateTheBaseTogether(t *testing.T) {
 	t.Parallel()
 	f := newCluster(t, forkedTask(t))
+	f.run(t.Context(), f.config("a", "", 2), f.config("b", "", 2))
+	f.checkFinished(fitted(t, f.task))
+	a, b := f.baseRecords("a"), f.baseRecords("b")
+	if len(a) != 1 || len(b) != 1 || a[0].Node != "a" || b[0].Node != "b" || !slices.Equal(a[0].Values, b[0].Values) {
+		t.Errorf("a has recorded %+v, and b %+v", a, b)
+	}
+	if !f.reported("before training: val_loss ") {
+		t.Errorf("the events are %q", f.events)
+	}
+}
+
+func TestANodeThatComesLaterCopiesTheResultsOfTheBase(t *testing.T) {
+	t.Parallel()
+	f := newCluster(t, forkedTask(t))
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	first := f.config("a", "", 1)
+	first.brake = func(attempt context.Context, _ uint64) {
+		leave()
+		<-attempt.Done()
+	}
+	f.run(ctx, first)
 	config := func(name string) Config {
 		c, shown := f.config(name, "", 2), &signal{text: "before training: val_loss ", seen: make(chan struct{})}
 		c.Log = slog.New(slog.NewTextHandler(shown, nil))
 		c.brake = func(attempt context.Context, step uint64) { // the run must outlast the copy
-			if step > 0 {
+			if step > 0 && name == "b" {
 				notify.Wait(attempt, shown.seen, busy)
 			}
 		}
@@ -39,12 +61,8 @@ func TestOneNodeValidatesTheBaseForAll(t *testing.T) {
 	}
 	f.run(t.Context(), config("a"), config("b"))
 	f.checkFinished(fitted(t, f.task))
-	a, b := f.baseRecords("a"), f.baseRecords("b")
-	if len(a) != 1 || len(b) != 1 || a[0].Node != b[0].Node || !slices.Equal(a[0].Values, b[0].Values) {
+	if a, b := f.baseRecords("a"), f.baseRecords("b"); len(a) != 1 || len(b) != 1 || b[0].Node != "a" || !slices.Equal(a[0].Values, b[0].Values) {
 		t.Errorf("a has recorded %+v, and b %+v", a, b)
-	}
-	if !f.reported("before training: val_loss ") {
-		t.Errorf("the events are %q", f.events)
 	}
 }
 

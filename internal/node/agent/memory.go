@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 )
@@ -21,7 +22,7 @@ func (cfg Config) smallestWorld(j *job.Job) int {
 
 // CheckJobMemory returns a *memlimit.Error if it is certain, before the data is read, that this node can't fit into memory.
 func (cfg Config) CheckJobMemory(j *job.Job) error {
-	return step.CheckJobMemory(j, cmp.Or(cfg.Threads, runtime.GOMAXPROCS(0)), 1, cfg.smallestWorld(j))
+	return step.CheckJobMemory(j, cmp.Or(cfg.Threads, cores.Threads()), 1, cfg.smallestWorld(j))
 }
 
 // plannedWorld returns the size of the cluster that the node plans its memory for.
@@ -60,9 +61,6 @@ func (a *agent) freeMemory() {
 // retireEngine frees the memory of training at the end of the run, so that the assessment of the model needs none beyond it.
 func (a *agent) retireEngine() {
 	const worthACollection = 4 << 20 // bytes
-	if a.base.running {              // its goroutine may not have reached the pool yet
-		return
-	}
 	if a.pool.Retire() > worthACollection {
 		debug.FreeOSMemory()
 	}

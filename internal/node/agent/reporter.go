@@ -82,6 +82,10 @@ func (r *reporter) committed(now time.Time, c replica.Committed) {
 		Millis: replica.Millis(c.Took), Watch: fmt.Sprintf("%016x", c.Digest),
 		Waited: replica.Millis(c.Input.Waited), Read: replica.Millis(c.Input.Read),
 	}
+	if c.Units != nil {
+		journal.SetUnits(&line, c.Units)
+		line.Rank = &c.Rank
+	}
 	if c.Virtual {
 		line.Round = c.Steps
 	}

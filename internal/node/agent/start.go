@@ -148,7 +148,7 @@ func (a *agent) start(s *step.State) error {
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
-		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay,
+		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()

@@ -118,7 +118,7 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 	ctx, cancel := context.WithCancel(a.ctx)
 	alone := t.Alone
 	ended := func(c step.Contribution, err error) {
-		if a.cfg.brake != nil {
+		if a.cfg.brake != nil && !t.Base {
 			a.cfg.brake(ctx, t.Step)
 		}
 		cancel()
@@ -128,18 +128,7 @@ func (a *agent) Compute(t *step.Attempt, r shard.Range, params []float32, ready 
 			a.queue.post(computed)
 		}
 	}
-	if !a.baseIsDue(t, r) {
-		a.pool.Compute(ctx, t, r, params, ready, ended)
-		return cancel
-	}
-	a.validateBase(ctx, params, func(err error) {
-		if err != nil {
-			cancel()
-			done(step.Contribution{}, err)
-			return
-		}
-		a.pool.Compute(ctx, t, r, params, ready, ended)
-	})
+	a.pool.Compute(ctx, t, r, params, ready, ended)
 	return cancel
 }
 

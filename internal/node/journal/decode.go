@@ -31,7 +31,7 @@ func decodeStep(line []byte, r *Record) bool {
 	return ok && string(rest) == "}"
 }
 
-// cutField splits `"name":value,...` after the value, which must be a number, or a string without escapes. A string loses its
+// cutField splits `"name":value,...` after the value, which must be a number, a list of numbers, or a string without escapes. A string loses its
 // quotes.
 func cutField(text []byte) (name, value, rest []byte, ok bool) {
 	text, ok = bytes.CutPrefix(text, []byte(`"`))
@@ -42,6 +42,10 @@ func cutField(text []byte) (name, value, rest []byte, ok bool) {
 	if ok && len(text) > 0 && text[0] == '"' {
 		value, rest, ok = bytes.Cut(text[1:], []byte(`"`))
 		return name, value, rest, ok && bytes.IndexByte(value, '\\') < 0
+	}
+	if bytes.HasPrefix(text, []byte("[")) {
+		end := bytes.IndexByte(text, ']') + 1
+		return name, text[:end], text[end:], end > 0
 	}
 	end := bytes.IndexByte(text, ',')
 	if end < 0 {
@@ -73,6 +77,11 @@ func (r *Record) set(name string, value []byte) bool {
 		r.Lo, err = strconv.Atoi(string(value))
 	case "hi":
 		r.Hi, err = strconv.Atoi(string(value))
+	case "units":
+		err = json.Unmarshal(value, &r.Units)
+	case "rank":
+		rank, failed := strconv.Atoi(string(value))
+		r.Rank, err = &rank, failed
 	case "repeat":
 		r.Repeat, err = strconv.Atoi(string(value))
 	case "samples":

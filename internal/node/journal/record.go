@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ const MaxLine = 1 << 20
 //	open   a process opened the journal: its first line
 //	start  it starts training: Node, Incarnation, Transition and Step of its state, Text (run fingerprint), Job, Epochs, Steps
 //	event  Kind, Text, About, Generation, View, Step, Millis; Run before a start that continues or replaces another run
-//	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Repeat, Nonfinite, Doubted,
+//	step   the state changed: Transition, Kind, Step, Generation, World, Lo, Hi, Units, Rank, Repeat, Nonfinite, Doubted,
 //	       Samples, Millis, Waited, Read, Loss, Watch; for an update also Gradient and Own
 //	progress  written every few seconds, also within a step: Activity, Transition, Step
 //	missed losses of steps that this node did not take part in, which another node had: Step (the first), Losses, Times. Without
@@ -56,6 +57,8 @@ type Record struct {
 	Round       uint64          `json:"round,omitempty"` // in an update with sync, the number of its steps, up to Step; else 0
 	Lo          int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
 	Hi          int             `json:"hi"`
+	Units       []int           `json:"units,omitempty"`     // what it computed, if that is no range; Hi-Lo is still their number
+	Rank        *int            `json:"rank,omitempty"`      // if units were dealt by their costs; otherwise ranks are in the order of Lo
 	Repeat      int             `json:"repeat,omitempty"`    // failed attempts before the successful one
 	Nonfinite   int             `json:"nonfinite,omitempty"` // those with a NaN or infinite result
 	Doubted     int             `json:"doubted,omitempty"`   // those with a suspected hardware fault
@@ -121,6 +124,34 @@ func Labeled(values []report.Value, tokens bool) (all []report.Value) {
 
 // IsUpdate reports whether r is the record of a training step, not of an evaluation or the like.
 func (r *Record) IsUpdate() bool { return r.T == "step" && r.Kind == string(step.Update) }
+
+// SetUnits records the units of work that the node computed. They ascend.
+func SetUnits(r *Record, units []int) {
+	r.Units = nil
+	if len(units) == 0 {
+		r.Hi = r.Lo
+		return
+	}
+	r.Lo, r.Hi = units[0], units[0]+len(units)
+	if units[len(units)-1] >= r.Hi {
+		r.Units = units
+	}
+}
+
+// UnitsOf returns the units of work that the node computed. ok is false unless they ascend, and are among the first n.
+func UnitsOf(r *Record, n int) (units []int, ok bool) {
+	if r.Lo < 0 || r.Hi < r.Lo || r.Hi > n {
+		return nil, false
+	}
+	if r.Units != nil {
+		ascend := slices.IsSorted(r.Units) && len(slices.Compact(slices.Clone(r.Units))) == len(r.Units)
+		return r.Units, ascend && len(r.Units) > 0 && r.Units[0] >= 0 && r.Units[len(r.Units)-1] < n
+	}
+	for unit := r.Lo; unit < r.Hi; unit++ {
+		units = append(units, unit)
+	}
+	return units, true
+}
 
 // Took returns Millis as a duration.
 func (r *Record) Took() time.Duration { return time.Duration(r.Millis * float64(time.Millisecond)) }

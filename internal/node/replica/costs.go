@@ -1,19 +1,21 @@
 package replica
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// stepCosts holds the costs of the microbatches of one step, which the headers of the step before have announced.
+// stepCosts holds the costs of the units of one step, which the headers of the step before have announced.
 type stepCosts struct {
 	step   uint64
 	values []uint16 // nil if they are unknown
+	usual  float64  // the mean of the first ones in this view, to which speeds refer
 }
 
-// of returns the costs of an attempt's microbatches, or nil.
+// of returns the costs of an attempt's units, or nil.
 func (c stepCosts) of(a *step.Attempt) []uint16 {
 	if a.Kind != step.Update || a.Step != c.step {
 		return nil
@@ -21,29 +23,42 @@ func (c stepCosts) of(a *step.Attempt) []uint16 {
 	return c.values
 }
 
-// learnCosts scales the compute times of a verdict to microbatches of average cost, so that they show the speeds of the ranks. If the attempt
-// has succeeded, it then keeps the costs of the next step.
+// learnCosts keeps the costs of the step after a successful update.
 func (g *generation) learnCosts(vd *step.Verdict) {
-	if vd.OutOfSync != nil || g.attempt.Kind != step.Update {
-		return
-	}
-	if costs := g.costs.of(g.attempt); costs != nil {
-		all := meanCost(costs, shard.Range{Hi: len(costs)})
-		for rank, r := range g.ranges {
-			if r.Len() > 0 {
-				vd.Work[rank].Nanos = uint64(float64(float64(vd.Work[rank].Nanos)*all) / meanCost(costs, r))
-			}
-		}
-	}
-	if vd.Retry == nil && len(vd.NextCosts) > 0 && !slices.Contains(vd.NextCosts, 0) {
-		g.costs = stepCosts{g.attempt.Step + 1, vd.NextCosts}
+	if len(vd.NextCosts) > 0 && !slices.Contains(vd.NextCosts, 0) {
+		g.costs = stepCosts{g.attempt.Step + 1, vd.NextCosts, cmp.Or(g.costs.usual, meanCost(vd.NextCosts))}
 	}
 }
 
-func meanCost(costs []uint16, r shard.Range) float64 {
+// weight returns the mean cost of a rank's units in the running attempt, divided by the usual one. It is 1 if costs are unknown.
+func (g *generation) weight(rank int) float64 {
+	costs, r := g.costs.of(g.attempt), g.ranges[rank]
+	if costs == nil || r.Len() == 0 {
+		return 1
+	}
 	sum := 0
-	for _, c := range costs[r.Lo:r.Hi] {
+	for i := r.Lo; i < r.Hi; i++ {
+		sum += int(costs[g.attempt.Unit(i)])
+	}
+	return float64(sum) / float64(r.Len()) / g.costs.usual
+}
+
+// usualWork scales the compute times of the ranks to units of the usual cost, so that they show their speeds.
+func (g *generation) usualWork(work []shard.Work) []shard.Work {
+	if g.costs.of(g.attempt) == nil {
+		return work
+	}
+	work = slices.Clone(work)
+	for rank := range work {
+		work[rank].Nanos = uint64(float64(work[rank].Nanos) / g.weight(rank))
+	}
+	return work
+}
+
+func meanCost(costs []uint16) float64 {
+	sum := 0
+	for _, c := range costs {
 		sum += int(c)
 	}
-	return float64(sum) / float64(r.Len())
+	return float64(sum) / float64(len(costs))
 }

@@ -31,7 +31,7 @@ type (
 	Compute struct {
 		View    view.Name
 		Attempt *step.Attempt
-		Range   shard.Range // of microbatches
+		Range   shard.Range // of Attempt.Order
 		Params  []float32   // only valid until the answer
 		Open    bool        // the all-reduce has started and accepts parts of the sum as they are complete
 	}
@@ -69,7 +69,9 @@ type (
 		Virtual    bool   // its units of work are virtual workers
 		Generation uint64
 		World      int
-		Range      shard.Range   // units of work that this rank computed
+		Rank       int
+		Range      shard.Range   // this rank's share
+		Units      []int         // the units of work in it; nil if they are those of Range
 		Repeat     int           // retries before it
 		Nonfinite  int           // of these, see Attempt.NonfiniteRetries
 		Doubted    int           // of these, see Attempt.FaultRetries
@@ -82,6 +84,8 @@ type (
 		Applied    bool       // it was an update and was not skipped
 		Total, Own uint64     // sums modulo 2^64 of the gradient's integers, of all ranks and of this one
 	}
+	// BaseValidated reports the loss and the metrics of the initial state, in the order of Task.Scalars.
+	BaseValidated struct{ Scalars []float64 }
 	// EpochEnded reports the state after an epoch, if HostConfig.EpochEnded is set. Its vectors are valid until the next event.
 	EpochEnded struct{ State step.EpochState }
 	// Report reports an event.

@@ -30,7 +30,7 @@ type generation struct {
 
 	// The running attempt.
 	attempt  *step.Attempt // nil while the node still copies the state
-	ranges   []shard.Range // microbatches by rank; nil if there are none to compute
+	ranges   []shard.Range // shares by rank; nil if there are none to compute
 	seq      uint64        // number of its all-reduce
 	reducing bool          // its all-reduce has started and waits for sums and header
 	started  time.Time
@@ -113,7 +113,7 @@ func (n *Node) enter(now time.Time) {
 	g := n.gen
 	n.proof.rollback = g.start.Recall
 	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
-	n.begin(now, step.NextAttempt(n.task, n.state))
+	n.begin(now, n.firstAttempt())
 }
 
 // --- an attempt ---
@@ -122,20 +122,22 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	g := n.gen
 	n.donor.partial.end()
 	g.attempt, g.started, g.updated, g.ranges = a, now, now, nil
-	a.SpotChecks, a.Alone = nil, g.view.World() == 1
+	a.SpotChecks, a.Order, a.Alone = nil, nil, g.view.World() == 1
+	micro := step.Microbatches(n.task, a)
+	if micro > 0 {
+		a.Order, g.ranges = g.assign(n.task, a, micro)
+	}
 	if g.wantsSpotChecks(a) {
 		a.SpotChecks = g.drawSpotChecks(n.task, a)
 	} else if a.Alone && a.Kind == step.Update && g.audits() && n.donor.recent.wanted { // a node on standby will check it
 		a.SpotChecks, a.Alone = g.drawSpotChecks(n.task, a), false
 	}
-	micro := step.Microbatches(n.task, a)
 	if micro == 0 && len(a.SpotChecks) == 0 {
 		n.reduce(now, step.Contribution{})
 		return
 	}
 	var r shard.Range
-	if micro > 0 {
-		g.ranges = g.assign(n.task, a, micro)
+	if micro > 0 && !(a.Base && n.base == BaseKnown) {
 		r = g.ranges[g.rank]
 	}
 	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
@@ -145,22 +147,24 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	n.emit(Compute{g.name, a, r, n.state.Params(), g.reducing})
 }
 
-// assign returns the microbatches of each rank. In the first step of a view, members that have to copy the state get none: the
+// assign returns the share of each rank, as a range of an order: see step.Attempt.Order.
+//
+// In the first step of a view, members that have to copy the state get none: the
 // others compute meanwhile. A round of local steps is shared by all, since a single donor would need the time of many rounds for it.
 // So is a step with a large state, since unequal shares need more memory.
-func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) []shard.Range {
+func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []int, ranges []shard.Range) {
 	donors, round := g.start.Donors, a.Kind == step.Update && step.UpdateSteps(t, a.Step) > 1
 	if a.Transition > g.start.Transition || len(donors) == g.view.World() || round || g.large {
 		if costs := g.costs.of(a); costs != nil {
-			return g.pace.AssignByCost(costs, a.NonfiniteRetries)
+			return g.pace.Deal(costs, a.NonfiniteRetries)
 		}
-		return g.pace.Assign(micro, a.NonfiniteRetries)
+		return nil, g.pace.Assign(micro, a.NonfiniteRetries)
 	}
-	ranges := make([]shard.Range, g.view.World())
+	ranges = make([]shard.Range, g.view.World())
 	for i, r := range shard.NewPace(len(donors)).Assign(micro, a.NonfiniteRetries) {
 		ranges[donors[i]] = r
 	}
-	return ranges
+	return nil, ranges
 }
 
 // Computing reports that the share of the running attempt is about to be computed. Since the attempt began, the state was updated.
@@ -201,6 +205,9 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 	}
 	if n.leaving {
 		flags |= step.FlagLeave
+	}
+	if g.attempt.Base && n.base == BaseKnown {
+		flags |= step.FlagBaseKnown
 	}
 	if n.willSave() || n.auditDue() {
 		flags |= step.FlagAudit
@@ -249,7 +256,6 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		return
 	}
 	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
-	g.learnCosts(vd)
 	n.learnPace(now, vd)
 	if vd.SpotChecked && vd.Retry == nil {
 		g.spotCheckedAt = g.attempt.Step
@@ -275,6 +281,8 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		n.compareDone()
 		g.closing = true
 		n.emit(CloseGroup{View: g.name})
+	case g.attempt.Base:
+		n.baseValidated(now, vd)
 	default:
 		n.commit(now, vd, headers, total)
 	}
@@ -284,7 +292,7 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 // learnPace rebalances the shares of the ranks by their compute times.
 func (n *Node) learnPace(now time.Time, vd *step.Verdict) {
 	g := n.gen
-	if n.evenPace || vd.OutOfSync != nil || g.attempt.Kind != step.Update || !g.pace.Observe(g.ranges, vd.Work) {
+	if n.evenPace || vd.OutOfSync != nil || g.attempt.Kind != step.Update || !g.pace.Observe(g.ranges, g.usualWork(vd.Work)) {
 		return
 	}
 	var shares []string
@@ -326,6 +334,7 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, headers [][]byte, total ui
 	n.views.Progress(s.Transition)
 	n.learnStepTime(now)
 	n.measure(now, vd)
+	g.learnCosts(vd)
 	n.reportCommit(now, vd, step.HeaderGradSum(headers[g.rank]))
 	n.reportEpoch(a.Kind)
 	n.planSave()
@@ -369,13 +378,16 @@ func (n *Node) learnStepTime(now time.Time) {
 func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 	g, a, s := n.gen, n.gen.attempt, n.state
 	c := Committed{
-		Version: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(),
+		Version: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(), Rank: g.rank,
 		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.started), Input: g.input, Digest: n.proof.sent.Watch,
 		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
 		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.Sync != nil,
 	}
 	if g.ranges != nil {
 		c.Range = g.ranges[g.rank]
+	}
+	if a.Order != nil {
+		c.Units = a.Order[c.Range.Lo:c.Range.Hi]
 	}
 	if c.Applied {
 		c.Means = vd.Metrics

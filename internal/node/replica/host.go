@@ -54,6 +54,7 @@ type HostConfig struct {
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
 	Donor     DonorLimits
+	Base      Base
 	Even      bool // split microbatches evenly regardless of speed
 	Standby   bool // this node allows stragglers to go on standby
 	Stay      bool // after the run is finished, the node serves the final state until Leave
@@ -92,6 +93,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView && !large
 	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
+	n.base = cfg.Base
 	if cfg.Each != nil {
 		n.parallel = cfg.Each
 	}
@@ -272,6 +274,8 @@ func (h *Host) do(e Effect) {
 	case Committed:
 		h.counters.Steps++
 		h.world.Committed(e)
+	case BaseValidated:
+		h.world.BaseValidated(e.Scalars)
 	case EpochEnded:
 		h.epoch(e.State)
 	case Report:

@@ -179,9 +179,10 @@ func (w *stageWorld) Compute(_ *step.Attempt, _ shard.Range, _ []float32, _ func
 func (w *stageWorld) Save(*checkpoint.Snapshot, func(checkpoint.Result)) {
 	w.t.Error("a snapshot is saved")
 }
-func (w *stageWorld) Committed(Committed)   {}
-func (w *stageWorld) Report(e report.Event) { w.events = append(w.events, e) }
-func (w *stageWorld) Record(report.Event)   {}
+func (w *stageWorld) Committed(Committed)     {}
+func (w *stageWorld) BaseValidated([]float64) {}
+func (w *stageWorld) Report(e report.Event)   { w.events = append(w.events, e) }
+func (w *stageWorld) Record(report.Event)     {}
 
 // end ends the last group of a host.
 func (w *stageWorld) end(note allreduce.ClosingNote) { w.groups[len(w.groups)-1].Down(note) }

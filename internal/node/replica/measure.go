@@ -15,9 +15,10 @@ import (
 // meter measures the updates of a view, for the cost model of package speedup. Every member has one; that of the coordinator
 // decides which nodes train.
 type meter struct {
-	warm    bool   // the first update is over, which includes connecting and copying
-	window  timing // the updates since the last choice
-	all     timing // those before, older ones with less weight
+	warm    bool       // the first update is over, which includes connecting and copying
+	window  timing     // the updates since the last choice
+	all     timing     // those before, older ones with less weight
+	costs   [][]uint16 // of the units of the last few updates, if they differ
 	choice  speedup.Choice
 	windows int         // that have ended
 	before  price       // of the view before, if that ended because members went on standby; else zero
@@ -30,6 +31,7 @@ const (
 	windowUpdates   = 2
 	undoWindows     = 4   // number of windows in which a view is compared with the one whose members it put on standby
 	undoneDecisions = 200 // a reverted choice is not repeated for the duration of this many decisions
+	keptCosts       = 8   // updates
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 )
 
@@ -89,7 +91,10 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	}
 	units := step.Microbatches(n.task, g.attempt)
 	m.window.grow(len(vd.Work))
-	m.window.observe(g.ranges, vd.Work, float64(vd.Count)/float64(units))
+	m.window.observe(g, vd.Work, float64(vd.Count)/float64(units))
+	if costs := g.costs.of(g.attempt); costs != nil && len(costs) == step.UpdateUnits(n.task, 0) {
+		m.costs = append(m.costs[max(0, len(m.costs)+1-keptCosts):], costs)
+	}
 	m.window.add(timing{
 		updates: 1, steps: float64(n.state.Step - g.attempt.Step), samples: float64(vd.Count), units: units,
 		took: max(now.Sub(g.started), 1).Seconds(), update: max(g.updated.Sub(g.started), 0).Seconds(),
@@ -183,7 +188,7 @@ func (n *Node) decisionTime() time.Duration {
 func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.Node) {
 	m := &speedup.Model{
 		Job: jobCosts(n.task), Step: n.state.Step,
-		Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
+		Costs: g.meter.costs, Units: t.units, Steps: t.steps / t.updates, Took: t.took / t.updates, Update: t.update / t.updates,
 	}
 	exchange, link := max(0, t.took-t.update-t.slowest)/t.updates, 0.0
 	if world := g.view.World(); world > 1 {
@@ -219,6 +224,9 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 		}
 		add(g.view.Members[rank].Node(), speedup.Node{Link: link}, sampleTime, r.threads)
 	}
+	if m.Costs != nil { // the wait for the longest texts is a part of the prediction
+		m.Jitter = max(0, t.slowest/t.updates-m.Makespan(m.Nodes))
+	}
 	m.Nodes[g.rank].Alone = n.measured.alone.of(t)
 	for _, f := range n.views.Standbys() {
 		if r := f.Reserve; r.SampleTime > 0 && g.view.Rank(f.Node()) < 0 {
@@ -233,6 +241,9 @@ func jobCosts(t *step.Task) speedup.Job {
 	j := speedup.Job{Params: step.SumLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
 	if s := t.Job.Sync; s != nil {
 		j.LocalSteps = max(1, s.LocalSteps)
+	}
+	if t.Job.Lora != nil && j.LocalSteps <= 1 { // its learning rate may be too high for rounds
+		j.Rounds = false
 	}
 	return j
 }
@@ -280,14 +291,17 @@ func (t *timing) grow(world int) {
 }
 
 // observe adds what the ranks computed in an update, given the number of samples in a unit.
-func (t *timing) observe(ranges []shard.Range, work []shard.Work, unitSamples float64) {
-	slowest := 0.0
+func (t *timing) observe(g *generation, work []shard.Work, unitSamples float64) {
+	slowest, ranges := 0.0, g.ranges
+	if costs := g.costs.of(g.attempt); costs != nil { // samples count as those of average cost in this update
+		unitSamples *= g.costs.usual / meanCost(costs)
+	}
 	for rank, w := range work {
 		r, took := &t.ranks[rank], max(time.Duration(w.Nanos), 0).Seconds()
 		r.threads = max(1, w.Threads)
 		if ranges[rank].Len() > 0 {
 			r.took += took
-			r.samples += float64(waves(ranges[rank].Len(), r.threads) * unitSamples)
+			r.samples += float64(waves(ranges[rank].Len(), r.threads) * unitSamples * g.weight(rank))
 			slowest = max(slowest, took)
 		}
 	}

@@ -43,6 +43,7 @@ type Node struct {
 	copying  time.Duration                // time spent on copies of the state
 	copies   int
 	evenPace bool // see HostConfig.Even
+	base     Base
 
 	leaving bool      // it has announced its exit
 	leaveBy time.Time // when it stops waiting for the end of a step then

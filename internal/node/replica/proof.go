@@ -93,7 +93,10 @@ func (g *generation) drawSpotChecks(t *step.Task, a *step.Attempt) []int {
 	if d := a.Dispute; d != nil {
 		return []int{d.Microbatch}
 	}
-	shares := g.assign(t, a, step.UpdateUnits(t, a.SpotCheckStep()))
+	shares := g.ranges
+	if a.Kind != step.Update {
+		_, shares = g.assign(t, a, step.UpdateUnits(t, a.SpotCheckStep()))
+	}
 	var checks []int
 	for _, rank := range []int{g.rank, (g.rank + 1) % g.view.World()} {
 		checks = append(checks, step.DrawMicrobatch(t, a, rank, shares[rank]))

@@ -16,7 +16,8 @@ func TestRanksWithoutMicrobatchesAreSpotChecked(t *testing.T) {
 	draws := make([][]int, 3)
 	for rank := range draws {
 		g := &generation{rank: rank, view: &view.View{Members: make([]view.Member, 3)}, start: view.Start{Donors: []int{0, 1}}, pace: shard.NewPace(3)}
-		if r := g.assign(task, a, step.Microbatches(task, a))[2]; r.Len() != 0 {
+		_, g.ranges = g.assign(task, a, step.Microbatches(task, a))
+		if r := g.ranges[2]; r.Len() != 0 {
 			t.Fatalf("the rank that copies the state computes %v", r)
 		}
 		draws[rank] = g.drawSpotChecks(task, a)

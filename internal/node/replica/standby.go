@@ -164,7 +164,8 @@ func (n *Node) computeRehearsal(now time.Time) {
 	r := n.standby.rehearsal
 	if r.attempt.SpotChecks == nil {
 		r.units = (step.Microbatches(n.task, r.attempt) + r.head.World) / (r.head.World + 1)
-		if n.task.Job.Sync != nil { // a virtual worker takes long, and no less beside others
+		if s := n.task.Job.Sync; s != nil && (s.LocalSteps > 1 || s.VirtualWorkers < n.task.Plan.MaxMicrobatches()) {
+			// A virtual worker with several microbatches takes long, and no less beside others.
 			r.units = min(r.units, max(1, int(n.standby.last.Threads)))
 		}
 	}

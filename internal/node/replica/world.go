@@ -52,6 +52,8 @@ type World interface {
 
 	// Committed receives each state change, for journal and status.
 	Committed(c Committed)
+	// BaseValidated receives the results of the initial state: see the effect.
+	BaseValidated(scalars []float64)
 	// Report writes an event to log, journal and status.
 	Report(e report.Event)
 	// Record writes an event to journal and status only.

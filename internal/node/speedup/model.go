@@ -21,14 +21,15 @@ import (
 // Model holds what a cluster has measured. Times are seconds, and means over updates.
 type Model struct {
 	Job    Job
-	Step   uint64  // of the run, at the end of the measurement
-	Nodes  []Node  // at least one of them trains
-	Units  int     // of work in an update: microbatches or virtual workers
-	Steps  float64 // in an update
-	Took   float64 // time of an update on the nodes that train now
-	Before float64 // time of an update before nodes went on standby, if they just have; else 0
-	Update float64 // from the end of the all-reduce to the next computation
-	Jitter float64 // what waiting for the slowest node of each update adds to the slowest node's mean time
+	Step   uint64     // of the run, at the end of the measurement
+	Nodes  []Node     // at least one of them trains
+	Units  int        // of work in an update: microbatches or virtual workers
+	Costs  [][]uint16 // of the units of some updates; nil if all take the same time
+	Steps  float64    // in an update
+	Took   float64    // time of an update on the nodes that train now
+	Before float64    // time of an update before nodes went on standby, if they just have; else 0
+	Update float64    // from the end of the all-reduce to the next computation
+	Jitter float64    // what waiting for the slowest node of each update adds to the slowest node's mean time
 }
 
 // Node is a node's speed and link.
@@ -47,7 +48,7 @@ type Node struct {
 type Job struct {
 	Params     int  // elements of the vector that an update sums
 	LocalSteps int  // of its sync section; 0 without one
-	Rounds     bool // its optimizer allows more than one local step
+	Rounds     bool // it can have more than one local step without another change
 }
 
 // Bytes that an all-reduce sends for each parameter, as sums and results together. Exact sums are packed to between 2.6 and 7.8.
@@ -74,7 +75,7 @@ func (c cost) total() float64 { return c.compute + c.exchange + c.update }
 
 // cost predicts an update on some nodes.
 func (m *Model) cost(nodes []Node) cost {
-	c := cost{compute: makespan(m.Units, nodes), update: m.Update}
+	c := cost{compute: m.Makespan(nodes), update: m.Update}
 	switch n, first := float64(len(nodes)), nodes[0]; {
 	case n > 1:
 		c.compute += m.Jitter
@@ -102,13 +103,37 @@ func (m *Model) aloneShare() (share float64, measured bool) {
 	return 0.85, false
 }
 
-// makespan returns the time that the nodes need for the given number of units.
-func makespan(units int, nodes []Node) (t float64) {
+// Makespan returns the time that some nodes need to compute an update.
+func (m *Model) Makespan(nodes []Node) (t float64) {
+	if m.Costs == nil {
+		return makespan(m.Units, nodes)
+	}
+	for _, costs := range m.Costs {
+		order, ranges := shard.Deal(costs, speedsOf(nodes), 0)
+		longest, total := 0.0, 0.0
+		for i, r := range ranges {
+			load := 0.0
+			for _, unit := range order[r.Lo:r.Hi] {
+				load += float64(costs[unit])
+			}
+			longest, total = max(longest, load*nodes[i].takes(m.Units)), total+load
+		}
+		t += longest / total
+	}
+	return t / float64(len(m.Costs))
+}
+
+func speedsOf(nodes []Node) []shard.Speed {
 	speeds := make([]shard.Speed, len(nodes))
 	for i, n := range nodes {
 		speeds[i] = n.Speed
 	}
-	for i, r := range shard.Assign(units, speeds, 0) {
+	return speeds
+}
+
+// makespan returns the time that the nodes need for the given number of equal units.
+func makespan(units int, nodes []Node) (t float64) {
+	for i, r := range shard.Assign(units, speedsOf(nodes), 0) {
 		t = max(t, nodes[i].takes(r.Len()))
 	}
 	return t

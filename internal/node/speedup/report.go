@@ -35,7 +35,7 @@ func (m *Model) bound() (bound, reason string) {
 	bySpeed, n := m.bySpeed(m.Nodes), len(m.Nodes)
 	fastest, slowest := bySpeed[0], bySpeed[n-1]
 	all := m.cost(m.Nodes)
-	equal := makespan(m.Units, slices.Repeat([]Node{fastest}, n))
+	equal := m.Makespan(slices.Repeat([]Node{fastest}, n))
 	uneven := fmt.Sprintf("a slow node: %s has %.2f of the speed of %s", slowest.Name, fastest.takes(m.Units)/slowest.takes(m.Units), fastest.Name)
 	if m.Jitter > all.compute-m.Jitter-equal {
 		uneven = "slow nodes: their speeds vary, possibly due to background load"

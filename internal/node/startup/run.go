@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -108,7 +109,7 @@ func isFinal(err error) bool {
 // train calls agent.Run, with GOMAXPROCS raised if ReserveProc is set.
 func (c Config) train(ctx context.Context) (report.Result, error) {
 	procs := runtime.GOMAXPROCS(0)
-	if c.Threads = cmp.Or(c.Threads, procs); c.ReserveProc && c.Threads >= procs {
+	if c.Threads = cmp.Or(c.Threads, cores.Threads()); c.ReserveProc && c.Threads >= procs {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(c.Threads + 1))
 	}
 	return agent.Run(ctx, c.Config)

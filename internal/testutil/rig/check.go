@@ -86,7 +86,7 @@ type attempt struct {
 	view    string
 }
 
-// computedTwice checks that the ranks of a step computed disjoint ranges of microbatches. A step belongs to the view that
+// computedTwice checks that the ranks of a step computed disjoint sets of microbatches. A step belongs to the view that
 // the process entered last.
 func computedTwice(t *journal.Timeline, microbatches int) (bad []string) {
 	ranks := map[attempt][]*journal.Record{}
@@ -104,14 +104,15 @@ func computedTwice(t *journal.Timeline, microbatches int) (bad []string) {
 	}
 	whole := 0
 	for a, rs := range ranks {
-		computed, at, overlap := 0, 0, false
-		slices.SortFunc(rs, func(a, b *journal.Record) int { return a.Lo - b.Lo })
+		var all []int
+		valid := true
 		for _, r := range rs {
-			overlap = overlap || r.Hi > r.Lo && r.Lo < at
-			at = max(at, r.Hi)
-			computed += r.Hi - r.Lo
+			units, ok := journal.UnitsOf(r, microbatches)
+			all, valid = append(all, units...), valid && ok
 		}
-		if overlap || computed > microbatches {
+		slices.Sort(all)
+		computed := len(all)
+		if !valid || len(slices.Compact(all)) < computed {
 			bad = append(bad, fmt.Sprintf("state version %d, view %s: microbatches computed twice: %d of %d", a.version, a.view, computed, microbatches))
 		}
 		if len(rs) == rs[0].World && computed == microbatches {

@@ -38,6 +38,7 @@ func TestCheckReportsWhatIsWrong(t *testing.T) {
 		"a different state at version 2":                       func(_, b []*journal.Record) { b[3].Watch = "v" },
 		"state version 3 is in no journal":                     func(a, _ []*journal.Record) { a[4].T = "epoch" },
 		"state version 1, view a: microbatches computed twice": func(_, b []*journal.Record) { b[1].Lo = 1 },
+		"microbatches computed twice: 4 of 4":                  func(_, b []*journal.Record) { b[1].Units = []int{1, 3} },
 		"state version 2, view b: microbatches computed twice": func(_, b []*journal.Record) { b[2].View = "b" },
 		"used 3 samples, want 4":                               func(a, b []*journal.Record) { a[1].Samples, b[1].Samples = 1, 1 },
 	} {

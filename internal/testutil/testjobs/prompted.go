@@ -2,6 +2,7 @@ package testjobs
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/job"
@@ -30,6 +31,27 @@ checkpoint: {every_steps: 4}
 // Prompted returns a language model with eight microbatches in a step, and with more fields, if any. Its samples have one of two prompts of
 // eight tokens, and then two to four tokens with labels.
 func Prompted(fields string) (*job.Job, dataset.Dataset, error) {
+	return prompted(promptedJob + fields)
+}
+
+// FusedJobs are the names that Fused accepts.
+var FusedJobs = []string{"prefix", "dropout", "head"}
+
+// Fused returns a variation of Prompted with LoRA, whose microbatches can be fused:
+//
+//	prefix    microbatches of three samples that share prefixes; trainable_token_indices
+//	dropout   quantized microbatches of one sample, with dropout; the last step of an epoch is short
+//	head      the same without dropout, and with an output layer in lora.trainable
+func Fused(name string) (*job.Job, dataset.Dataset, error) {
+	single := strings.Replace(promptedJob, "{global: 24, microbatch: 3}", "{global: 16, microbatch: 1}\nsync: {local_steps: 1}", 1)
+	return prompted(map[string]string{
+		"prefix":  promptedJob + "lora: {rank: 2, trainable_token_indices: [1, 9]}",
+		"dropout": strings.Replace(single, "rotary: 100", "rotary: 100, dropout: 0.2", 1) + "lora: {rank: 2}\nmetrics: [accuracy]",
+		"head":    strings.Replace(single, "softmax}", "softmax, name: head}", 1) + "lora: {rank: 2, trainable: [head]}",
+	}[name])
+}
+
+func prompted(text string) (*job.Job, dataset.Dataset, error) {
 	const samples, steps, prompt, vocabulary = 80, 14, 8, 11
 	x := slices.Repeat([]float32{dataset.Padding}, samples*steps)
 	y := slices.Clone(x)
@@ -42,7 +64,7 @@ func Prompted(fields string) (*job.Job, dataset.Dataset, error) {
 			y[i*steps+t] = float32((i + t + 1) % vocabulary)
 		}
 	}
-	j, err := job.Parse("prompted", []byte(promptedJob+fields))
+	j, err := job.Parse("prompted", []byte(text))
 	if err != nil {
 		return nil, nil, err
 	}
