@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 func newBenchCommand(m *Main) *cobra.Command {
@@ -65,7 +66,7 @@ func (cmd *conductCommand) conduct(ctx context.Context, n int, do func(context.C
 		if err != nil {
 			return fmt.Errorf("cannot locate the dlnode executable to start workers: %w", err)
 		}
-		threads := cmp.Or(cmd.threads, max(1, supervise.Processors()/n))
+		threads := cmp.Or(cmd.threads, max(1, cores.Among(supervise.Processors())/n))
 		return bench.Local(ctx, bench.LocalConfig{Program: program, Env: append(slices.Clip(cmd.env), "DLNODE_SECRET="), Workers: n, Threads: threads}, do)
 	}
 	config, err := cmd.clientConfig(accessFlags{secretFile: cmd.secretFile})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -12,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 func newEvalCommand(m *Main) *cobra.Command {
@@ -41,7 +43,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
 	fl.Var(&cmd.records, "records", "score a fixed sample of this `number` of records, all, or 0 for none (default 200 for a language model or a custom loss, or else all)")
 	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
 	alias(fl, "split", "data")
 	alias(fl, "plots", "pictures")
@@ -80,7 +82,7 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.checkFlags(); err != nil {
 		return err
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmd.threads))
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads())))
 	if cmd.on == "" && predict.IsPublished(args[0]) {
 		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", args[0])
 	}

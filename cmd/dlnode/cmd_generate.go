@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // generateCommand is dlnode generate.
@@ -55,7 +56,7 @@ func newGenerateCommand(m *Main) *cobra.Command {
 	fl.Float64Var(&cmd.sampling.RepetitionPenalty, "repetition-penalty", 1, repetitionHelp)
 	fl.IntVar(&cmd.sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens to generate; 0 is no limit")
 	fl.Uint64Var(&cmd.sampling.Seed, "seed", 1, "random `seed` for sampling")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.StringVar(&cmd.format, "format", "text", "output `format`: text, or json for an object with prompt, text and finish_reason (stop or length)")
 	return c
 }
@@ -153,9 +154,7 @@ func (cmd *generateCommand) run(ctx context.Context, args []string) error {
 	if err := cmd.check(); err != nil {
 		return err
 	}
-	if cmd.threads > 0 { // loading and generation use all that the runtime has
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmd.threads))
-	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads()))) // loading and generation use all that the runtime has
 	prompt := cmp.Or(cmd.chat, cmd.prompt)
 	if prompt == "-" {
 		text, err := io.ReadAll(cmd.stdin)

@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -263,7 +264,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Link: cmd.link, Settings: cmd.settings, Env: cmd.dataEnv(),
 		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task},
-		Timer:    draft.Timer{Threads: supervise.Processors(), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
+		Timer:    draft.Timer{Threads: cores.Among(supervise.Processors()), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
 		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },

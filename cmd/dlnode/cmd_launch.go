@@ -25,6 +25,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -164,7 +165,7 @@ func (cmd *launchCommand) check(j *job.Job) error {
 
 // nodeThreads returns the number of compute threads of each node.
 func (cmd *launchCommand) nodeThreads() int {
-	return cmp.Or(cmd.threads, max(1, supervise.Processors()/cmd.nodes))
+	return cmp.Or(cmd.threads, max(1, cores.Among(supervise.Processors())/cmd.nodes))
 }
 
 // loopbackPage returns an address for a live page that only this machine can read. The machine may be IPv6-only.
@@ -217,7 +218,7 @@ func (cmd *launchCommand) printStart(d *ui.Display, j *job.Job) {
 	if at := cmd.checkpoints.bucket; at != "" {
 		d.Event("checkpoints are uploaded to " + at)
 	}
-	if v := j.Units(); v < cmd.nodes && j.Sync != nil {
+	if v := j.Units(); v < cmd.nodes && j.Sync != nil && (j.Sync.LocalSteps > 1 || v < j.Batch.Microbatches()) {
 		d.Event(fmt.Sprintf("%d of %d nodes will be idle: the job has only %s (sync.virtual_workers)", cmd.nodes-v, cmd.nodes, ui.Plural(v, "virtual worker")))
 	} else if v < cmd.nodes {
 		d.Event(fmt.Sprintf("%d of %d nodes will be idle: a step has only %s (batch.global / batch.microbatch)", cmd.nodes-v, cmd.nodes, ui.Plural(v, "microbatch")))

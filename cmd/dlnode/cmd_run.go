@@ -92,7 +92,7 @@ func (cmd *runCommand) add(c *cobra.Command) {
 	fl.StringVar(&cmd.zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
 	fl.Var(&cmd.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
+	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.IntVar(&cmd.expect, "expect", 0, "`number` of nodes to wait for before the first step")
 	fl.DurationVar(&cmd.expectFor, "expect-for", expectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")

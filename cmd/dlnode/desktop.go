@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/desktop"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train"
@@ -88,7 +88,7 @@ func (n *node) shareComputer() (stop func()) {
 	if n.background {
 		var busy atomic.Bool
 		bridge.Of(&n.cfg).Add(func(c *startup.Config) error { c.Busy = busy.Load; return nil })
-		threads := cmp.Or(n.threads, runtime.GOMAXPROCS(0))
+		threads := cmp.Or(n.threads, cores.Threads())
 		running.Go(func() {
 			defer busy.Store(false)
 			if err := desktop.WatchLoad(ctx, threads, busy.Store); err != nil {

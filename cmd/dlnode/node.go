@@ -59,7 +59,7 @@ func (n *node) train(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	n.warnOfSingleNode()
+	n.reportIdleMachines()
 	release, err := n.claimName()
 	if err != nil {
 		return err

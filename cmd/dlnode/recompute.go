@@ -38,7 +38,7 @@ func (r *recompute) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&r.jobFile, "job", "", jobUsage)
 	fl.StringVar(&r.fork, "fork", "", "checkpoint `directory` that the run was started from with --fork")
-	fl.IntVar(&r.threads, "threads", 0, "`number` of compute threads (default the number of CPUs)")
+	fl.IntVar(&r.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.BoolVar(&r.json, "json", false, "print a JSON object")
 	r.data.add(c, "")
 }
@@ -63,7 +63,7 @@ func (r *recompute) open(ctx context.Context) error {
 	if r.data.source == fromPeers {
 		return usage("--data: peers is not allowed for this command (want a directory or URL)")
 	}
-	if err := invalid(checkCount("--threads", r.threads, "the number of CPUs")); err != nil {
+	if err := invalid(checkCount("--threads", r.threads, "the number of physical cores")); err != nil {
 		return err
 	}
 	run, err := r.openRun(r.checkpoints)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/draft"
@@ -14,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train"
 )
@@ -24,7 +24,7 @@ const warmUp = 5 * time.Second
 // announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
 // steps left, and the time that it needs when the first steps are done.
 func (n *node) announceNeeds(c *startup.Config) {
-	a := &announcer{node: n, threads: cmp.Or(c.Threads, runtime.GOMAXPROCS(0))}
+	a := &announcer{node: n, threads: cmp.Or(c.Threads, cores.Threads())}
 	built, line := c.Built, c.Line
 	c.Built = func(t *step.Task) {
 		built(t)

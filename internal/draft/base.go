@@ -19,6 +19,7 @@ type baseModel struct {
 	classifier *family.Model // the model with the classifier of its library, which also reads pairs; it may be Model
 	advice     string        // on the length of the detected chats; may be empty
 	maxLength  int           // see recipe.Base
+	epochs     int           // likewise
 	task       string        // likewise
 }
 
@@ -61,7 +62,7 @@ func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
-		Tags: b.Head == family.Tagger,
+		Tags: b.Head == family.Tagger, Epochs: b.epochs,
 	}
 }
 

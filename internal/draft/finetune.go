@@ -6,6 +6,9 @@ import (
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
+// quantizedSync is the sync section in which each microbatch is a virtual worker.
+const quantizedSync = "sync: {local_steps: 1} # nodes exchange each microbatch's gradient in 4 bits, which suits 1 Gbit/s"
+
 // fineTuning returns the text of a job that fine-tunes a published model. from is its name or directory.
 func fineTuning(d subject, from string, p recipe.Plan) string {
 	m := p.Method
@@ -35,6 +38,9 @@ func fineTuning(d subject, from string, p recipe.Plan) string {
 		remark = "the negatives of a query are the other documents of its microbatch"
 	}
 	b.line("batch: {global: %d, microbatch: %d} # %s", m.Batch, m.Micro, remark)
+	if m.Quantized {
+		b.line("%s", quantizedSync)
+	}
 	b.line("epochs: %d", m.Epochs)
 	if m.StepsPerEpoch > 0 {
 		b.line("steps_per_epoch: %d # more than one pass over the few samples", m.StepsPerEpoch)

@@ -71,7 +71,7 @@ func TestFewChatsGetMoreEpochsAndSmallSplits(t *testing.T) {
 		10:    "2 nodes\nepochs: 10\n# validation: {split: 0.2} # measures the model, which then learns from fewer samples\n",
 		60:    "2 nodes\nepochs: 8\nvalidation: {split: 0.1}\n",
 		1000:  "4 nodes\nepochs: 2\nvalidation: {split: 0.1}\n" + stops,
-		50000: "4 nodes\nepochs: 2\nvalidation: {split: 0.004}\n" + stops,
+		50000: "32 nodes\n" + quantizedSync + "\nepochs: 2\nvalidation: {split: 0.004}\n" + stops,
 	} {
 		if text := tuningJob(t, recipe.Data{Spec: &dataset.Chats{Path: "a"}, Samples: samples}, model); !strings.HasSuffix(text, want) {
 			t.Errorf("got\n%s\nwant it to end with\n%s", text, want)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
@@ -17,7 +18,6 @@ const MaxMachines = 1024
 const (
 	minStepsPerEpoch = 20  // the batch grows only while an epoch keeps this many steps; beyond that, the microbatch shrinks
 	minStepsInRounds = 200 // minimum length of a run with local steps
-	maxRateGrowth    = 2   // the largest factor by which the learning rate grows with the batch
 
 	// Short rounds need fewer samples, so they are as short as the exchange and the waiting allow.
 	fewestLocalSteps = 4
@@ -29,6 +29,7 @@ const (
 	exchangeShare = 1. / 16 // for the end of a round
 	waitingShare  = 1. / 10 // for waiting for the machine with the most tokens, in a step without sync
 	exactShare    = 1. / 8  // for both, below which a job needs no sync
+	dealtShare    = 1. / 2  // for an exchange in every step, which the backward pass hides, above which adapters need rounds
 )
 
 // The assumed machines. A job must never depend on measured speeds, because the model is a function of the job.
@@ -39,7 +40,7 @@ const (
 	// What a machine sends for a parameter.
 	exactBits     = 62 // without sync
 	quantizedBits = 6
-	adapterBits   = 14 // in rounds, since the row sums of the second moment are a large part of a narrow matrix
+	adapterBits   = 14 // sums of several microbatches; in rounds, the row sums of the second moment, a large part of a narrow matrix
 )
 
 // Work describes what a job computes. Fields are 0 if they are unknown.
@@ -51,7 +52,7 @@ type Work struct {
 	Spread        float64 // the standard deviation of that among the samples, divided by it
 	BackboneFLOPs float64 // for the cached features of an average sample
 	Shared        bool    // the samples of a microbatch share much of their work
-	RateGrows     bool    // as in recipe.Method
+	RateInRounds  string  // as in recipe.Method
 }
 
 // trainingSamples returns the number of samples that a job does not hold out.
@@ -80,7 +81,8 @@ type layout struct {
 	link       Link
 	workers    int // the machines that have work
 	batch      job.Batch
-	localSteps int // 0 without sync
+	localSteps int  // 0 without sync
+	dealt      bool // a machine has several microbatches, which are dealt anew in each step; with sync, each is a virtual worker
 }
 
 // samples returns the number of samples of a worker in a step.
@@ -91,7 +93,7 @@ func (l layout) bits(j *job.Job) float64 {
 	switch {
 	case l.localSteps == 0:
 		return exactBits
-	case l.localSteps > 1 && j.Lora != nil:
+	case l.dealt, l.localSteps > 1 && j.Lora != nil:
 		return adapterBits
 	}
 	return quantizedBits
@@ -136,8 +138,35 @@ func (r Request) splitBatch(j *job.Job, samples int) layout {
 
 func keepsMicrobatch(j *job.Job) bool { return recipe.NeedsMicrobatch(recipe.OfLoss(j.Loss)) }
 
+// deal returns the layout in which each machine has at least two microbatches of a job with adapters, and reports whether it suits the job
+// and the link. Unlike with rounds, any number of machines then gains, whatever their speeds.
+func (r Request) deal(j *job.Job, w Work) (l layout, ok bool) {
+	if j.Lora == nil || w.Shared || keepsMicrobatch(j) {
+		return l, false
+	}
+	l = layout{machines: r.Machines, link: cmp.Or(r.Link, Gigabit), batch: j.Batch, dealt: true}
+	units := 2 * r.Machines
+	if samples := w.trainingSamples(j); samples > 0 {
+		units = min(units, max(j.Batch.Global, samples/minStepsPerEpoch), samples)
+	}
+	if r.Settings[BatchSize] == "" {
+		l.batch.Global = max(l.batch.Global, units)
+	}
+	l.batch.Microbatch = max(1, min(l.batch.Microbatch, l.batch.Global/units))
+	l.workers = min(r.Machines, l.batch.Microbatches(), units)
+	if w.FLOPs > 0 && l.exchangeSteps(j, w) <= exactShare {
+		return l, true
+	}
+	l.localSteps = 1
+	return l, w.FLOPs == 0 && l.link >= Gigabit || w.FLOPs > 0 && l.exchangeSteps(j, w) <= dealtShare
+}
+
 // plan returns the layout of a job for the machines.
 func (r Request) plan(j *job.Job, w Work) layout {
+	dealt, suits := r.deal(j, w)
+	if suits {
+		return dealt
+	}
 	samples := w.trainingSamples(j)
 	l := r.splitBatch(j, samples)
 	steps, epochs := cmp.Or(j.StepsPerEpoch, (samples+l.batch.Global-1)/l.batch.Global), j.Epochs
@@ -147,7 +176,7 @@ func (r Request) plan(j *job.Job, w Work) layout {
 	kind, length := j.Optimizer.Kind(), min(l.roundLength(j, w), max(localSteps, 2*steps))
 	inRounds := steps*epochs >= minStepsInRounds && 2*steps >= length && (kind == "adam" || kind == "adamw")
 	// The gradient of a head or of adapters is small, and a head's time is that of loading cached features.
-	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds && l.link >= Gigabit)
+	small := j.Pretrained != nil && (j.TrainableFrom != "" || j.Lora != nil && !inRounds && l.link >= Gigabit && !dealt.dealt)
 	cheap := w.FLOPs > 0 && l.exchangeSteps(j, w)+w.waiting(l.workers, l.samples()) <= exactShare
 	switch {
 	case small || cheap || keepsMicrobatch(j) && l.workers == 1:
@@ -157,6 +186,8 @@ func (r Request) plan(j *job.Job, w Work) layout {
 		}
 	case inRounds:
 		l.localSteps = length
+	case dealt.dealt:
+		return dealt
 	default:
 		l.localSteps = 1
 	}
@@ -180,16 +211,13 @@ func (r Request) forMachines(text string, w Work) (string, error) {
 		return "", err
 	}
 	l := r.plan(j, w)
-	if l.localSteps > 0 && l.batch.Global%l.workers != 0 {
+	if l.localSteps > 0 && !l.dealt && l.batch.Global%l.workers != 0 {
 		return "", SettingError{fmt.Errorf("--%s: %d is not allowed (want a multiple of %d, the number of machines with work)", BatchSize, l.batch.Global, l.workers)}
 	}
 	b := &writer{}
-	// In rounds, a higher rate gains little, and makes some long runs unstable.
-	if w.RateGrows && l.localSteps <= 1 && r.Settings[LearningRate] == "" && l.batch.Global > j.Batch.Global {
-		b.line("# The learning rate was raised for a batch of %d. For one of %d, use %s.", l.batch.Global, j.Batch.Global, Setting(text, LearningRate))
-		if text, err = growRate(text, float64(l.batch.Global)/float64(j.Batch.Global)); err != nil {
-			return "", err
-		}
+	if rate := Setting(text, LearningRate); l.localSteps > 1 && r.Settings[LearningRate] == "" && cmp.Or(w.RateInRounds, rate) != rate {
+		b.line("# The learning rate was lowered for rounds of local steps. Without them, use %s.", rate)
+		text = set(text, LearningRate, w.RateInRounds)
 	}
 	b.layout(l)
 
@@ -210,27 +238,40 @@ func (r Request) withSettings(text string) (string, *job.Job, error) {
 	return text, j, err
 }
 
-// growRate multiplies a job's learning rate by the square root of the growth of its batch. bench/pretrained/machines.py measures the rule.
-func growRate(text string, growth float64) (string, error) {
-	rate, err := strconv.ParseFloat(Setting(text, LearningRate), 64)
-	if err != nil {
-		return "", fmt.Errorf("reading the learning rate of the new job: %w", err)
+// fleets says which numbers of machines suit a layout in which each has one virtual worker. It returns "" for other layouts.
+func (l layout) fleets() string {
+	if l.localSteps == 0 || l.dealt || l.workers < 4 {
+		return ""
 	}
-	return set(text, LearningRate, fmt.Sprintf("%.2g", rate*min(math.Sqrt(growth), maxRateGrowth))), nil
+	var even []string
+	for n := l.workers; n > 1; n-- {
+		if l.workers%n == 0 {
+			even = append(even, strconv.Itoa(n))
+		}
+	}
+	return fmt.Sprintf("A virtual worker cannot be split, so the job suits %s equal machines, and %d are no faster than %d.",
+		strings.Join(even, " or "), l.workers-1, (l.workers+1)/2)
 }
 
 // layout writes the batch and sync sections.
 func (b *writer) layout(l layout) {
 	unit := "one virtual worker"
-	if l.localSteps == 0 {
+	if l.localSteps == 0 || l.dealt {
 		unit = "a part of each batch"
 	}
 	b.line("# For %d machines: each computes %s. Any other number of nodes gives the same model.", l.machines, unit)
 	if l.workers < l.machines {
 		b.line("# The dataset or the batch is so small that only %d of them have work.", l.workers)
 	}
+	if text := l.fleets(); text != "" {
+		b.line("# %s", text)
+	}
 	b.line("batch: {global: %d, microbatch: %d}", l.batch.Global, l.batch.Microbatch)
 	if l.localSteps == 0 {
+		return
+	}
+	if l.dealt {
+		b.line("%s", quantizedSync)
 		return
 	}
 	what := "gradients are quantized to 4 bits and averaged in every step"

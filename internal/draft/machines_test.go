@@ -68,12 +68,12 @@ func TestSyncFollowsArithmeticBytesAndUnevenLengths(t *testing.T) {
 		work                 Work
 		global, micro, local int
 	}{
-		"uneven chats even out in long rounds":    {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 2, 20},
-		"but not in very long ones":               {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 2}, 16, 2, localSteps},
-		"a short run balances single chats":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 0},
+		"single chats are dealt":                  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
+		"in a short run, too":                     {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6}, 16, 1, 1},
 		"but not chats that share a prefix":       {lora, Work{Samples: 1000, Params: 2_400_000, FLOPs: 100e9, Spread: 0.6, Shared: true}, 16, 2, 0},
-		"even windows need only short rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 140e9, Spread: 0}, 16, 2, fewestLocalSteps},
-		"much arithmetic for few bytes is exact":  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 1000e9, Spread: 0}, 16, 2, 0},
+		"very short chats even out in rounds":     {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 0.6}, 16, 2, 20},
+		"but not in very long ones":               {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 12e9, Spread: 2}, 16, 2, localSteps},
+		"much arithmetic for few bytes is exact":  {lora, Work{Samples: 16_000, Params: 2_400_000, FLOPs: 1000e9, Spread: 0}, 16, 1, 0},
 		"an encoder on long texts":                {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 10},
 		"an encoder on short texts":               {whole, Work{Samples: 60_000, Params: 22_700_000, FLOPs: 1.5e9, Spread: 0.2}, 64, 8, localSteps},
 		"an encoder in a short run quantizes all": {whole, Work{Samples: 2000, Params: 22_700_000, FLOPs: 16e9, Spread: 0.2}, 64, 8, 1},
@@ -130,10 +130,10 @@ func TestTheLinkSetsSchemeAndRoundLength(t *testing.T) {
 		samples, local int
 	}{
 		{10 * Gigabit, 16_000, 0},
-		{Gigabit, 16_000, fewestLocalSteps},
+		{Gigabit, 16_000, 1},
 		{100 * megabit, 16_000, 11},
 		{megabit, 16_000, slowLocalSteps},
-		{Gigabit, 1000, 0},
+		{Gigabit, 1000, 1},
 		{100 * megabit, 1000, 1},
 	} {
 		j := requested(t, Request{Machines: 8, Link: c.link}, chatJob, Work{Samples: c.samples, Params: 2_400_000, FLOPs: 100e9})
@@ -143,35 +143,38 @@ func TestTheLinkSetsSchemeAndRoundLength(t *testing.T) {
 	}
 }
 
-func TestTheRateGrowsWithTheBatchUnlessEitherIsGiven(t *testing.T) {
+func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
 	t.Parallel()
+	long := set(chatJob, global, "32")
 	for _, c := range []struct {
-		machines int
-		given    Settings
-		grows    bool
-		rate     string
+		text              string
+		machines, samples int
+		given             Settings
+		want              job.Batch
 	}{
-		{4, nil, true, "0.0004"},
-		{8, nil, true, "0.00057"},
-		{32, nil, true, "0.0008"},
-		{8, nil, false, "0.0004"},
-		{8, Settings{LearningRate: "0.0002"}, true, "0.0002"},
-		{8, Settings{BatchSize: "8"}, true, "0.0004"},
+		{long, 3, 16_000, nil, job.Batch{Global: 32, Microbatch: 2}},
+		{long, 8, 16_000, nil, job.Batch{Global: 32, Microbatch: 2}},
+		{long, 12, 16_000, nil, job.Batch{Global: 32, Microbatch: 1}},
+		{long, 32, 16_000, nil, job.Batch{Global: 64, Microbatch: 1}},
+		{chatJob, 4, 1000, nil, job.Batch{Global: 8, Microbatch: 1}},
+		{chatJob, 8, 200, nil, job.Batch{Global: 10, Microbatch: 1}},
+		{chatJob, 8, 1000, Settings{BatchSize: "6"}, job.Batch{Global: 6, Microbatch: 1}},
 	} {
-		text, err := Request{Machines: c.machines, Settings: c.given}.forMachines(chatJob, Work{Samples: 1000, RateGrows: c.grows})
-		check(t, err)
-		if Setting(text, LearningRate) != c.rate || batchOf(text).Microbatches() < c.machines {
-			t.Errorf("%+v: want that rate and a microbatch for each machine, got\n%s", c, text)
+		j := requested(t, Request{Machines: c.machines, Settings: c.given}, c.text, Work{Samples: c.samples})
+		if j.Batch != c.want || j.Units() != c.want.Microbatches() {
+			t.Errorf("%d machines, %d samples: %+v in %d units, want %+v", c.machines, c.samples, j.Batch, j.Units(), c.want)
 		}
 	}
 }
 
-func TestRoundsKeepTheRate(t *testing.T) {
+func TestRoundsLowerTheRateAndNameTheMachinesThatSuit(t *testing.T) {
 	t.Parallel()
-	text, err := Request{Machines: 8}.forMachines(chatJob, Work{Samples: 16_000, RateGrows: true})
-	check(t, err)
-	if Setting(text, LearningRate) != "0.0004" || batchOf(text).Global != 16 || !strings.Contains(text, "local_steps: 25") {
-		t.Errorf("want the rate of one machine, twice its batch, and rounds, got\n%s", text)
+	for link, want := range map[Link]string{Gigabit: "0.0004", 100 * megabit: "0.0001"} {
+		text, err := Request{Machines: 8, Link: link}.forMachines(chatJob, Work{Samples: 16_000, RateInRounds: "0.0001"})
+		check(t, err)
+		if Setting(text, LearningRate) != want || strings.Contains(text, "suits 8 or 4 or 2 equal machines, and 7 are no faster than 4") != (link < Gigabit) {
+			t.Errorf("want the rate %s on %v, got\n%s", want, link, text)
+		}
 	}
 }
 

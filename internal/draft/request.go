@@ -42,7 +42,7 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 		return "", r.unlessChats(ctx, path, err)
 	}
 	if corpus, ok := guess.Spec.(*dataset.Corpus); ok { // the number of its samples depends on their length
-		corpus.SequenceLength = cmp.Or(r.Settings.maxLength(), corpus.SequenceLength)
+		corpus.SequenceLength = cmp.Or(r.Settings.count(MaxLength), corpus.SequenceLength)
 	}
 	if err := r.Timer.fitPhotos(ctx, guess); err != nil {
 		return "", err
@@ -104,7 +104,8 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if base.maxLength = r.Settings.maxLength(); base.Length > 0 && base.maxLength > base.Length {
+	base.maxLength, base.epochs = r.Settings.count(MaxLength), r.Settings.count(Epochs)
+	if base.Length > 0 && base.maxLength > base.Length {
 		return "", SettingError{fmt.Errorf("--max-length: %d is not allowed (want at most %d, the context of %s)", base.maxLength, base.Length, r.From)}
 	}
 	guess, err := base.detect(ctx, path, r)

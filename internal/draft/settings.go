@@ -55,10 +55,10 @@ func Setting(text, name string) string {
 	return ""
 }
 
-// maxLength returns that setting, or 0.
-func (s Settings) maxLength() int {
-	n, _ := strconv.Atoi(s[MaxLength]) // Apply reports an invalid number
-	return n
+// count returns a setting that is a positive number, or 0.
+func (s Settings) count(name string) int {
+	n, _ := strconv.Atoi(s[name]) // Apply reports an invalid number
+	return max(0, n)
 }
 
 // Apply writes the settings into the text of a job, and keeps its other fields and its comments. The error is a SettingError.

@@ -19,6 +19,7 @@ const (
 	serialSteps    = 25   // that a run needs with any batch, as in McCandlish et al. 2018 (arXiv 1812.06162)
 	roundSamples   = 0.12 // the share of extra samples that rounds need, divided by the logarithm of their length
 	int8Speedup    = 2    // over machineFLOPs; the layout ignores it, since longer rounds would cost more samples
+	dealtWaiting   = 0.3  // the share of the waiting that dealing the longest samples first leaves
 	rampSteps      = 16   // as in package step, a round has at most one step for so many earlier ones
 
 	worthMachines = 1.2 // the smallest speedup that counts as a gain
@@ -54,6 +55,10 @@ func newForecast(j *job.Job, w Work, aloneFLOPs float64, l layout) forecast {
 	exchanging := float64(exchanges * (latencySeconds + w.exchange(l.link, l.bits(j))))
 	// Dealing leaves about the wait of one step in a round.
 	waiting := computing * w.waiting(l.workers, l.samples()) * exchanges / steps
+	if l.dealt {
+		waiting *= dealtWaiting
+		exchanging = max(float64(exchanges*latencySeconds), exchanging-float64(computing/2)) // it begins with the backward pass
+	}
 	extra := serialSteps * float64(max(0, l.batch.Global-j.Batch.Global)) / samples
 	if j.StepsPerEpoch > 0 { // the run keeps its steps
 		extra = float64(l.batch.Global)/float64(j.Batch.Global) - 1

@@ -20,6 +20,7 @@ const (
 	// A larger microbatch shares a prefix among more samples, but needs more memory and leaves work for fewer threads and nodes.
 	maxSharingMicrobatch = 32
 	worthSharing         = 1.25 // the speedup for which it grows
+	worthIdling          = 2    // the same in a long run, which could use eight machines instead
 	minSharingSteps      = 50   // that a run keeps, if the batch for several machines grows with it
 )
 
@@ -40,7 +41,7 @@ func (r Request) measuredForMachines(ctx context.Context, text string, d subject
 	}
 	t, err := task.New(j, train, test)
 	if err == nil {
-		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples, RateGrows: m.RateGrows})
+		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples, RateInRounds: m.RateInRounds})
 	}
 	return text, errors.Join(err, dataset.Close(train, test))
 }
@@ -49,14 +50,19 @@ func (r Request) measuredForMachines(ctx context.Context, text string, d subject
 func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work) (_ string, err error) {
 	j, together := *t.Job, 1
 	if t.Trained.SharesPrefixes() {
-		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, r.Machines); err != nil {
+		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, 1); err != nil {
 			return "", err
 		}
-		w.Shared = j.Batch.Microbatch > t.Job.Batch.Microbatch
+		if w.Shared = j.Batch.Microbatch > t.Job.Batch.Microbatch; w.Shared && r.Machines > 1 {
+			if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, r.Machines); err != nil {
+				return "", err
+			}
+		}
 		together = r.plan(&j, w).batch.Microbatch
 	}
 	if w.Shared {
 		text = set(text, microbatch, strconv.Itoa(j.Batch.Microbatch))
+		text = syncField.ReplaceAllLiteralString(text, "") // few machines have work, and their exchange is short beside a large microbatch
 		text = nodesComment.ReplaceAllString(text, "# a microbatch computes the shared prefix of its samples once; each node needs a microbatch")
 	}
 	if r.Machines == 1 {
@@ -89,6 +95,9 @@ func (r Request) notifySpeedup(ctx context.Context, t *task.Task, w Work, l layo
 		}
 	}
 	r.Notify(newForecast(t.Job, w, min(alone.FLOPs, w.FLOPs), l).String())
+	if text := l.fleets(); text != "" {
+		r.Notify(text)
+	}
 	return nil
 }
 
@@ -112,6 +121,9 @@ func (r Request) sharingMicrobatch(ctx context.Context, t *task.Task, machines i
 			return 0, err
 		}
 		tokens = append(tokens, mean)
+	}
+	if b.Microbatches() >= recipe.DealtUnits && tokens[0] < worthIdling*slices.Min(tokens) {
+		return b.Microbatch, nil
 	}
 	enough := worthSharing * slices.Min(tokens)
 	return sizes[slices.IndexFunc(tokens, func(n float64) bool { return n <= enough })], nil

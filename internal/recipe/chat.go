@@ -31,7 +31,7 @@ func (chat) suits(d Data, b *Base) bool { return b != nil && is[*dataset.Chats](
 
 // plan also trains those of the template's tokens that the model has never seen, without which its answers would not end.
 func (k chat) plan(d Data, b *Base) (Plan, error) {
-	p := languageTuning(k, d, k.Usage().Command)
+	p := languageTuning(k, d, b, k.Usage().Command)
 	if d.Info.Preprocess == nil { // a placeholder
 		return p, nil
 	}

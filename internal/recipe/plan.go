@@ -62,6 +62,7 @@ type Base struct {
 	Input         Input
 	Length        int   // maximum number of tokens
 	MaxLength     int   // the number of tokens per sample that the user asks for; 0 leaves it to the task
+	Epochs        int   // the same for the epochs, which other defaults depend on
 	ChatLengths   []int // of the data, as in dataset.Guess
 	Preprocessing *dataset.Preprocessing
 	Pooling       bool // it was published with the pooling of sentence-transformers
@@ -115,14 +116,18 @@ type Method struct {
 	StopsEarly    bool    // if there is a validation set
 	Frozen        bool    // most of the published weights are not trained
 	Int8          bool    // bench/pretrained/precision.py shows a gain without a loss
+	Quantized     bool    // nodes exchange the gradient of each microbatch in 4 bits
 	Command       string  // that uses the result, as in Usage
 
-	// RateGrows says that Rate may grow with the batch for several machines. A rate near its limit must not.
-	RateGrows bool
+	// RateInRounds, if set, replaces Rate in a job with local steps, in which high rates are unstable.
+	RateInRounds string
 }
 
 // samples returns the approximate number of samples that remain for training.
 func (m *Method) samples(d Data) float64 { return math.Ceil(float64(d.Samples) * (1 - m.Validation)) }
+
+// run returns the number of samples in all epochs.
+func (m *Method) run(d Data) float64 { return m.samples(d) * float64(m.Epochs) }
 
 // steps returns the number of steps in a pass over them.
 func (m *Method) steps(d Data) float64 { return math.Ceil(m.samples(d) / float64(m.Batch)) }

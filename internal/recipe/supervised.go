@@ -117,6 +117,9 @@ func methodFor(d Data, b *Base) Method {
 		m.Fields = "lora: {rank: 8, alpha: 1} # the small alpha lets the adapters learn more slowly than the head"
 		m.Rate, m.Epochs = "0.01", 2
 		m.shrink(d, 100)
+		if m.run(d) >= LongRun { // the gradient is small, so it needs no quantization
+			m.Micro = m.Batch / DealtUnits
+		}
 	default:
 		m.Name = "full fine-tuning"
 		m.Fields = loraHint
