@@ -16,6 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/bench/allreduce"
 	"github.com/dlnode/dlnode/bench/cluster"
+	"github.com/dlnode/dlnode/bench/cores"
 	"github.com/dlnode/dlnode/bench/lora"
 	"github.com/dlnode/dlnode/bench/memory"
 	"github.com/dlnode/dlnode/bench/nodes"
@@ -32,7 +33,7 @@ type command interface {
 
 var commands = []command{
 	results.Command,
-	training.Command, lora.Command, memory.Command,
+	training.Command, lora.Command, memory.Command, cores.Command,
 	cluster.Command, cluster.Torch, cluster.Steps, nodes.Command, nodes.Recovery, allreduce.Command,
 	pretrained.Probabilities, pretrained.Answers,
 }

@@ -31,6 +31,7 @@ var Command = harness.Command[Comparison]{
 		harness.List(flags, &c.steps, "steps", "", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) {
 			return strconv.ParseUint(s, 10, 64)
 		})
+		flags.Uint64Var(&c.kill, "kill", 0, "with -mode whole, kill the first machine after this `step`")
 		flags.StringVar(&c.mode, "mode", "window", "window: compute the time of the run from a part of it; whole: measure the run, up to -steps;\n"+
 			"standby: let nodes go on standby, and measure the steps after that; alone, together: a window of only one machine, or only the cluster;\n"+
 			"start: measure the time until all machines have the model and the data, which all but the first copy with dlnode join")
@@ -44,6 +45,7 @@ type comparer struct {
 	model
 	mode           string
 	job, oneFields jobFile
+	kill           uint64
 	steps          []uint64 // at which the time of the run is shown
 
 	task   *step.Task
@@ -55,6 +57,9 @@ func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison,
 	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone, "together": c.window, "start": c.start}
 	if modes[c.mode] == nil || slices.Contains(c.steps, 0) {
 		return c.result, errors.New("-mode must be window, whole, standby, alone, together or start, and -steps at least 1")
+	}
+	if c.kill > 0 && (c.mode != "whole" || c.machines < 2) {
+		return c.result, errors.New("-kill needs -mode whole and at least two machines")
 	}
 	if err := c.resolve(); err != nil {
 		return c.result, err
@@ -148,17 +153,24 @@ func (c *comparer) window(ctx context.Context) error {
 
 // whole measures the run itself, until it ends or has done the last of the steps.
 func (c *comparer) whole(ctx context.Context) error {
-	timelines, err := c.train(ctx, trial{model: c.model, job: c.job, enough: func(l *timeline) bool {
+	timelines, err := c.train(ctx, trial{model: c.model, job: c.job, kill: c.kill, enough: func(l *timeline) bool {
 		return len(spansOf(l.spans(), step.Update, slices.Max(c.steps))) > 0 // so the evaluation before it is there
 	}})
 	if err != nil {
 		return err
 	}
 	all := timelines[0].spans()
-	if err := allTrained(c.model, all); err != nil {
+	if err := c.checkWorlds(all); err != nil {
 		return err
 	}
 	c.result.Whole = true
+	if l := timelines[0]; !l.based.IsZero() {
+		c.result.Base.Cluster = l.based.Sub(l.started)
+	}
+	if updates := spansOf(all, step.Update, 0); timelines[0].finished {
+		c.result.End.Cluster = all[len(all)-1].end.Sub(updates[len(updates)-1].end)
+	}
+	c.note("Cluster: %s.", describe(spansOf(all, step.Update, 0)))
 	for _, n := range c.steps {
 		c.addRun(until(all, n))
 	}
@@ -167,6 +179,18 @@ func (c *comparer) whole(ctx context.Context) error {
 		c.result.Epochs = append(c.result.Epochs, Epoch{e.Step, training + evaluating, e.Values})
 	}
 	return nil
+}
+
+// checkWorlds returns an error unless all machines have trained, or all that were not killed.
+func (c *comparer) checkWorlds(all []span) error {
+	lost := slices.IndexFunc(all, func(s span) bool { return s.world < c.machines })
+	if c.kill == 0 || lost < 0 || all[lost].step <= c.kill {
+		return allTrained(c.model, all)
+	}
+	c.note("The first machine was killed, and the others computed step %d in %s.", all[lost].step, short(all[lost].took))
+	fewer := c.model
+	fewer.machines--
+	return allTrained(fewer, all[lost:])
 }
 
 // start measures how long the machines take to prepare the data and the model, and to copy them.

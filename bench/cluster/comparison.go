@@ -15,6 +15,7 @@ type Comparison struct {
 	Speeds              float64  // sum of the machines' speeds
 	Step, Evaluation    Times    // measured; a step of the cluster has its share of the end of a full round
 	Start               Times    // from the first command until all machines have the model and the data
+	Base, End           Times    // of a whole run: the validation of the base; from the last step until the run is finished
 	LocalStep, RoundEnd time.Duration
 	Runs                []Run // one for each number of -steps
 	Whole               bool  // the cluster's times in Runs are measured, not computed
@@ -59,6 +60,8 @@ func (c Comparison) Tables() []*table.Table {
 		}
 	}
 	add("start, measured", c.Start)
+	add("validation of the base, measured", c.Base)
+	add("after the last step, measured", c.End)
 	add("step, measured", c.Step)
 	add("evaluation, measured", c.Evaluation)
 	how := "computed"

@@ -79,7 +79,7 @@ func (s *machines) await(ctx context.Context, done func() (bool, error)) error {
 			return err
 		}
 		for _, p := range s.processes {
-			if !p.Running() && p.Err() != nil {
+			if !p.Running() && p.Killed().IsZero() && p.Err() != nil {
 				return p.Wait(ctx)
 			}
 		}

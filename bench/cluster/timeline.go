@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ type change struct {
 // timeline is what the journals of all nodes say. Its times are those of the nodes' clock.
 type timeline struct {
 	started  time.Time // when the first group of nodes started
+	based    time.Time // when it had validated the base; zero if the run has none
 	changes  []change  // by state version
 	epochs   []journal.Record
 	finished bool
@@ -32,6 +34,8 @@ func (t *timeline) add(r *journal.Record) {
 	switch {
 	case r.T == "event" && r.Generation > 0 && r.Step == 0 && (t.started.IsZero() || r.Time.Before(t.started)):
 		t.started = r.Time
+	case r.T == "base" && (t.based.IsZero() || r.Time.Before(t.based)):
+		t.based = r.Time
 	case r.T == "epoch" && r.Epoch > len(t.epochs):
 		e := *r
 		e.Values = slices.Clone(r.Values)
@@ -62,7 +66,7 @@ func (t *timeline) spans() (all []span) {
 			break
 		}
 		if i == 0 {
-			before.end = t.started
+			before.end = cmp.Or(t.based, t.started)
 		}
 		all = append(all, span{c, c.step - before.step, c.end.Sub(before.end)})
 		before = c

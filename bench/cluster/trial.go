@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
@@ -22,6 +23,7 @@ type trial struct {
 	cold           bool   // only the first machine has the job and its files, and has not decoded them
 	standby        bool   // nodes may go on standby
 	fullRoundsFrom uint64 // see overlay/ramp.go.txt
+	kill           uint64 // the step after which the first machine is killed; 0 is never
 	enough         func(*timeline) bool
 }
 
@@ -42,6 +44,11 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 		return s.await(ctx, func() (bool, error) {
 			for i, tail := range tails {
 				if err := tail.Next(timelines[i%len(timelines)].add); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					return false, err
+				}
+			}
+			if first := s.processes[0]; t.kill > 0 && first.Running() && len(spansOf(timelines[0].spans(), step.Update, t.kill-1)) > 0 {
+				if _, err := first.Kill(); err != nil {
 					return false, err
 				}
 			}

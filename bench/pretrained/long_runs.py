@@ -1,6 +1,6 @@
-"""Computes how much sooner eight machines finish two hours of fine-tuning, from windows of the scale model. It needs root.
+"""Computes how much sooner eight machines finish two hours of fine-tuning in rounds, from windows of the scale model. It needs root.
 
-    python long_runs.py DLNODE BENCH DATA GSM8K WORK [--jobs two-nodes lora encoder]
+    python long_runs.py DLNODE BENCH DATA GSM8K WORK [--jobs two-nodes encoder]
 
 BENCH is the program of this module, and DATA and GSM8K are as for machines.py. Run it in the directory bench. WORK keeps each measurement,
 so the script resumes after an interruption; use a new one for another build.
@@ -11,7 +11,7 @@ counts samples on data without repetitions. The time of a run is the sum of:
     start        decoding the data, loading the model and copying both; on machines of one core, since this is partly serial
     training     extrapolated from a warm-up and a full round on the fast link; one machine stops at the loss of eight. A link adds to
                  each round what it adds to a round on tiny samples
-    validation   the time per sample in a window, times the samples; only one of the eight machines validates the base model
+    validation   the time per sample in a window, times the samples
     checkpoints  the 2 % that the default allows at most for a cluster, and nothing for one machine
 
 two-nodes checks the method: two real nodes train the LoRA job of machines.py, first for a window and then to its end.
@@ -45,13 +45,6 @@ class Job:
     validation: int  # samples in a window
     batch: int  # the best of one machine, and
     shares: dict[str, float]  # by link, the share of the samples of eight that it needs, both from machines.py
-    validates_base: bool = False  # not with a new head
-
-
-def chats(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
-    lines = (args.gsm8k / "train.jsonl").read_text().splitlines(keepends=True) * 4
-    (work / "chats.jsonl").write_text("".join(lines))
-    return work / "chats.jsonl", machines.SMOL, len(lines)
 
 
 def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path, str, int]:
@@ -65,16 +58,12 @@ def reviews(work: pathlib.Path, args: argparse.Namespace) -> tuple[pathlib.Path,
     return work / "reviews.csv", str(work / "minilm"), len(rows)
 
 
-# The shares come from these arguments of machines.py. LoRA's is the mean of three, and its rounds have the same length on both links.
+# The shares come from these arguments of machines.py:
 #
-#     lora 4,1 4,2 8,2 16,1,11 16,1.4,11 8,1,16
-#     lora-math 4,1 4,2 16,1,11 16,1.4,11 --seed 3
-#     lora-long 4,1 4,2 16,1,12 16,1.4,12 --seed 4
 #     encoder 8,1 16,1 16,2 64,1,10 64,2,10 32,1,20 --seed 2
 #     tiny-encoder 64,2,10 64,2,70 --samples 47104 --seed 2
 LONG_ROUNDS = 0.81  # the share of its samples after which the tiny encoder with short rounds has the final loss of long ones
 JOBS = {
-    "lora": Job(chats, (".jsonl", "", '{"question": "2 + 2?", "answer": "4"}\n'), 48, 4, {FAST: 0.737, SLOW: 0.737}, validates_base=True),
     "encoder": Job(reviews, (".csv", "text,label\n", "a good film,pos\na bad film,neg\n"), 256, 8, {FAST: 0.77, SLOW: 0.77 * LONG_ROUNDS}),
 }
 
@@ -145,23 +134,21 @@ def rows_of(name: str, args: argparse.Namespace) -> Iterator[str]:
     window = compare(args.bench, file, f"window-{FAST}", "-link", FAST, "-brief", "-updates", "1", "-set", few, "-set-alone", alone)
     run = window["Runs"][0]
     step = {side: time / 1e9 for side, time in window["Step"].items()}
-    base_in_window = window["Evaluation"]["One"] / 1e9 if job.validates_base else 0
-    warm_up = max(0, run["Training"]["Cluster"] / 1e9 - step["Cluster"] * run["Steps"] - base_in_window)
+    warm_up = max(0, run["Training"]["Cluster"] / 1e9 - step["Cluster"] * run["Steps"])
     validation = {side: time / 1e9 * samples * split / job.validation for side, time in window["Evaluation"].items()}
-    base = validation["One"] if job.validates_base else 0
     slower = max(0, round_seconds(args.bench, file, job, SLOW) - round_seconds(args.bench, file, job, FAST))
     exchange = {FAST: slower / 9, SLOW: slower * 10 / 9}  # the fast link needs a tenth of the slow one's time
     computing = step["Cluster"] - exchange[FAST] / local_steps[FAST]
     step["One"] = min(step["One"], 8 * computing)  # more is noise: one machine could compute the microbatches of eight
 
     def one_machine(start: float, share: float) -> list[float]:
-        return [start, steps * share * step["One"], base + math.ceil(epochs * share) * validation["One"], 0]
+        return [start, steps * share * step["One"], math.ceil(epochs * share) * validation["One"], 0]
 
     for link, share in job.shares.items():
         start = compare(args.bench, file, f"start-{link}", "-link", link, "-mode", "start", "-cores", "1")["Start"]
         one, all_samples = one_machine(start["One"] / 1e9, share), one_machine(start["One"] / 1e9, 1)
         training = warm_up + steps * computing + rounds(steps, local_steps[link]) * exchange[link]
-        eight = [start["Cluster"] / 1e9, training, base + epochs * validation["Cluster"]]
+        eight = [start["Cluster"] / 1e9, training, epochs * validation["Cluster"]]
         eight.append(CHECKPOINT_SHARE * sum(eight))
         yield row(name, f"one, {share:.2f} of the samples", one)
         yield row(name, f"eight, {link}, {local_steps[link]:.0f} local steps", eight, f"{sum(one) / sum(eight):.1f} ({sum(all_samples) / sum(eight):.1f})")

@@ -5,7 +5,7 @@
 DATA has aclImdb_v1_labelled.tar.gz and nl2bash/train.csv, and GSM8K is the data directory of openai/grade-school-math. WORK keeps each
 run's losses; use a new one for another build. The counts are the same on any cluster, so one process computes them.
 
-A setting is BATCH,FACTOR for one machine, or BATCH,FACTOR,LOCAL_STEPS for eight. The factor multiplies the job's learning rate. Each
+A setting is BATCH,FACTOR for one machine, or BATCH,FACTOR,LOCAL_STEPS[,VIRTUAL_WORKERS] for eight. The factor multiplies the job's learning rate. Each
 setting of eight is compared with the best one of one machine.
 
 The samples are short, so that a run of some minutes has hundreds of steps. The jobs on a BERT of two layers are cheap enough for sweeps.
@@ -37,14 +37,15 @@ class Setting(NamedTuple):
     batch: int
     factor: float
     local_steps: int = 0  # 0 for one machine
+    workers: int = 0  # virtual workers; 0 for one on each machine
 
     def __str__(self) -> str:
         return ",".join(f"{number:g}" for number in self if number)
 
 
 def setting(text: str) -> Setting:
-    batch, factor, *local_steps = text.split(",")
-    return Setting(int(batch), float(factor), *map(int, local_steps))
+    batch, factor, *rounds = text.split(",")
+    return Setting(int(batch), float(factor), *map(int, rounds))
 
 
 def imdb(data: pathlib.Path) -> list[tuple[str, str]]:
@@ -131,10 +132,11 @@ def with_fields(text: str, fields: Fields) -> str:
 
 def write_job(args: argparse.Namespace, work: pathlib.Path, job: Job, s: Setting, seed: int) -> pathlib.Path:
     """Writes a job that trains on each sample once."""
+    workers = s.workers or MACHINES
     fields: Fields = {
         "seed": seed,
-        "batch": {"global": s.batch, "microbatch": s.batch // MACHINES if s.local_steps else s.batch},
-        "sync": {"virtual_workers": MACHINES, "local_steps": s.local_steps} if s.local_steps else None,
+        "batch": {"global": s.batch, "microbatch": s.batch // workers if s.local_steps else s.batch},
+        "sync": {"virtual_workers": workers, "local_steps": s.local_steps} if s.local_steps else None,
         "optimizer": {"adamw": {"learning_rate": {"schedule": "linear", "initial": job.rate * s.factor, "warmup_ratio": 0.1}}},
         "epochs": VALIDATIONS,
         "steps_per_epoch": job.samples // VALIDATIONS // s.batch,
