@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // testdata/d352bc2.tar.gz was written by that commit: a finished run on a table, on texts and on images, one of each that
@@ -40,7 +41,7 @@ func TestRunsAndDataOfAReleaseAreUsed(t *testing.T) {
 	for kind, step := range map[string]uint64{"table": 192, "texts": 206, "images": 311} {
 		run := "half-" + kind
 		dlnode("launch", "-n", "2", "--dir", run, run+".yaml")
-		j, err := journal.Read(filepath.Join(dir, run, "node-1", journal.FileName))
+		j, err := journal.Read(filepath.Join(dir, run, "node-1", rundir.JournalName))
 		if err != nil || len(j.Flaws) > 0 {
 			t.Fatalf("the journal of %s: %v, flaws %v", run, err, j.Flaws)
 		}

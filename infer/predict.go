@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // A Prediction is the result for one sample.
@@ -220,7 +221,7 @@ func (m *Model) reader(o FileOptions) *samples.Reader {
 		r.Note = func(string, string) {}
 	}
 	if table := m.preprocess().Table; table != nil && len(table.Pictures) > 0 {
-		r.JobImageDir = locate.ImageDir(locate.JobFile(m.Checkpoint))
+		r.JobImageDir = locate.ImageDir(rundir.Of(m.Checkpoint).JobFile())
 	}
 	return r
 }

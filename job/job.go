@@ -35,6 +35,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -319,7 +320,7 @@ func (r Registry) Default() *Job {
 			OnNonfinite: "stop",
 		},
 		Running: Running{
-			Checkpoint: Checkpoint{Dir: "checkpoints", EverySteps: 100, EveryMinutes: 5, Keep: 3, Replicas: 2},
+			Checkpoint: Checkpoint{Dir: rundir.CheckpointsName, EverySteps: 100, EveryMinutes: 5, Keep: 3, Replicas: 2},
 			MinNodes:   1,
 		},
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Internal names that earlier releases exported. They remain so that programs that use them still compile.
@@ -62,7 +63,7 @@ const (
 	Done     = step.Done
 	Farewell = step.Farewell
 
-	JournalName    = journal.FileName
+	JournalName    = rundir.JournalName
 	MaxJournalLine = journal.MaxLine
 	MaxTold        = agent.MaxTold
 )

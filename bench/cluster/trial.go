@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
@@ -93,7 +94,7 @@ func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err err
 		if err := s.watch(n.Start()); err != nil {
 			return nil, err
 		}
-		tails = append(tails, journal.NewTail(filepath.Join(s.dir, n.Name, journal.FileName)))
+		tails = append(tails, journal.NewTail(rundir.Dir(s.dir).Node(n.Name).Journal()))
 	}
 	return tails, nil
 }

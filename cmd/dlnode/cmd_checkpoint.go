@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 func newCheckpointCommand(m *Main) *cobra.Command {
@@ -214,7 +215,7 @@ func newCheckpointTarCommand(m *Main) *cobra.Command {
 		Long: "Verify a checkpoint and write it to standard output as a tar archive. Use it to copy a model out of a\n" +
 			"container that has no other tools:\n\n" +
 			"  kubectl exec dlnode-0 -- /dlnode checkpoint tar /data/run | tar x\n\n" +
-			checkpointHelp + "\n\nWithout it, the newest checkpoint in the directory " + runsDir + " is used.",
+			checkpointHelp + "\n\nWithout it, the newest checkpoint in the directory " + rundir.Parent + " is used.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return writeTar(m, strings.Join(args, "")) },
 	}
@@ -225,8 +226,8 @@ func writeTar(m *Main, path string) error {
 		return usage("checkpoint tar: standard output is a terminal: redirect it to a file (> model.tar) or extract it (| tar x)")
 	}
 	if path == "" {
-		if path = newestRun(); path == "" {
-			return exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", runsDir))
+		if _, path = rundir.NewestCheckpoints(); path == "" {
+			return exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", rundir.Parent))
 		}
 	}
 	run, err := m.openRun(path)

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -229,7 +230,7 @@ func (d *demoFaults) watch(f nodeStarter, p train.Progress) {
 		d.killed = p.Coordinator
 		d.err = f.Kill(d.killed, fmt.Sprintf("step %d: killing %s, the coordinator, with SIGKILL", p.Step, d.killed))
 	case d.joined == "" && done >= joinAt*p.Steps && (d.killed != "" || d.nodes == 1):
-		d.joined = fleet.NodeID(d.nodes + 1)
+		d.joined = rundir.NodeName(d.nodes + 1)
 		d.err = f.Add(d.joined, fmt.Sprintf("step %d: starting a new node, %s", p.Step, d.joined))
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -82,7 +83,7 @@ func importModel(out *printer, file, dir string, o onnx.ImportOptions) error {
 		return err
 	}
 	tensors, text := filepath.Join(dir, importedWeights), filepath.Join(dir, importedJob)
-	name := runName(dir)
+	name := rundir.Name(dir)
 	content := model.Job(name, filepath.ToSlash(tensors), fmt.Sprintf("dlnode launch -n 1 --dir runs/%s %s", name, text))
 	if _, err := job.Parse("the new job", []byte(content)); err != nil {
 		return fmt.Errorf("%w\nThis is a bug in dlnode import, please report it", err)
@@ -174,7 +175,7 @@ func importPublished(ctx context.Context, m *Main, model, dir string) error {
 		}
 		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", model, family.ConfigFile))
 	}
-	r := draft.Request{Name: runName(dir), File: filepath.Join(dir, importedJob), From: model, Env: m.dataEnv()}
+	r := draft.Request{Name: rundir.Name(dir), File: filepath.Join(dir, importedJob), From: model, Env: m.dataEnv()}
 	if _, err := os.Lstat(r.File); err == nil {
 		return usage("%s already exists: specify another directory after %s", r.File, model)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -251,7 +252,7 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode train %[1]s", data)
 	}
 	return func(ctx context.Context) (string, error) {
-		text, err := cmd.request(runName(data)).ForFiles(ctx, data)
+		text, err := cmd.request(rundir.Name(data)).ForFiles(ctx, data)
 		return text, dataError(ctx, err)
 	}, exit(codeData, err)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/train"
 )
@@ -72,13 +72,10 @@ func newJoinCommand(m *Main) *cobra.Command {
 	fl.Lookup("name").DefValue, fl.Lookup("name").Usage = "", "`name` of this node, unique in the cluster and stable across restarts (default HOST@IP)"
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, and of the models that --stay keeps, such as 100GiB (default 16GiB each)"
-	fl.StringVar(&j.runs, "dir", runsDir, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
+	fl.StringVar(&j.runs, "dir", rundir.Parent, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
 	fl.BoolVar(&j.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS, and switch to it as soon as it starts")
 	return m.withBackground(c)
 }
-
-// baseCacheDir is the part of --dir in which a node with --stay keeps pretrained weights for later runs.
-const baseCacheDir = ".base"
 
 const (
 	askInterval = time.Second      // between two requests for an invitation
@@ -100,7 +97,7 @@ func (j *joiner) run(ctx context.Context, address string) error {
 	if j.secret, err = j.secretToJoin(j.secretFile, j.insecure, address); err != nil {
 		return err
 	}
-	j.secretFile, j.record = j.secret.file, recordOf(j.runs, j.addr)
+	j.secretFile, j.record = j.secret.file, joinRecord(rundir.Joins(j.runs).Record(j.addr))
 	config, err := j.clientConfig(accessFlags{j.secret.file, j.certs})
 	if err != nil {
 		return err
@@ -229,7 +226,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		return err
 	}
 	n := &node{runCommand: j.runCommand, job: job, probes: j.probes}
-	n.parent = filepath.Join(j.runs, fmt.Sprintf("%s-%x", job.Name, run.Run[:4]))
+	n.parent = string(rundir.Joins(j.runs).Run(job.Name, run.Run))
 	n.join, n.label, n.data.source = run.Seeds, run.Label, fromPeers
 	n.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
 		run.Dir = n.cfg.Dir
@@ -239,7 +236,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		}
 	}}
 	if j.stay {
-		n.joined.Cache.Dir = filepath.Join(j.runs, baseCacheDir)
+		n.joined.Cache.Dir = rundir.Joins(j.runs).Bases()
 	}
 	if run.resumed { // the others may have finished and exited
 		n.expectFor = expectFor

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -17,14 +16,13 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -43,10 +41,6 @@ type launchCommand struct {
 	uploads                               uploads  // of the checkpoints, while the data is prepared
 	others                                []string // the flags given besides those that resumeCommand writes itself, as arguments
 }
-
-// runsDir has the run directories of launches without --dir. 'dlnode status' looks for the newest
-// launch there.
-const runsDir = "runs"
 
 func newLaunchCommand(m *Main) *cobra.Command {
 	cmd := &launchCommand{Main: m}
@@ -97,7 +91,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		return err
 	}
 	if cmd.dir == "" {
-		cmd.dir = newRunDir(j.Name, time.Now())
+		cmd.dir = string(rundir.ForLaunch(j.Name, time.Now()))
 	}
 	if err := cmd.checkUnused(ctx, cmd.dir); err != nil {
 		return err
@@ -107,7 +101,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		return err
 	}
 	defer lock.Release() // also released when the process exits
-	dir := fleet.Layout(cmd.dir).Checkpoints()
+	dir := rundir.Dir(cmd.dir).Checkpoints()
 	_, cmd.checkpoints.bucket = cmd.checkpoints.of(j, cmd.dir)
 	cmd.uploads, err = openUploads(ctx, cmd.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
 	if err != nil {
@@ -120,7 +114,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 		return err
 	}
 	if !data.foreign {
-		if err := locate.RememberJob(cmd.dir, path); err != nil {
+		if err := rundir.Dir(cmd.dir).RememberJob(path); err != nil {
 			return err
 		}
 	}
@@ -177,25 +171,9 @@ func isPage(addr string) bool {
 	return addr == "" || addr == "off" || err == nil && port != ""
 }
 
-// newRunDir returns the path of a run directory that does not exist yet.
-func newRunDir(name string, now time.Time) string {
-	return unusedPath(filepath.Join(runsDir, name+now.Format("-20060102-150405")), "")
-}
-
-// unusedPath returns the first of BASE.EXT, BASE-2.EXT, ... that does not exist.
-func unusedPath(base, ext string) string {
-	path := base + ext
-	for i := 2; ; i++ {
-		if _, err := os.Stat(path); err != nil {
-			return path
-		}
-		path = base + "-" + strconv.Itoa(i) + ext
-	}
-}
-
 // checkUnused returns an error if another launch uses a run directory.
 func (cmd *launchCommand) checkUnused(ctx context.Context, dir string) error {
-	r, err := fleet.ReadRoster(fleet.Layout(dir))
+	r, err := fleet.ReadRoster(rundir.Dir(dir))
 	if err != nil {
 		return nil // no launch is running, or its file is corrupt
 	}
@@ -275,7 +253,7 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	}
 	return fleet.Config{
 		HTTP: http, Ready: printPage(d),
-		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: fleet.Layout(cmd.dir),
+		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: rundir.Dir(cmd.dir),
 		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.data.argsOf, Display: d,
 		Policy: supervise.Policy{
 			MaxRestarts: cmd.maxRestarts, LeaveGrace: cmd.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
@@ -287,7 +265,7 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 func printPage(d *ui.Display) func(train.Ready) {
 	printed := false
 	return func(r train.Ready) {
-		if r.HTTP != "" && r.Node == fleet.NodeID(1) && !printed {
+		if r.HTTP != "" && r.Node == rundir.NodeName(1) && !printed {
 			printed = true
 			d.Event("live page: " + r.HTTP)
 		}
@@ -320,7 +298,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if cmd.nodes > 0 {
 		l.Fits = func(j *job.Job) error { return step.CheckJobMemory(j, cmd.nodeThreads(), cmd.nodes, cmd.nodes) }
 	}
-	existing, err := l.FindRun(ctx, j, fleet.Layout(cmd.dir).Checkpoints())
+	existing, err := l.FindRun(ctx, j, rundir.Dir(cmd.dir).Checkpoints())
 	if err != nil {
 		return data, err
 	}
@@ -336,7 +314,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	}
 	data.foreign = !existing.Accepts(t)
 	if data.notes, err = t.Notes(); err == nil && !data.foreign {
-		err = startup.KeepLedger(ctx, fleet.Layout(cmd.dir).Checkpoints(), t, records)
+		err = startup.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
 	}
 	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {

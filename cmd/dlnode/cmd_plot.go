@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
 )
 
@@ -48,13 +49,13 @@ func plot(m *Main, dirs []string, out string) error {
 	case ext != "" && ext != "." && !slices.Contains(chart.Formats, ext):
 		return usage("--out: the extension %q is not allowed (want .svg, .png, or none for both)", ext)
 	case out == "" && len(dirs) == 1:
-		out = filepath.Join(dirs[0], curvesName)
+		out = rundir.Dir(dirs[0]).Curves()
 	}
 	runs, _, err := m.readRuns(dirs)
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
-	paths, err := drawCurves(runs, cmp.Or(out, curvesName))
+	paths, err := drawCurves(runs, cmp.Or(out, rundir.CurvesName))
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
@@ -85,9 +86,6 @@ func saveFigure(figure *chart.Figure, path string) (paths []string, err error) {
 	return paths, err
 }
 
-// curvesName is the file name of a run's plot, without its extension.
-const curvesName = "curves"
-
 // drawOwnCurves draws the curves of a finished run into its directory.
 func (m *Main) drawOwnCurves(dir string) {
 	if m.noCurves {
@@ -96,7 +94,7 @@ func (m *Main) drawOwnCurves(dir string) {
 	m.drawOptional("the learning curves", func() error {
 		h, err := observe.Open(dir)
 		if err == nil {
-			_, err = drawCurves([]*observe.Run{new(h.Run())}, filepath.Join(dir, curvesName))
+			_, err = drawCurves([]*observe.Run{new(h.Run())}, rundir.Dir(dir).Curves())
 		}
 		return err
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -158,7 +159,7 @@ func (cmd *runCommand) run(ctx context.Context, path string) (err error) {
 	ctx, stop := cmd.untilStopped(ctx, cmd.supervised)
 	defer stop()
 	cmd.followAllocation()
-	if usual := filepath.Join(runsDir, j.Name); cmd.shares(usual) {
+	if usual := string(rundir.ForJob(j.Name)); cmd.shares(usual) {
 		defer func() { cmd.group.leave(err) }()
 		if err := cmd.share(ctx, usual, path); err != nil {
 			return err

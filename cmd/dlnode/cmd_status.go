@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -47,7 +47,7 @@ func newStatusCommand(m *Main) *cobra.Command {
 		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
 			"the step time, and recent events. Any node can report all of this.\n\n" +
 			"RUN is the run directory of a launch or of a node. ADDRESS is the host, or the host:port of --grpc, of a\n" +
-			"node, as for 'dlnode join'. Without either, query the latest run in the directory " + runsDir + ".\n\n" +
+			"node, as for 'dlnode join'. Without either, query the latest run in the directory " + rundir.Parent + ".\n\n" +
 			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
 			"root and the user who runs the node need no secret.",
 		Args: cobra.MaximumNArgs(1),
@@ -74,7 +74,7 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	if addr, ok := asNodeAddress(ctx, run); ok {
 		cmd.addr = addr
 		cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // on its own machine, a node needs none
-	} else if file, err := rendezvous.SecretFile(cmp.Or(run, newestRunning())); err == nil && cmd.addr == "" && cmd.getenv("DLNODE_SECRET") == "" {
+	} else if file, err := rendezvous.SecretFile(cmp.Or(run, string(rundir.NewestRunning()))); err == nil && cmd.addr == "" && cmd.getenv("DLNODE_SECRET") == "" {
 		cmd.access.secretFile = cmp.Or(cmd.access.secretFile, file)
 	}
 	client, err := cmd.nodeClient(cmd.access)
@@ -109,11 +109,11 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 	if addr != "" {
 		return client.status(ctx, addr)
 	}
-	dir := cmp.Or(run, newestRunning())
+	dir := cmp.Or(run, string(rundir.NewestRunning()))
 	if dir == "" {
 		return nil, notRunning(run)
 	}
-	r, err := fleet.ReadRoster(fleet.Layout(dir))
+	r, err := fleet.ReadRoster(rundir.Dir(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, notRunning(run)
 	}
@@ -131,20 +131,11 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 	return nil, failed
 }
 
-// newestRunning returns the directory of the latest run that is in progress, or "".
-func newestRunning() string {
-	roster := lastModified(filepath.Join(runsDir, "*", fleet.RosterName), filepath.Join(runsDir, "*", "*", fleet.RosterName))
-	if roster == "" {
-		return ""
-	}
-	return filepath.Dir(roster)
-}
-
 // notRunning returns the error that no node is training in a run directory, or in any if run is "", and says where to look instead.
 func notRunning(run string) error {
 	const byAddress = "specify a node with --addr host:port (it logs the address as grpc=)"
 	if run == "" {
-		return usage("no node is training in the directory %s: %s", runsDir, byAddress)
+		return usage("no node is training in the directory %s: %s", rundir.Parent, byAddress)
 	}
 	if _, err := os.Stat(run); err != nil {
 		return usage("no node is training there: %w", err)

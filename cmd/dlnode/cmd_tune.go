@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -77,7 +76,7 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	}
 	cmd.workers, cmd.threads = tuner.Parallelism(s, cmd.workers, cmd.threads)
 	if cmd.dir == "" {
-		cmd.dir = searchDir(s)
+		cmd.dir = string(rundir.ForSearch(s.Name(), s.File, func(d rundir.Search) bool { return tuner.Dir(d).Has(s) }))
 	}
 	dir := tuner.Dir(cmd.dir)
 	lock, err := dir.Open(s, text)
@@ -158,21 +157,6 @@ func isLoopback(addr string) bool {
 	host := hostOf(addr)
 	ip := net.ParseIP(strings.Trim(host, "[]"))
 	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// searchDir returns the run directory of a search without --dir.
-func searchDir(s *tune.Search) string {
-	if s.Name() != "" {
-		return filepath.Join(runsDir, s.Name()+"-tune")
-	}
-	dir := filepath.Join(runsDir, runName(s.File)+"-tune")
-	for _, name := range []string{formerRunName(s.File), "job"} { // as earlier versions called a search without a name
-		old := filepath.Join(runsDir, name+"-tune")
-		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && tuner.Dir(old).Has(s) {
-			return old
-		}
-	}
-	return dir
 }
 
 // searchProgress is the last line on a terminal.

@@ -14,8 +14,8 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
@@ -50,7 +50,7 @@ func (f *dataFlags) env(env dataset.Env, dir string) dataset.Env {
 // argsOf returns the flags for a node that launch starts. With --data peers the first node reads
 // the data that the others get from it.
 func (f *dataFlags) argsOf(id string) (all []string) {
-	if f.source == fromPeers && id == fleet.NodeID(1) {
+	if f.source == fromPeers && id == rundir.NodeName(1) {
 		return nil
 	}
 	if f.source != "" {

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"net/url"
-	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -39,11 +37,6 @@ func (r *joinedRun) met(addrs []string) {
 
 // joinRecord is the path of a file with the joinedRun from one address. The file exists until that run is finished.
 type joinRecord string
-
-// recordOf returns the record of an address in the parent of the run directories.
-func recordOf(runs, addr string) joinRecord {
-	return joinRecord(filepath.Join(runs, "joined-"+url.QueryEscape(addr)+".json"))
-}
 
 // read returns nil if there is no record.
 func (r joinRecord) read() (*joinedRun, error) { return jsonfile.ReadOptional[*joinedRun](string(r)) }

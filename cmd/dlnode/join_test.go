@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // lacks FILE OTHER checks that FILE doesn't contain the line in the file OTHER.
@@ -34,7 +36,7 @@ func TestAJoinedRunRemembersTheInviterAndRecentNodes(t *testing.T) {
 	run := &joinedRun{Seeds: []string{"a"}}
 	run.met([]string{"a", "b", "c"})
 	run.met([]string{"c", "d"})
-	record := recordOf(t.TempDir(), "[fd00::5]:7947")
+	record := joinRecord(rundir.Joins(t.TempDir()).Record("[fd00::5]:7947"))
 	check(t, record.write(run))
 	got, err := record.read()
 	if want := []string{"a", "c", "d", "b"}; err != nil || !slices.Equal(got.Seeds, want) {

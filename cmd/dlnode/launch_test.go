@@ -9,7 +9,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/train"
 )
@@ -76,7 +76,7 @@ func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.
 
 // rosterOf returns the processes of the launch in a run directory, none if it is not running.
 func rosterOf(ts *testscript.TestScript, dir string) fleet.Roster {
-	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(dir)))
+	r, err := fleet.ReadRoster(rundir.Dir(ts.MkAbs(dir)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fleet.Roster{}
 	}
@@ -98,7 +98,7 @@ func brakeOf(ts *testscript.TestScript) brake.File { return brake.File(ts.Getenv
 
 // interrupt DIR asks the launch in a run directory to stop, once but by two signals, as the command timeout does.
 func interruptTwice(ts *testscript.TestScript, args []string) {
-	r, err := fleet.ReadRoster(fleet.Layout(ts.MkAbs(args[0])))
+	r, err := fleet.ReadRoster(rundir.Dir(ts.MkAbs(args[0])))
 	ts.Check(err)
 	p, err := os.FindProcess(r.PID)
 	ts.Check(err)
@@ -278,21 +278,5 @@ func benchRows(ts *testscript.TestScript, args []string) {
 		if row.World != 2 || row.Ops < 5 || row.MedianUS <= 0 || row.AlgBW <= 0 || row.BusBW != row.AlgBW || row.CPUPerGB <= 0 || row.ShareOfTCP <= 0 || row.ShareOfBus <= 0 {
 			ts.Fatalf("%+v", row)
 		}
-	}
-}
-
-func TestTheFileModifiedLastIsFound(t *testing.T) {
-	dir := t.TempDir()
-	if got := lastModified(filepath.Join(dir, "*")); got != "" {
-		t.Errorf("got %s in an empty directory", got)
-	}
-	for i, name := range []string{"a", "c", "b"} {
-		path := filepath.Join(dir, name)
-		if err := errors.Join(os.WriteFile(path, nil, 0o644), os.Chtimes(path, time.Time{}, time.Unix(int64(1000*(i+1)), 0))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got := lastModified(filepath.Join(dir, "[ab]"), filepath.Join(dir, "c")); filepath.Base(got) != "b" {
-		t.Errorf("got %s, want b", got)
 	}
 }

@@ -15,12 +15,11 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
-	"github.com/dlnode/dlnode/internal/node/rundir"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
@@ -107,7 +106,7 @@ func (n *node) configure(name string) error {
 	}
 	dir := n.dir
 	if dir == "" {
-		dir = filepath.Join(cmp.Or(n.parent, filepath.Join(runsDir, j.Name)), name)
+		dir = filepath.Join(cmp.Or(n.parent, string(rundir.ForJob(j.Name))), name)
 	}
 	checkpoints, _ := n.checkpoints.of(j, dir)
 	gossip := cluster.Config{Name: name, Bind: n.bind, Advertise: n.advertise, Insecure: n.insecure, Label: n.label, Join: n.join}
@@ -146,7 +145,7 @@ func (n *node) claimName() (release func() error, err error) {
 		if !ok {
 			return nil, err
 		}
-		name = startup.Numbered(n.name, i)
+		name = rundir.Numbered(n.name, i)
 		n.out.log.Warn("the default run directory is in use by another node; using a different node name and run directory", // it may be meant to resume that run
 			"dir", used.Dir, "used_by", used.Holder, "name", name)
 	}
@@ -260,7 +259,7 @@ func (n *node) observer() train.Observer {
 				}
 			case l.Result != nil && n.group.leads():
 				unrecorded = nil
-				_ = files.Remove(filepath.Join(n.runDir, fleet.RosterName)) // a killed node leaves it behind too
+				_ = files.Remove(rundir.Dir(n.runDir).Roster()) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
 				if n.cfg.Stay && !n.supervised && n.group.leads() { // otherwise report draws them
@@ -278,13 +277,13 @@ func (n *node) observer() train.Observer {
 // record writes to the run directory where dlnode status finds this node, and where other commands find the job.
 func (n *node) record(ready train.Ready) {
 	self := fleet.Roster{PID: ready.PID, Job: n.job.Name, Started: time.Now(), Nodes: []train.Ready{ready}}
-	if err := jsonfile.Write(filepath.Join(n.runDir, fleet.RosterName), self); err != nil {
+	if err := jsonfile.Write(rundir.Dir(n.runDir).Roster(), self); err != nil {
 		n.out.log.Warn("'dlnode status' will need the address of this node", "err", err)
 	}
 	if n.jobFile == "" {
 		return
 	}
-	if err := locate.RememberJob(n.runDir, n.jobFile); err != nil {
+	if err := rundir.Dir(n.runDir).RememberJob(n.jobFile); err != nil {
 		n.out.log.Warn("cannot record the job file in the run directory", "err", err)
 	}
 }
@@ -305,7 +304,7 @@ func (n *node) report(result train.Result, took time.Duration) {
 	}
 	o := outcome{solo: n.solo, job: n.job, model: n.runDir, dir: n.runDir, resume: n.resumeCommand()}
 	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result, took, map[string]*train.Result{n.cfg.Gossip.Name: &result}
-	if n.cfg.Checkpoints != fleet.Layout(n.runDir).Checkpoints() {
+	if n.cfg.Checkpoints != rundir.Dir(n.runDir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, n.cfg.Checkpoints)
 	}
 	if n.task != nil && !n.cfg.DataFromPeers {

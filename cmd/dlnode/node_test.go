@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/slurm"
-	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 )
@@ -22,7 +22,7 @@ func TestASecondNodeWithTheDefaultNameSaysThatItGetsAnother(t *testing.T) {
 	t.Chdir(t.TempDir()) // the default directory is a relative path
 	j := job.Default()
 	j.Name = "small"
-	first := filepath.Join(runsDir, j.Name, "host")
+	first := filepath.Join(rundir.Parent, j.Name, "host")
 	lock, err := rundir.Acquire(first, "node host")
 	check(t, err)
 	defer lock.Release()

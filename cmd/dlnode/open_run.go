@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
@@ -20,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -84,30 +82,11 @@ func findRun(path string) (*locate.Checkpoints, error) {
 // suggestRun adds the newest run to the error that there is none at a path.
 func suggestRun(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		if checkpoints := newestRun(); checkpoints != "" {
-			return fmt.Errorf("%w (the newest run is %s)", err, filepath.Dir(filepath.Dir(checkpoints)))
+		if newest, _ := rundir.NewestCheckpoints(); newest != "" {
+			return fmt.Errorf("%w (the newest run is %s)", err, newest)
 		}
 	}
 	return err
-}
-
-// newestRun returns the checkpoints of the run in runsDir that wrote one last: a launch, or a node. It returns "" if there is none.
-func newestRun() string {
-	return lastModified(runsDir+"/*/checkpoints/*", runsDir+"/*/*/checkpoints/*")
-}
-
-// lastModified returns the path that was modified last among those that match the patterns, or "" if there is none.
-func lastModified(patterns ...string) (newest string) {
-	var at time.Time
-	for _, pattern := range patterns {
-		found, _ := filepath.Glob(pattern) // it fails only for a malformed pattern
-		for _, path := range found {
-			if info, err := os.Stat(path); err == nil && info.ModTime().After(at) {
-				newest, at = path, info.ModTime()
-			}
-		}
-	}
-	return newest
 }
 
 // opener returns an opener that also finds checkpoints in buckets, and prints its remarks.

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -109,7 +110,7 @@ func (o outcome) printUses(w *printer) {
 	if o.job.Pretrained != nil {
 		export = "-tuned/"
 	}
-	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, runName(o.dir)+export)
+	w.messagef("To evaluate it:\n  dlnode eval %s\nTo export it:\n  dlnode export %[1]s %s\n", model, rundir.Name(o.dir)+export)
 }
 
 // supersedes reports whether the measurement a is more recent than b, or as recent and longer.

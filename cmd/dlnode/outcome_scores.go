@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
@@ -57,7 +58,7 @@ func (c *closingScores) print(ctx context.Context, digest string) {
 			return
 		}
 		card.Model = digest
-		if err := jsonfile.WriteIndented(filepath.Join(c.dir, scorecard.File), card, "  "); err != nil {
+		if err := jsonfile.WriteIndented(rundir.Dir(c.dir).Scores(), card, "  "); err != nil {
 			c.stderr.messagef("warning: cannot store the scores: %v\n", err)
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -48,12 +48,10 @@ func (r *recompute) runDir() string {
 	if r.dir != "" {
 		return r.dir
 	}
-	dir := r.checkpoints
-	for range 4 { // of RUN/checkpoints/FINGERPRINT/VERSION
-		if runlog.Exists(dir) {
-			return dir
+	for _, dir := range rundir.Around(r.checkpoints) {
+		if runlog.Exists(string(dir)) {
+			return string(dir)
 		}
-		dir = filepath.Join(dir, "..")
 	}
 	return r.checkpoints
 }

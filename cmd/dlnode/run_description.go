@@ -2,21 +2,16 @@ package main
 
 import (
 	"errors"
-	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
-
-// aboutName is the file in a node's directory that describes the job for the live page: its settings and the layers of the model.
-const aboutName = "about.json"
 
 // describeRun returns an observer that passes on what a page shows of the job, as soon as the node has its data. It writes that to
 // about.json when the node is ready, since no other process uses its directory then.
@@ -35,7 +30,7 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 		},
 		Line: func(l train.Line) {
 			if about := known.Load(); about != nil && l.Ready != nil {
-				if err := jsonfile.Write(filepath.Join(dir, aboutName), about); err != nil {
+				if err := jsonfile.Write(rundir.Dir(dir).About(), about); err != nil {
 					log.Warn("'dlnode view' will not show the settings and layers of this run", "error", err)
 				}
 			}
@@ -45,13 +40,13 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 
 // readAbout reads what a node of a run has written. The directory is that of a launch or of a node. Runs of earlier releases have nothing.
 func readAbout(dir string) (observe.Run, error) {
-	paths, err := fs.Glob(os.DirFS(dir), "*/"+aboutName)
-	for _, path := range append(paths, aboutName) {
-		about, wrong := jsonfile.ReadOptional[*observe.Run](filepath.Join(dir, path))
+	dirs, err := rundir.Dir(dir).WithNodes()
+	for _, d := range append(dirs[1:], dirs[0]) {
+		about, readErr := jsonfile.ReadOptional[*observe.Run](d.About())
 		if about != nil {
 			return *about, nil
 		}
-		err = errors.Join(err, wrong)
+		err = errors.Join(err, readErr)
 	}
 	return observe.Run{}, err
 }

@@ -22,7 +22,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset/charset"
-	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )

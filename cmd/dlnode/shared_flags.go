@@ -8,10 +8,9 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
@@ -70,7 +69,7 @@ func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error)
 		if own, others := runsOfHosts(usual, jobFile); own != "" {
 			return rendezvous.Open(own, jobFile, newSecret())
 		} else if others && first == usual { // their journals would count as this run's
-			path, next = startup.Numbered(first, 2), 3
+			path, next = rundir.Numbered(first, 2), 3
 		}
 	}
 	for ; ; next++ {
@@ -78,7 +77,7 @@ func (cmd *runCommand) openShared(usual, jobFile string) (rendezvous.Dir, error)
 		if err != nil || sameJob(d.JobFile, jobFile) || !files.Exists(d.JobFile) { // a missing file was renamed
 			return d, err
 		}
-		path = startup.Numbered(first, next)
+		path = rundir.Numbered(first, next)
 	}
 }
 
@@ -89,13 +88,12 @@ func runsOfHosts(parent, jobFile string) (own string, others bool) {
 	hosts, _ := os.ReadDir(parent) // it need not exist
 	for _, host := range hosts {
 		dir := filepath.Join(parent, host.Name())
-		file, err := os.ReadFile(filepath.Join(dir, locate.JobPointerName))
-		if err != nil || !sameJob(string(bytes.TrimSpace(file)), jobFile) {
-			others = others || err == nil
+		if file := rundir.Dir(dir).StartedBy(); !sameJob(file, jobFile) {
+			others = others || file != ""
 			continue
 		}
 		own = cmp.Or(own, dir)
-		if run, _ := startup.NewestRun(fleet.Layout(dir).Checkpoints()); run != nil && run.Newest.Transition > furthest {
+		if run, _ := startup.NewestRun(rundir.Dir(dir).Checkpoints()); run != nil && run.Newest.Transition > furthest {
 			own, furthest = dir, run.Newest.Transition
 		}
 	}

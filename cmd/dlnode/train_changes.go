@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -25,7 +25,7 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 	if !rejected && !unbuilt || ctx.Err() != nil {
 		return err
 	}
-	again := cmd.again(n, "--dir", unusedPath(filepath.Clean(n.dir), ""))
+	again := cmd.again(n, "--dir", rundir.Dir(n.dir).Beside(""))
 	if rejected && startsFrom(n.job, n.dir) {
 		return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, again))
 	}
@@ -57,7 +57,7 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 	}
 	if grown := cmd.outgrown(n.jobFile, c.Samples); grown != "" {
 		text += "\n" + grown
-		again = cmd.again(n, "--dir", unusedPath(filepath.Clean(n.dir)+"-again", "")) // the new job takes the next number
+		again = cmd.again(n, "--dir", rundir.Dir(n.dir).Beside("-again")) // the new job takes the next number
 	} else if c.Misfits && by != "" {
 		offer("To start again with a new job", cmd.newJobCommand(by, n.jobFile))
 	}
@@ -65,7 +65,7 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 		offer("To start again, and keep the earlier run", again)
 	}
 	if c.Forks {
-		offer("To train the run's weights further, for all epochs of the job", cmd.again(n, "--fork", n.dir, "--dir", unusedPath(filepath.Clean(n.dir)+"-fork", "")))
+		offer("To train the run's weights further, for all epochs of the job", cmd.again(n, "--fork", n.dir, "--dir", rundir.Dir(n.dir).Beside("-fork")))
 	}
 	if other == errBaseReplaced && len(lines) == 1 {
 		offer("To finish the run on its earlier base", shellText([]string{"dlnode", "run", "--dir", n.dir, n.jobFile}))
@@ -99,7 +99,7 @@ func (cmd *trainCommand) again(n *node, flags ...string) string {
 
 // newJobCommand returns the command that writes and trains a successor to a job file. by is the command for its data.
 func (cmd *trainCommand) newJobCommand(by, file string) string {
-	return shellText(slices.Concat(shell.Split(by), cmd.init.fieldFlags(), cmd.nodeFlags(), []string{"--output", unusedJobFile(runName(file))}))
+	return shellText(slices.Concat(shell.Split(by), cmd.init.fieldFlags(), cmd.nodeFlags(), []string{"--output", rundir.NextJobFile(file)}))
 }
 
 // outgrown returns a remark and a command if train wrote the job for far fewer samples, and otherwise "".

@@ -14,10 +14,12 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
@@ -48,7 +50,7 @@ func (cmd *trainCommand) author() string {
 
 // jobPath returns the job file for cmd.data.
 func (cmd *trainCommand) jobPath() string {
-	file, former := runName(cmd.data)+".yaml", formerRunName(cmd.data)+".yaml"
+	file, former := rundir.Name(cmd.data)+".yaml", rundir.FormerName(cmd.data)+".yaml"
 	if text, err := os.ReadFile(former); err == nil && comment(string(text), writtenBy) == cmd.author() && !files.Exists(file) {
 		file = former
 	}
@@ -61,7 +63,7 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 	if in.output != "" && !isJobFile(in.output) {
 		return usage("--output: %q is not allowed (want a file name that ends in .yaml)", in.output)
 	}
-	in.name = runName(cmp.Or(in.output, cmd.data))
+	in.name = rundir.Name(cmp.Or(in.output, cmd.data))
 	in.output = cmd.jobPath()
 	if existing, err := os.ReadFile(in.output); err == nil {
 		return cmd.reuseJob(ctx, string(existing))
@@ -237,4 +239,27 @@ func (cmd *trainCommand) matchBase(ctx context.Context, j *job.Job, file, model 
 	}
 	match, _ := locate.MatchBase(ctx, model, run.Job, cmd.dataEnv())
 	return match
+}
+
+// defaultRunDir returns the run directory of a job, which is named after the job or else after its file.
+func defaultRunDir(j *job.Job, file string) string {
+	if slices.Contains(j.Given(), "name") {
+		return string(rundir.ForJob(j.Name))
+	}
+	return string(rundir.ForJobFile(file))
+}
+
+// places returns the default run directory and the job file for the command's argument. Both are the same before and after the job is written.
+func (cmd *trainCommand) places(arg string) (dir, file string) {
+	file = arg
+	if !isJobFile(arg) {
+		file = cmd.jobPath()
+	}
+	if j, err := job.Load(file); err == nil {
+		return defaultRunDir(j, file), file
+	}
+	if !files.Exists(arg) && slices.ContainsFunc(examples.All(), func(e examples.Example) bool { return e.Name == arg }) {
+		return string(rundir.ForJob(arg)), file // an example keeps its name
+	}
+	return string(rundir.ForJob(rundir.Name(cmp.Or(cmd.init.output, arg)))), file
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"path/filepath"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/draft"
@@ -13,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train"
@@ -91,7 +91,7 @@ func (a *announcer) logStart(p *train.Progress) {
 	case 0:
 	case p.Steps:
 		a.out.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs in %s, or early_stopping.patience if it stopped early; "+
-			"to train again, use --dir %s", p.Steps, a.jobFile, shellText([]string{unusedPath(filepath.Clean(a.dir), "")})))
+			"to train again, use --dir %s", p.Steps, a.jobFile, shellText([]string{rundir.Dir(a.dir).Beside("")})))
 	default:
 		a.out.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -67,7 +68,7 @@ func (r *Run) OpenOther(ctx context.Context, o Other, env dataset.Env) (*Labeled
 	}
 	j.Validation = nil
 	withoutTraining(j)
-	spec := &dataset.Other{Spec: o.Spec, Part: o.Split, Required: o.Required, Directory: locate.ImageDir(cmp.Or(o.JobFile, locate.JobFile(r.Path)))}
+	spec := &dataset.Other{Spec: o.Spec, Part: o.Split, Required: o.Required, Directory: locate.ImageDir(cmp.Or(o.JobFile, rundir.Of(r.Path).JobFile()))}
 	if spec.Like, err = r.sampleInfo(); err != nil {
 		return nil, err
 	}

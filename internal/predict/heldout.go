@@ -3,7 +3,6 @@ package predict
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -11,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Ledger returns the records that the model was trained on, or nil if its run does not store them.
@@ -18,7 +18,7 @@ func (r *Run) Ledger() (*ledger.Ledger, error) {
 	if r.Path == "" {
 		return nil, nil
 	}
-	l, err := ledger.Read(filepath.Join(r.Path, "..", ".."))          // from FINGERPRINT/VERSION
+	l, err := ledger.Read(rundir.StoreOf(r.Path))
 	if l == nil || l.Data != step.DataUseOf(r.Snapshot).Fingerprint { // the checkpoint was copied to another run
 		return nil, err
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -29,7 +29,7 @@ type Place struct {
 // file that started the run. load reads a job file.
 func (r *Run) Places(file string, load func(path string) (*job.Job, error)) (all []Place, err error) {
 	jobs, err := r.jobs(file, load)
-	dirs := locate.WorkDirs(r.Path)
+	dirs := rundir.Of(r.Path).WorkDirs()
 	if file != "" {
 		dirs = slices.Compact(slices.Concat([]string{"."}, dirs, []string{filepath.Dir(file)}))
 	}
@@ -58,7 +58,7 @@ func (r *Run) jobs(file string, load func(path string) (*job.Job, error)) (all [
 		return nil, UnknownDataError{fmt.Errorf("%s was trained by a Go program on in-memory data, which it does not store: specify other data with --on, or call Task.Evaluate in Go", r.Path)}
 	}
 	var unusable error
-	for _, file := range locate.JobFiles(r.Path) {
+	for _, file := range rundir.Of(r.Path).JobFiles() {
 		j, err := r.jobFrom(file, load, maths)
 		unusable = cmp.Or(unusable, err)
 		if err == nil && !slices.ContainsFunc(all, func(other *job.Job) bool { return reflect.DeepEqual(j.Data, other.Data) }) {

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 // FileName is the name of the file in a node's directory that stores its Results.
-const FileName = "samples.json"
+const FileName = rundir.SamplesName
 
 // Files reads the results in the run directory of a node, or of a launch with a subdirectory for each node.
 type Files struct {
@@ -31,17 +32,16 @@ func NewFiles(dir string) *Files { return &Files{dir, map[string]file{}} }
 // results come from the others.
 func (f *Files) Read() (Results, error) {
 	var all Results
-	var bad error
-	for _, pattern := range []string{FileName, "*/" + FileName} {
-		paths, err := fs.Glob(os.DirFS(f.dir), pattern)
-		bad = errors.Join(bad, err)
-		for _, path := range paths {
-			r, err := f.read(filepath.Join(f.dir, filepath.FromSlash(path)))
-			bad = errors.Join(bad, err)
+	dirs, _ := rundir.Dir(f.dir).WithNodes() // a directory that can't be listed may still have the file
+	var readErrs error
+	for _, d := range dirs {
+		if files.Exists(d.Samples()) {
+			r, err := f.read(d.Samples())
+			readErrs = errors.Join(readErrs, err)
 			all = all.join(r)
 		}
 	}
-	return all, bad
+	return all, readErrs
 }
 
 func (f *Files) read(path string) (Results, error) {

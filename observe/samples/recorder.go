@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
@@ -45,7 +46,7 @@ const (
 
 // New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
 func New(dir string, log *slog.Logger) *Recorder {
-	r := &Recorder{path: filepath.Join(dir, FileName), log: log, stop: func() {}, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
+	r := &Recorder{path: rundir.Dir(dir).Samples(), log: log, stop: func() {}, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
 	var err error
 	if r.results, err = jsonfile.ReadOptional[Results](r.path); err != nil {
 		r.warn(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -50,7 +51,7 @@ func BenchmarkStep(b *testing.B) {
 		if w.err != nil {
 			b.Fatal(w.err)
 		}
-		for _, run := range []string{trainRun, validationRun} {
+		for _, run := range []string{rundir.TrainEventsName, rundir.ValidationEventsName} {
 			if err := os.RemoveAll(filepath.Join(dir, run)); err != nil {
 				b.Fatal(err)
 			}

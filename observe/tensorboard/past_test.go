@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/train"
 )
@@ -21,7 +22,7 @@ import (
 func summariesOf(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, run := range []string{trainRun, validationRun} {
+	for _, run := range []string{rundir.TrainEventsName, rundir.ValidationEventsName} {
 		of, _, err := (&log{dir: filepath.Join(dir, run)}).summaries(0, 100, 1)
 		if err != nil {
 			t.Fatal(err)

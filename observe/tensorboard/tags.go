@@ -1,17 +1,18 @@
 package tensorboard
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/rundir"
+)
 
 // Wrote reports whether a file or directory name in a run directory is one that a Writer creates.
 func Wrote(name string) bool {
-	return name == trainRun || name == validationRun || strings.HasPrefix(name, filePrefix)
+	return name == rundir.TrainEventsName || name == rundir.ValidationEventsName || strings.HasPrefix(name, filePrefix)
 }
 
-// Directories and tags are those of Keras' TensorBoard callback.
+// Tags are those of Keras' TensorBoard callback.
 const (
-	trainRun      = "train"
-	validationRun = "validation"
-
 	batchLoss         = "batch_loss" // by step
 	epochLoss         = "epoch_loss" // this one and the following by epoch, from 1
 	epochLearningRate = "epoch_learning_rate"

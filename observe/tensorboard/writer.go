@@ -17,13 +17,13 @@ import (
 	"image"
 	"log/slog"
 	"math"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
@@ -84,7 +84,7 @@ type Writer struct {
 // New returns a Writer. It does not touch any file before the node is ready.
 func New(cfg Config) *Writer {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	return &Writer{cfg: cfg, journal: journal.NewLosses(filepath.Join(cfg.Dir, journal.FileName))}
+	return &Writer{cfg: cfg, journal: journal.NewLosses(rundir.Dir(cfg.Dir).Journal())}
 }
 
 // Attach adds w to the observers of a node. It also makes the node backfill the losses, histograms and images that it has missed from
@@ -176,7 +176,7 @@ func (w *Writer) open(epoch, step int64) (err error) {
 	if err := w.closeLogs(); err != nil {
 		return err
 	}
-	if w.train, err = openLog(filepath.Join(w.cfg.Dir, trainRun), func() checker {
+	if w.train, err = openLog(rundir.Dir(w.cfg.Dir).TrainEvents(), func() checker {
 		known := w.knownLoss()
 		return func(e event) bool {
 			if e.tag == batchLoss {
@@ -187,7 +187,7 @@ func (w *Writer) open(epoch, step int64) (err error) {
 	}); err != nil {
 		return err
 	}
-	if w.validation, err = openLog(filepath.Join(w.cfg.Dir, validationRun), func() checker {
+	if w.validation, err = openLog(rundir.Dir(w.cfg.Dir).ValidationEvents(), func() checker {
 		return func(e event) bool { return e.step < epoch || isEvaluation(e.tag) && e.step < step }
 	}); err != nil {
 		return err

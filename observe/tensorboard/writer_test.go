@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -72,7 +73,7 @@ func (n *node) kill() {
 	if err := n.journal.Close(); err != nil {
 		n.t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(n.dir, trainRun, filePrefix+"*"))
+	files, err := filepath.Glob(filepath.Join(n.dir, rundir.TrainEventsName, filePrefix+"*"))
 	if err != nil || len(files) == 0 {
 		n.t.Fatalf("there are no event files (%v)", err)
 	}
@@ -112,7 +113,7 @@ func read(t *testing.T, dir string) (steps map[string][]int64, values map[string
 // has fails unless the files have the loss of each step up to last exactly once. Steps after changed were recomputed.
 func (n *node) has(changed, last int) {
 	n.t.Helper()
-	steps, values := read(n.t, filepath.Join(n.dir, trainRun))
+	steps, values := read(n.t, filepath.Join(n.dir, rundir.TrainEventsName))
 	if len(steps[batchLoss]) != last {
 		n.t.Fatalf("%d losses, want %d: %v", len(steps[batchLoss]), last, steps[batchLoss])
 	}
@@ -181,7 +182,7 @@ func TestAnUnknownLossIsLeftOut(t *testing.T) {
 	n.steps(3, 4, 0)
 	n.journal.Write(journal.Record{T: "missed", Step: 2})
 	n.look()
-	if steps, _ := read(t, filepath.Join(n.dir, trainRun)); !slices.Equal(steps[batchLoss], []int64{3, 4}) {
+	if steps, _ := read(t, filepath.Join(n.dir, rundir.TrainEventsName)); !slices.Equal(steps[batchLoss], []int64{3, 4}) {
 		t.Errorf("steps %v, want 3 and 4", steps[batchLoss])
 	}
 	n.journal.Write(journal.Record{T: "missed", Step: 1, Losses: []report.Number{1, 0.5}, Times: []int64{1, 2}})
@@ -197,7 +198,7 @@ func TestAnInterruptedRewriteLeavesNothingTwice(t *testing.T) {
 	n.steps(1, 10, 0)
 	n.look()
 	n.kill()
-	files, err := filepath.Glob(filepath.Join(n.dir, trainRun, filePrefix+"*"))
+	files, err := filepath.Glob(filepath.Join(n.dir, rundir.TrainEventsName, filePrefix+"*"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("%v (%v)", files, err)
 	}
@@ -254,8 +255,8 @@ func TestEachEpochIsThereOnce(t *testing.T) {
 	}
 	check := func(last float32) {
 		t.Helper()
-		trained, values := read(t, filepath.Join(n.dir, trainRun))
-		validated, _ := read(t, filepath.Join(n.dir, validationRun))
+		trained, values := read(t, filepath.Join(n.dir, rundir.TrainEventsName))
+		validated, _ := read(t, filepath.Join(n.dir, rundir.ValidationEventsName))
 		all, chosen := []int64{1, 2, 3, 4}, []int64{1, 3, 4} // an epoch has four steps
 		for tag, want := range map[string][]int64{
 			epochLoss: all, "epoch_accuracy": all, epochLearningRate: all, "dense/kernel/histogram": chosen, "dense/kernel/gradient/histogram": chosen,
@@ -339,7 +340,7 @@ func TestNothingIsMissingAfterTheDiskHasFailed(t *testing.T) {
 	n.events.train.file = file
 	n.look()
 	n.has(1000, 16)
-	steps, _ := read(t, filepath.Join(n.dir, trainRun))
+	steps, _ := read(t, filepath.Join(n.dir, rundir.TrainEventsName))
 	if !slices.Equal(steps[epochLoss], []int64{1, 2, 3, 4}) || !slices.Equal(steps["dense/kernel/histogram"], []int64{1, 3, 4}) {
 		t.Errorf("losses of the epochs %v and histograms of %v, want all", steps[epochLoss], steps["dense/kernel/histogram"])
 	}

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
-	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
@@ -26,7 +26,6 @@ type past struct {
 const PastName = "page"
 
 const (
-	pastFile    = "past.json"     // in the directory of the node
 	pastTimeout = time.Minute     // for one backfill
 	maxAsked    = 8               // nodes per backfill
 	settleTime  = 5 * time.Second // until nodes that started together have agreed on the state to resume from
@@ -119,7 +118,7 @@ func (n *Node) take(ctx context.Context, answer []byte) error {
 		p.Run.Samples, p.Run.Confused, p.Run.Classes = nil, nil, nil
 	}
 	n.past.Store(p)
-	if err := jsonfile.Write(filepath.Join(n.cfg.Dir, pastFile), p); err != nil {
+	if err := jsonfile.Write(rundir.Dir(n.cfg.Dir).Past(), p); err != nil {
 		n.cfg.Log.Warn("cannot save the copied history; the live page will lose the start of the run if all nodes are stopped", "error", err)
 	}
 	return nil

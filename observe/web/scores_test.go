@@ -1,10 +1,10 @@
 package web
 
 import (
-	"path/filepath"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/observe"
 )
@@ -12,7 +12,7 @@ import (
 func TestOnlyTheScoresOfTheFinalModelAreSent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := jsonfile.Write(filepath.Join(dir, scorecard.File), scorecard.Card{Model: "ab"}); err != nil {
+	if err := jsonfile.Write(rundir.Dir(dir).Scores(), scorecard.Card{Model: "ab"}); err != nil {
 		t.Fatal(err)
 	}
 	for model, want := range map[string]bool{"ab": true, "cd": false} {

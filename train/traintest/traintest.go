@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -83,7 +84,7 @@ func trainTogether(t *testing.T, task *train.Task, n int) map[string]string {
 	start := func(i int, join ...string) {
 		name := fmt.Sprintf("node-%d", i)
 		c := train.Config{
-			Task: task, Dir: filepath.Join(dir, name), Checkpoints: filepath.Join(dir, name, "checkpoints"), Threads: 1, Expect: n, NoStandby: true,
+			Task: task, Dir: filepath.Join(dir, name), Checkpoints: rundir.Dir(dir).Node(name).Checkpoints(), Threads: 1, Expect: n, NoStandby: true,
 			Gossip: cluster.Config{Name: name, Bind: "127.0.0.1:0", Join: join, Label: t.Name()},
 		}
 		if i == 0 {

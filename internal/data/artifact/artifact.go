@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // CacheMarker is the name of an empty file that marks the cache directory.
@@ -21,18 +23,16 @@ type marker struct {
 	beside []string // the other artifacts in the directory, which matter if that is the data's own directory
 }
 
-var runFiles = []string{"job-file", "job-as-started.yaml", "work-dir", "scores.json", "about.json", "samples.json", "checkpoints", "tensorboard", "logs"}
-
 // markers are listed by their file names.
 var markers = map[string]marker{
-	".lock":         {"\x00process ", runFiles}, // a run that has just started
-	"journal.jsonl": {`{"t":"open",`, runFiles},
-	"job-file":      {"", runFiles},
-	"origin.json":   {`"data_sha256":`, []string{"trials"}}, // a search
-	"manifest.json": {`"dlnode checkpoint"`, nil},
-	"dataset.json":  {"{\n \"version\": 1,\n \"kind\":", nil}, // packed data
-	"index.json":    {`"records_per_block":`, nil},            // a downloaded pack
-	CacheMarker:     {"", []string{"decoded"}},
+	rundir.LockName:       {"\x00process ", rundir.Names()}, // a run that has just started
+	rundir.JournalName:    {`{"t":"open",`, rundir.Names()},
+	rundir.JobPointerName: {"", rundir.Names()},
+	rundir.OriginName:     {`"data_sha256":`, []string{rundir.TrialsName}}, // a search
+	"manifest.json":       {`"dlnode checkpoint"`, nil},
+	"dataset.json":        {"{\n \"version\": 1,\n \"kind\":", nil}, // packed data
+	"index.json":          {`"records_per_block":`, nil},            // a downloaded pack
+	CacheMarker:           {"", []string{"decoded"}},
 }
 
 // jobText matches a top-level field of a job file or search file.
@@ -100,7 +100,7 @@ func (f *Filter) Dir(name string) bool {
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), ".") })
 	if len(entries) == 0 { // the default parent of runs, after they were removed or before the first file is written
-		return path.Base(name) == "runs" || path.Base(path.Dir(name)) == "runs"
+		return path.Base(name) == rundir.Parent || path.Base(path.Dir(name)) == rundir.Parent
 	}
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return e.Type()&fs.ModeSymlink != 0 || !f.Is(path.Join(name, e.Name())) // links may form a cycle

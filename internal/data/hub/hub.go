@@ -21,6 +21,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/hubname"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
@@ -74,7 +75,7 @@ func IsName(s, dir string) bool {
 	if hubname.Of(s) != s || pinnedName.MatchString(s) {
 		return parts != nil && !exists(filepath.Join(dir, s))
 	}
-	return parts != nil && parts[1] != "runs" && !exists(filepath.Join(dir, parts[1]))
+	return parts != nil && parts[1] != rundir.Parent && !exists(filepath.Join(dir, parts[1]))
 }
 
 // IsLocal reports whether the model was opened by a path.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -63,7 +64,7 @@ func find(path string) (*Checkpoints, error) {
 		path = abs
 	}
 	path = filepath.Clean(path)
-	for _, dir := range []string{path, filepath.Join(path, "checkpoints"), filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
+	for _, dir := range []string{path, rundir.Dir(path).Checkpoints(), filepath.Dir(path), filepath.Dir(filepath.Dir(path))} {
 		if found, err := listWithin(dir, path); err != nil || len(found.Entries) > 0 {
 			return found, err
 		}
@@ -71,14 +72,14 @@ func find(path string) (*Checkpoints, error) {
 	switch {
 	case files.Exists(filepath.Join(path, "manifest.json")):
 		return standalone(path)
-	case files.Exists(SearchFile(path)):
+	case files.Exists(rundir.Search(path).File()):
 		return bestTrial(path)
-	case files.Exists(filepath.Join(path, TrialJobName)) && filepath.Base(filepath.Dir(path)) == trialsName:
+	case rundir.Dir(path).IsTrial():
 		return nil, fmt.Errorf("no checkpoints in %s: only those of the best trials are kept (tune.keep in the search file sets how many)", path)
 	}
 	children, _ := os.ReadDir(path) // only for the hint: 'dlnode run' saves to runs/JOB/NODE
 	for _, child := range children {
-		dir := filepath.Join(path, child.Name(), "checkpoints")
+		dir := rundir.Dir(path).Node(child.Name()).Checkpoints()
 		if found, err := listWithin(dir, dir); err == nil && len(found.Entries) > 0 {
 			return nil, fmt.Errorf("no checkpoints in %s; did you mean its subdirectory %s?", path, filepath.Dir(dir))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
@@ -114,14 +115,14 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 }
 
 func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) error {
-	name, file := r.Name, JobFile(checkpoint) // a run stores no path, but its job file has it
+	name, file := r.Name, rundir.Of(checkpoint).JobFile() // a run stores no path, but its job file has it
 	if j, err := job.Load(file); err == nil && j.Pretrained != nil && (j.Pretrained.Name() == name || r.Digest != "") {
 		name = j.Pretrained.From
 	}
 	if r.Local && !filepath.IsAbs(name) {
 		name = "./" + name
 	}
-	for _, dir := range WorkDirs(checkpoint) {
+	for _, dir := range rundir.Of(checkpoint).WorkDirs() {
 		if path := filepath.Join(dir, name); !filepath.IsAbs(name) && files.Exists(path) {
 			name = path
 			break
@@ -183,4 +184,17 @@ func (s models) merged(m *hub.Model, write func(dir string) error, sources ...st
 		return nil, err // otherwise, another process may have been faster
 	}
 	return m, nil
+}
+
+// ImageDir returns the directory of the image files that the table of a job refers to, or "" if there is none. Checkpoints don't
+// store it, since no result depends on it.
+func ImageDir(jobFile string) string {
+	j, err := job.Load(jobFile)
+	if err != nil { // the file may have been deleted, or be on another machine
+		return ""
+	}
+	if table, ok := j.Data.(*dataset.CSV); ok {
+		return table.Directory
+	}
+	return ""
 }

@@ -5,37 +5,22 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// Names in the directory of a hyperparameter search. Package tuner writes it and documents its layout.
-const (
-	trialsName      = "trials"
-	TrialJobName    = "job.yaml"
-	TrialResultName = "result.json"
-)
-
-// SearchFile returns the path of the search file in the directory of a search.
-func SearchFile(dir string) string { return filepath.Join(dir, "search.yaml") }
-
-// TrialDir returns the run directory of a trial.
-func TrialDir(dir string, trial int) string {
-	return filepath.Join(dir, trialsName, fmt.Sprintf("%03d", trial))
-}
-
 // LoadSearch reads the search file and the results in a directory. The error is fs.ErrNotExist if there is no search; otherwise it
 // lists the results that are corrupt.
 func LoadSearch(dir string) (*tune.Search, []tune.Result, error) {
-	text, err := os.ReadFile(SearchFile(dir))
+	text, err := os.ReadFile(rundir.Search(dir).File())
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := tune.Parse(SearchFile(dir), text)
+	s, err := tune.Parse(rundir.Search(dir).File(), text)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,7 +30,7 @@ func LoadSearch(dir string) (*tune.Search, []tune.Result, error) {
 
 // TrialResults reads the results of a search, sorted by trial. Those that can't be read are returned as corrupt.
 func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
-	entries, err := os.ReadDir(filepath.Join(dir, trialsName))
+	entries, err := os.ReadDir(rundir.Search(dir).Trials())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
@@ -54,7 +39,7 @@ func TrialResults(dir string) (all []tune.Result, corrupt []error, err error) {
 		if err != nil {
 			continue
 		}
-		path := filepath.Join(dir, trialsName, e.Name(), TrialResultName)
+		path := rundir.Dir(rundir.Search(dir).Trials()).Node(e.Name()).TrialResult()
 		switch r, err := jsonfile.Read[tune.Result](path); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
@@ -87,12 +72,12 @@ func bestTrial(dir string) (*Checkpoints, error) {
 	if len(ranking) == 0 {
 		return nil, fmt.Errorf("tune: no trial in %s has a score yet", dir)
 	}
-	trial := TrialDir(dir, ranking[0].Trial)
-	if _, err := os.Stat(filepath.Join(trial, "checkpoints")); errors.Is(err, fs.ErrNotExist) {
+	trial := rundir.Search(dir).Trial(ranking[0].Trial)
+	if _, err := os.Stat(trial.Checkpoints()); errors.Is(err, fs.ErrNotExist) {
 		if best := ranking[0]; best.State != tune.Finished {
 			return nil, fmt.Errorf("no trial in %s has finished: the best, trial %d, was %v after epoch %d", dir, best.Trial, best.State, best.Epochs)
 		}
 		return nil, fmt.Errorf("no checkpoints in %s, the best trial of the search: they are on the machine that trained it", trial)
 	}
-	return find(trial)
+	return find(string(trial))
 }

@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
-)
 
-// File is the name of a run's Card in its directory.
-const File = "scores.json"
+	"github.com/dlnode/dlnode/internal/rundir"
+)
 
 // A Card holds the scores of a model on some records.
 type Card struct {
@@ -63,7 +61,7 @@ const (
 
 // Read returns the card in a run directory, or nil if there is none.
 func Read(dir string) (*Card, error) {
-	path := filepath.Join(dir, File)
+	path := rundir.Dir(dir).Scores()
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 const anyPort = "127.0.0.1:0"
@@ -31,7 +33,7 @@ func TestEveryNodeKnowsAllOthersBeforeAnyRuns(t *testing.T) {
 	p := &ports{taken: map[string]bool{}}
 	a := &addresses{of: map[string]string{}, any: anyPort, free: p.free}
 	for i := range 3 {
-		if err := a.assign(NodeID(i + 1)); err != nil {
+		if err := a.assign(rundir.NodeName(i + 1)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train"
 )
@@ -36,7 +37,7 @@ type Config struct {
 	Env     []string // "key=value", in addition to the environment of this process
 	Job     string   // path of the job file
 	JobName string
-	Dir     Layout
+	Dir     rundir.Dir
 	Nodes   int                      // number of nodes to start
 	Threads int                      // of each node
 	Pin     bool                     // give each node CPUs of its own, see supervise.CPUs
@@ -112,16 +113,13 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 	}
 	defer context.AfterFunc(ctx, f.sup.Interrupt)()
 	f.loop()
-	if err := files.Remove(cfg.Dir.roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := files.Remove(cfg.Dir.Roster()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Display.Event(err.Error())
 	}
 	o, err := f.outcome(f.sup.Wait())
 	o.Took = time.Since(started)
 	return o, err
 }
-
-// NodeID returns the name of node i, from 1.
-func NodeID(i int) string { return fmt.Sprintf("node-%d", i) }
 
 func start(cfg Config) (*Fleet, error) {
 	f := &Fleet{
@@ -133,7 +131,7 @@ func start(cfg Config) (*Fleet, error) {
 		f.pages = newPages(cfg.HTTP)
 	}
 	for i := range cfg.Nodes {
-		f.initial = append(f.initial, NodeID(i+1))
+		f.initial = append(f.initial, rundir.NodeName(i+1))
 		if err := f.addrs.assign(f.initial[i]); err != nil {
 			return nil, fmt.Errorf("no free port on loopback: %w", err)
 		}
@@ -223,7 +221,7 @@ func (c Config) argv(id, label string, expect int, bind string, join []string, m
 	}
 	argv := []string{
 		c.Program, "run", "--name", name, "--label", label, "--bind", bind,
-		"--dir", c.Dir.Node(id), "--checkpoints", c.Dir.Checkpoints(),
+		"--dir", string(c.Dir.Node(id)), "--checkpoints", c.Dir.Checkpoints(),
 		"--threads", strconv.Itoa(c.Threads), "--expect", strconv.Itoa(expect), "--expect-for", expectFor.String(),
 		"--events", "--supervised",
 	}
@@ -273,7 +271,7 @@ func (f *Fleet) event(e supervise.Event) {
 
 // cause returns the first line of what a node reported or logged about its end.
 func (f *Fleet) cause(e supervise.Event) string {
-	message, err := exitMessage(e.Exit, f.cfg.Dir.log(e.ID))
+	message, err := exitMessage(e.Exit, f.cfg.Dir.Log(e.ID))
 	if r := f.out.Result(e.ID); r != nil && r.Error != "" {
 		message = r.Error
 	} else if err != nil {
@@ -358,7 +356,7 @@ func (f *Fleet) show() {
 // saveRoster writes nodes.json, which 'dlnode status' uses to find the nodes. Training continues if that fails.
 func (f *Fleet) saveRoster() {
 	if err := f.roster.write(f.cfg.Dir); err != nil {
-		f.out.Print("%s: %v", RosterName, err)
+		f.out.Print("%s: %v", f.cfg.Dir.Roster(), err)
 	}
 }
 

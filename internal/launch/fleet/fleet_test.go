@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 func TestOnlyTheFirstProcessesWaitForEachOther(t *testing.T) {
@@ -44,7 +45,7 @@ func TestTheFirstProcessesGetCPUsOfTheirOwn(t *testing.T) {
 	f := &Fleet{cfg: Config{Nodes: n, Threads: 1, Pin: true}, addrs: &addresses{of: map[string]string{}, any: anyPort, free: p.free}}
 	var got []int
 	for i := range n + 1 {
-		id := NodeID(i + 1)
+		id := rundir.NodeName(i + 1)
 		if i < n {
 			f.initial = append(f.initial, id)
 		}
@@ -61,7 +62,7 @@ func TestTheFirstProcessesGetCPUsOfTheirOwn(t *testing.T) {
 		t.Errorf("%d nodes run on %v", n, got)
 	}
 	f.cfg.Pin = false
-	if cpus := f.command(NodeID(1), 1).CPUs; cpus != nil || f.cfg.Pinned() {
+	if cpus := f.command(rundir.NodeName(1), 1).CPUs; cpus != nil || f.cfg.Pinned() {
 		t.Errorf("a node runs on %v without Pin", cpus)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // writeJournal writes a node's journal. @N in a line stands for the time N milliseconds
@@ -32,7 +33,7 @@ func writeJournal(t *testing.T, dir, node string, lines ...string) {
 		at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).Add(time.Duration(ms) * time.Millisecond)
 		b.WriteString(before + `"time":"` + at.Format(time.RFC3339Nano) + `"` + strings.TrimLeft(after, "0123456789") + "\n")
 	}
-	if err := os.WriteFile(filepath.Join(dir, node, journal.FileName), []byte(b.String()), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, node, rundir.JournalName), []byte(b.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

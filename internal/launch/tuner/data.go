@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -46,7 +47,7 @@ func (d *searchData) fit(ctx context.Context, s *tune.Search, dir Dir) (Origin, 
 	now := Origin{Numerics: j.Numerics, Data: fmt.Sprintf("%x", d.train.Fingerprint())}
 	switch {
 	case stored == Origin{}:
-		err = jsonfile.Write(dir.originFile(), now)
+		err = jsonfile.Write(rundir.Search(dir).Origin(), now)
 	case stored != now:
 		err = MismatchError{fmt.Errorf("tune: the data has changed since the search in %s started; choose another directory with --dir, or undo the change", dir)}
 	}

@@ -11,24 +11,15 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/launch/fleet"
-	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// Dir is the run directory of a search:
-//
-//	DIR/search.yaml             the search file with which it was started or resumed
-//	DIR/origin.json             what it depends on beside that file, see Origin
-//	DIR/trials/007/job.yaml     job of a trial
-//	DIR/trials/007/result.json  its result, once it has ended or is paused
-//	DIR/trials/007/...          run directory of its nodes, see fleet.Layout
-//
-// Each file is written atomically, so the directory can be read while the search runs, and after a crash.
-type Dir string
+// Dir is the directory of a search. Each file is written atomically, so it can be read while the search runs, and after a crash.
+type Dir rundir.Search
 
 // Origin is what a search depends on beside its file.
 type Origin struct {
@@ -37,22 +28,22 @@ type Origin struct {
 }
 
 // Origin returns that of the search in the directory, and the zero value if there is none yet.
-func (d Dir) Origin() (Origin, error) { return jsonfile.ReadOptional[Origin](d.originFile()) }
-
-func (d Dir) originFile() string { return filepath.Join(string(d), "origin.json") }
+func (d Dir) Origin() (Origin, error) {
+	return jsonfile.ReadOptional[Origin](rundir.Search(d).Origin())
+}
 
 // Search returns the path of the search file.
-func (d Dir) Search() string { return locate.SearchFile(string(d)) }
+func (d Dir) Search() string { return rundir.Search(d).File() }
 
 // Trial returns the run directory of a trial.
-func (d Dir) Trial(trial int) fleet.Layout { return fleet.Layout(locate.TrialDir(string(d), trial)) }
+func (d Dir) Trial(trial int) rundir.Dir { return rundir.Search(d).Trial(trial) }
 
 // Job returns the path of a trial's job file.
-func (d Dir) Job(trial int) string { return filepath.Join(string(d.Trial(trial)), locate.TrialJobName) }
+func (d Dir) Job(trial int) string { return d.Trial(trial).TrialJob() }
 
 // save writes a result.
 func (d Dir) save(r tune.Result) error {
-	return write(filepath.Join(string(d.Trial(r.Trial)), locate.TrialResultName), append(r.Canonical(), '\n'))
+	return write(d.Trial(r.Trial).TrialResult(), append(r.Canonical(), '\n'))
 }
 
 // saveJob writes the job file of a trial. Files of a different job in its directory are removed.
@@ -74,7 +65,7 @@ func (d Dir) saveJob(trial int, text []byte) error {
 // prune removes all of a trial but its job file, its result, its logs and its event files for TensorBoard.
 func (d Dir) prune(trial int) error {
 	l := d.Trial(trial)
-	nodes, err := filepath.Glob(filepath.Join(string(l), "node-*"))
+	nodes, err := filepath.Glob(string(l.Node(rundir.NodePrefix + "*")))
 	for _, node := range nodes {
 		err = errors.Join(err, pruneNode(node))
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -61,7 +62,7 @@ func (r *trial) help(ctx context.Context) {
 	r.mu.Lock()
 	f := r.nodes
 	r.helpers++
-	id := fleet.NodeID(1 + r.helpers)
+	id := rundir.NodeName(1 + r.helpers)
 	r.mu.Unlock()
 	joined := f != nil && f.Join(id) == nil // else the trial is about to end, or its processes are started again
 	r.t.attend(ctx, r)

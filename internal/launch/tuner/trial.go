@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
@@ -212,7 +212,7 @@ func checkpointEvery(epoch uint64) uint64 { return min(max(epoch, 100), 2000) }
 
 // remember reads the epochs that earlier processes of the trial have completed.
 func (r *trial) remember() {
-	j, err := journal.Read(filepath.Join(r.t.cfg.Dir.Trial(r.number).Node(fleet.NodeID(1)), journal.FileName))
+	j, err := journal.Read(r.t.cfg.Dir.Trial(r.number).Node(rundir.NodeName(1)).Journal())
 	if err != nil {
 		return // the trial has not started, or its journal is corrupt: its end has the whole curve in any case
 	}
@@ -277,14 +277,14 @@ func (r *trial) fleet(ctx context.Context) (fleet.Outcome, error) {
 
 // inProcess is like fleet.Run for one node in this process. It writes the same run directory, except for the logs.
 func (r *trial) inProcess(ctx context.Context) (fleet.Outcome, error) {
-	cfg, id := r.t.cfg, fleet.NodeID(1)
+	cfg, id := r.t.cfg, rundir.NodeName(1)
 	j, err := job.Load(cfg.Dir.Job(r.number))
 	if err != nil {
 		return fleet.Outcome{}, err
 	}
 	dir := cfg.Dir.Trial(r.number)
 	result, err := train.Run(ctx, train.Config{
-		Job: j, Data: cfg.Data.Env, Dir: dir.Node(id), Checkpoints: dir.Checkpoints(), Threads: cfg.Threads, Gossip: cluster.Config{Name: id},
+		Job: j, Data: cfg.Data.Env, Dir: string(dir.Node(id)), Checkpoints: dir.Checkpoints(), Threads: cfg.Threads, Gossip: cluster.Config{Name: id},
 		Line: func(l train.Line) {
 			if l.Epoch != nil {
 				r.EndEpoch(*l.Epoch)
@@ -345,7 +345,7 @@ func (r *trial) reason(o fleet.Outcome, err error) string {
 	text := err.Error()
 	failed := &fleet.Failure{}
 	if errors.As(err, &failed) && failed.Status == 5 {
-		if n := o.Nodes[fleet.NodeID(1)]; n != nil && n.Error != "" {
+		if n := o.Nodes[rundir.NodeName(1)]; n != nil && n.Error != "" {
 			text = n.Error
 		}
 		line, _, _ := strings.Cut(text, "\n")

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,7 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/train/report"
@@ -239,7 +238,7 @@ func newAgent(cfg Config, returns int) (*agent, error) {
 		report: &reporter{node: cfg.Gossip.Name, log: log, journal: j, parent: newLineSender(cfg.Line), epochs: map[int]bool{}},
 	}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
-	a.losses = newLosses(filepath.Join(cfg.Dir, journal.FileName), j)
+	a.losses = newLosses(rundir.Dir(cfg.Dir).Journal(), j)
 	cfg.Past.Tell(pastLosses, a.losses.encode)
 	a.server = newServer(a)
 	return a, nil

@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
-	"github.com/dlnode/dlnode/internal/node/rundir"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
@@ -148,7 +148,7 @@ func (f *testCluster) checkFinished(want string, names ...string) {
 
 // recorded reports whether the journal of a node has a matching record.
 func (f *testCluster) recorded(name string, match func(journal.Record) bool) bool {
-	return slices.ContainsFunc(must(journal.Read(filepath.Join(f.dir, name, journal.FileName)))(f.t).Records, match)
+	return slices.ContainsFunc(must(journal.Read(filepath.Join(f.dir, name, rundir.JournalName)))(f.t).Records, match)
 }
 
 // fitted returns the digest of the state that one process alone ends with.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -40,7 +40,7 @@ func (a *agent) loadBase(s *step.State) {
 	if !a.task.HasBase() {
 		return
 	}
-	values, run, err := journal.Base(filepath.Join(a.cfg.Dir, journal.FileName))
+	values, run, err := journal.Base(rundir.Dir(a.cfg.Dir).Journal())
 	if files.IgnoreMissing(err) != nil {
 		a.log.Warn("cannot read the validation loss of the base model from the journal", "error", err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
@@ -20,7 +21,7 @@ func forkedTask(t *testing.T) *step.Task {
 
 // baseRecords returns the validations of the base in the journal of a node.
 func (f *testCluster) baseRecords(name string) []journal.Record {
-	all := must(journal.Read(filepath.Join(f.dir, name, journal.FileName)))(f.t).Records
+	all := must(journal.Read(filepath.Join(f.dir, name, rundir.JournalName)))(f.t).Records
 	return slices.DeleteFunc(all, func(r journal.Record) bool { return r.T != "base" })
 }
 

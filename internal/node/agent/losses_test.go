@@ -10,12 +10,13 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // losses reads the losses in the journal of a node.
 func (f *testCluster) losses(name string) *journal.Losses {
 	f.t.Helper()
-	l := journal.NewLosses(filepath.Join(f.dir, name, journal.FileName))
+	l := journal.NewLosses(filepath.Join(f.dir, name, rundir.JournalName))
 	if err := l.Update(); err != nil {
 		f.t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func TestAStepDoesNotWaitForThoseWhoReadLosses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer j.Close()
-	l := newLosses(filepath.Join(dir, journal.FileName), j)
+	l := newLosses(filepath.Join(dir, rundir.JournalName), j)
 	done := make(chan struct{})
 	err = l.read(t.Context(), func(*journal.Losses) { // a long journal takes seconds
 		go func() {
@@ -87,7 +88,7 @@ func TestGapsInTheLossesAreFoundInOrder(t *testing.T) {
 	dir := t.TempDir()
 	j := must(journal.Open(dir))(t)
 	defer j.Close()
-	l := newLosses(filepath.Join(dir, journal.FileName), j)
+	l := newLosses(filepath.Join(dir, rundir.JournalName), j)
 	l.write("b", 3, bytes.Repeat([]byte{1}, 2500*lossBytes)) // steps 3 to 2502, in several records
 	l.write("b", 2510, bytes.Repeat([]byte{1}, lossBytes))
 	for _, c := range []struct{ after, upTo, lo, hi uint64 }{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -27,7 +28,7 @@ func TestPaceEventsAreInTheJournalButDoNotFloodTheLogOrTheStatus(t *testing.T) {
 	if n := len(r.events); n != 3 || r.events[0].Kind != "joined" || r.events[1].Step != 3*maxEvents-1 {
 		t.Errorf("%d events: %v", n, r.events[:min(3, n)])
 	}
-	if text := must(os.ReadFile(filepath.Join(dir, journal.FileName)))(t); !strings.Contains(string(text), "a 1, b 3") {
+	if text := must(os.ReadFile(filepath.Join(dir, rundir.JournalName)))(t); !strings.Contains(string(text), "a 1, b 3") {
 		t.Errorf("journal:\n%s", text)
 	}
 	if strings.Contains(log.String(), "a 1, b 3") || !strings.Contains(log.String(), "b joined") {

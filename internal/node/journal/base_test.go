@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -28,7 +29,7 @@ func TestTheBaseLastsUntilAnotherRunBegins(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if values, _, err := Base(filepath.Join(dir, FileName)); err != nil || (values != nil) != c.kept {
+		if values, _, err := Base(filepath.Join(dir, rundir.JournalName)); err != nil || (values != nil) != c.kept {
 			t.Errorf("after %s %s: %v, %v", c.next.T, c.next.Text, values, err)
 		}
 	}

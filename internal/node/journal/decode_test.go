@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -64,7 +65,7 @@ func BenchmarkTail(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	n := 0
-	if err := NewTail(dir + "/" + FileName).Next(func(*Record) { n++ }); err != nil || n != b.N+1 {
+	if err := NewTail(dir + "/" + rundir.JournalName).Next(func(*Record) { n++ }); err != nil || n != b.N+1 {
 		b.Fatal(n, err)
 	}
 }

@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 func TestLossesFollowAJournal(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), FileName)
+	path := filepath.Join(t.TempDir(), rundir.JournalName)
 	l := NewLosses(path)
 	at := time.UnixMilli(1000)
 	update := func(step int, loss string) string {
@@ -71,7 +72,7 @@ func TestLossesReadWhatTheWriterWrites(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l := NewLosses(filepath.Join(dir, FileName))
+	l := NewLosses(filepath.Join(dir, rundir.JournalName))
 	if err := l.Update(); err != nil || !slices.Equal(l.All, []Loss{{10, 3}, {20, 2}, {30, 0.75}}) {
 		t.Errorf("%v (%v)", l.All, err)
 	}
@@ -80,7 +81,7 @@ func TestLossesReadWhatTheWriterWrites(t *testing.T) {
 func TestLossesIgnoreACorruptStep(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	path := filepath.Join(dir, FileName)
+	path := filepath.Join(dir, rundir.JournalName)
 	j, err := Open(dir)
 	if err != nil {
 		t.Fatal(err)

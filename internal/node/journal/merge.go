@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Merger reads the journals of all nodes in a run directory, even while they are being written. It tracks which run each record
@@ -127,7 +129,7 @@ func (m *Merger) Lines() (torn, old int) {
 type noRunError struct{ dir string }
 
 func (e noRunError) Error() string {
-	return fmt.Sprintf("%s is not a run directory: there is no %s in it or its subdirectories", e.dir, FileName)
+	return fmt.Sprintf("%s is not a run directory: there is no %s in it or its subdirectories", e.dir, rundir.JournalName)
 }
 func (e noRunError) Unwrap() error { return fs.ErrNotExist }
 
@@ -137,20 +139,13 @@ func Paths(dir string) (found []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs := []string{dir}
-	if info.IsDir() {
-		below, err := os.ReadDir(dir)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range below {
-			dirs = append(dirs, filepath.Join(dir, e.Name()))
-		}
+	dirs, err := rundir.Dir(dir).WithNodes()
+	if err != nil && info.IsDir() {
+		return nil, err
 	}
 	for _, d := range dirs {
-		path := filepath.Join(d, FileName)
-		if _, err := os.Stat(path); err == nil {
-			found = append(found, path)
+		if _, err := os.Stat(d.Journal()); err == nil {
+			found = append(found, d.Journal())
 		}
 	}
 	if len(found) == 0 {

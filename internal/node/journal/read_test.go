@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // writeJournal writes a journal as several processes do, with a number of steps each, and returns its
@@ -26,7 +28,7 @@ func writeJournal(t *testing.T, dir string, steps ...int) [][]byte {
 			t.Fatal(err)
 		}
 	}
-	b, err := os.ReadFile(filepath.Join(dir, FileName))
+	b, err := os.ReadFile(filepath.Join(dir, rundir.JournalName))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +38,7 @@ func writeJournal(t *testing.T, dir string, steps ...int) [][]byte {
 // reread reads lines as a journal.
 func reread(t *testing.T, dir string, lines [][]byte) *File {
 	t.Helper()
-	j, err := read(filepath.Join(dir, FileName), bytes.NewReader(bytes.Join(lines, nil)))
+	j, err := read(filepath.Join(dir, rundir.JournalName), bytes.NewReader(bytes.Join(lines, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +126,7 @@ func TestJournalContinuesAfterAnIncompleteLine(t *testing.T) {
 		dir := t.TempDir()
 		lines := writeJournal(t, dir, 3)
 		lines[3] = lines[3][:left]
-		if err := os.WriteFile(filepath.Join(dir, FileName), bytes.Join(lines, nil), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, rundir.JournalName), bytes.Join(lines, nil), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		j := reread(t, dir, writeJournal(t, dir, 2))
@@ -146,7 +148,7 @@ func TestJournalWithoutChecksums(t *testing.T) {
 		t.Errorf("%+v", j)
 	}
 	// A new process continues it, with checksums.
-	if err := os.WriteFile(filepath.Join(dir, FileName), bytes.Join(old, nil), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, rundir.JournalName), bytes.Join(old, nil), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if j := reread(t, dir, writeJournal(t, dir, 2)); j.Old != 2 || len(j.Records) != 5 || len(j.Flaws) > 0 {

@@ -17,9 +17,6 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// FileName is the name of the journal in a node's directory.
-const FileName = "journal.jsonl"
-
 // MaxLine is the maximum length of a line, in bytes.
 const MaxLine = 1 << 20
 

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 func TestATailReadsWhatIsAppendedLikeTheWholeFile(t *testing.T) {
@@ -51,12 +53,12 @@ func TestATailNoticesAnotherFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	writeJournal(t, dir, 5)
-	tail := NewTail(filepath.Join(dir, FileName))
+	tail := NewTail(filepath.Join(dir, rundir.JournalName))
 	ignore := func(*Record) {}
 	if err := tail.Next(ignore); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(filepath.Join(dir, FileName), 10); err != nil {
+	if err := os.Truncate(filepath.Join(dir, rundir.JournalName), 10); err != nil {
 		t.Fatal(err)
 	}
 	if err := tail.Next(ignore); !errors.Is(err, ErrReplaced) {

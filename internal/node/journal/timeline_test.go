@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // Node b dies after step 2, and a after step 3. A minute later, a starts again and recomputes step 3.
@@ -17,7 +19,7 @@ func TestATimelineHasProcessesViewsAndChanges(t *testing.T) {
 	write := func(node string, at int, r Record) {
 		r.Time = begin.Add(time.Duration(at) * time.Millisecond)
 		line, _ := json.Marshal(r)
-		path := filepath.Join(dir, node, FileName)
+		path := filepath.Join(dir, node, rundir.JournalName)
 		before, _ := os.ReadFile(path)
 		_ = os.Mkdir(filepath.Dir(path), 0o700)
 		if err := os.WriteFile(path, fmt.Appendf(before, "%s\n", line), 0o600); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -21,7 +22,7 @@ func TestWriterOnADiskThatDoesNotRespond(t *testing.T) {
 	t.Parallel()
 	const busy = 10 * time.Second // allowance for a busy machine
 	dir := t.TempDir()
-	path := filepath.Join(dir, FileName)
+	path := filepath.Join(dir, rundir.JournalName)
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Skip(err)
 	}

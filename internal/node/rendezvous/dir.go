@@ -24,15 +24,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
 const (
-	dirName    = ".nodes"
 	secretName = "secret"
 	runName    = "run.json"
-	nodePrefix = "node-"
 )
 
 // Dir is a shared run directory.
@@ -43,7 +42,7 @@ type Dir struct {
 }
 
 // Exists reports whether nodes have shared a run directory.
-func Exists(run string) bool { return files.Exists(filepath.Join(run, dirName)) }
+func Exists(run string) bool { return files.Exists(rundir.Dir(run).Rendezvous()) }
 
 // Open opens a shared run directory. The first caller creates it with its job file and its secret.
 func Open(run, jobFile string, secret []byte) (Dir, error) {
@@ -52,7 +51,7 @@ func Open(run, jobFile string, secret []byte) (Dir, error) {
 			return Dir{}, fmt.Errorf("shared run directory: %w", err)
 		}
 	}
-	d, err := jsonfile.Read[Dir](filepath.Join(run, dirName, runName))
+	d, err := jsonfile.Read[Dir](filepath.Join(rundir.Dir(run).Rendezvous(), runName))
 	if err != nil {
 		return Dir{}, fmt.Errorf("shared run directory: %w", err)
 	}
@@ -65,7 +64,7 @@ func create(run, jobFile string, secret []byte) (err error) {
 	if err := os.MkdirAll(run, 0o777); err != nil {
 		return err
 	}
-	temp, err := os.MkdirTemp(run, dirName+"-")
+	temp, err := os.MkdirTemp(run, filepath.Base(rundir.Dir(run).Rendezvous())+"-")
 	if err != nil {
 		return err
 	}
@@ -76,12 +75,12 @@ func create(run, jobFile string, secret []byte) (err error) {
 	if err := jsonfile.Write(filepath.Join(temp, runName), Dir{Label: rand.Text(), JobFile: jobFile}); err != nil {
 		return err
 	}
-	return files.Rename(temp, filepath.Join(run, dirName))
+	return files.Rename(temp, rundir.Dir(run).Rendezvous())
 }
 
 // SecretFile returns the file with the secret of a shared run directory. It fails if another user may know that secret.
 func SecretFile(run string) (string, error) {
-	dir := filepath.Join(run, dirName)
+	dir := rundir.Dir(run).Rendezvous()
 	file := filepath.Join(dir, secretName)
 	for _, path := range []string{dir, file} {
 		if err := files.CheckPrivate(path); err != nil {
@@ -91,7 +90,7 @@ func SecretFile(run string) (string, error) {
 	return file, nil
 }
 
-func (d Dir) file(name string) string { return filepath.Join(d.Path, dirName, name) }
+func (d Dir) file(name string) string { return filepath.Join(rundir.Dir(d.Path).Rendezvous(), name) }
 
 func (d Dir) entry(number int) string { return d.file(strconv.Itoa(number)) }
 

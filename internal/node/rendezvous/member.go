@@ -6,13 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -72,7 +71,7 @@ func (d Dir) Enter(ctx context.Context, warn func(error)) (*Member, error) {
 
 // newMember takes the next number.
 func (d Dir) newMember() (*Member, error) {
-	used, err := numbered(d.Path, nodePrefix)
+	used, err := numbered(d.Path, rundir.NodePrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +96,7 @@ func (m *Member) claim() error {
 }
 
 // NodeDir returns the directory that only this node writes to.
-func (m *Member) NodeDir() string { return filepath.Join(m.Path, nodePrefix+strconv.Itoa(m.Number)) }
+func (m *Member) NodeDir() string { return string(rundir.Dir(m.Path).Node(rundir.NodeName(m.Number))) }
 
 // write overwrites the entry in place, which costs a file server least. A torn read is a sign of life like any other.
 func (m *Member) write(flag int) error {

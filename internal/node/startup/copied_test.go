@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // The copy of an earlier release is adopted and deleted. A directory "data" that has a file of the user is not touched.
@@ -21,7 +23,7 @@ func TestRemovingTheCopyKeepsTheFilesOfTheUser(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(adoptOldCopy(run, filepath.Join(run, copyDir)), RemoveCopiedData(run)); err != nil {
+		if err := errors.Join(adoptOldCopy(run, rundir.Dir(run).Cache()), RemoveCopiedData(run)); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range names {
@@ -29,7 +31,7 @@ func TestRemovingTheCopyKeepsTheFilesOfTheUser(t *testing.T) {
 				t.Errorf("%s of %q: %v", name, names, err)
 			}
 		}
-		if _, err := os.Stat(filepath.Join(run, copyDir)); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(rundir.Dir(run).Cache()); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("the copy next to %q: %v", names, err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -170,7 +171,7 @@ func (l Loader) build(ctx context.Context, j *job.Job, from *checkpoint.Snapshot
 func CheckpointDir(j *job.Job, run string) (dir, url string) {
 	dir = j.Checkpoint.Dir
 	if bucketurl.Is(dir) {
-		dir, url = "checkpoints", dir
+		dir, url = rundir.CheckpointsName, dir
 	}
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(run, dir)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -43,9 +43,6 @@ type Options []func(*Config) error
 // Add appends an option, without affecting copies of the train.Config.
 func (o *Options) Add(f func(*Config) error) { *o = append(slices.Clip(*o), f) }
 
-// Numbered returns the name of the i-th node with the same default name.
-func Numbered(name string, i int) string { return fmt.Sprintf("%s-%d", name, i) }
-
 // node is a call of Run.
 type node struct {
 	Config
@@ -64,7 +61,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		_ = dataset.Close(n.opened...) // they were only read
 		var left error
 		if n.Joined != nil && result.Finished || n.DataFromPeers && isFinal(err) {
-			left = files.RemoveAll(filepath.Join(n.Dir, copyDir))
+			left = files.RemoveAll(rundir.Dir(n.Dir).Cache())
 		} else if n.DataFromPeers && result.Finished {
 			left = removeSamples(n.Dir)
 		}
@@ -94,7 +91,7 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		result, err = n.train(ctx)
 	}
 	for i := 2; n.BaseName != "" && errors.As(err, new(*agent.NameTakenError)); i++ {
-		n.Gossip.Name = Numbered(n.BaseName, i)
+		n.Gossip.Name = rundir.Numbered(n.BaseName, i)
 		n.Log.Info("another node has the same name; restarting with a numbered name", "name", n.Gossip.Name)
 		result, err = n.train(ctx)
 	}

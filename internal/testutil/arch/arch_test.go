@@ -90,13 +90,16 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 		{"optim/x.go", `var c chan int`, "uses a channel"},
 		{"train/x.go", `import "os"; func f() { os.Exit(1) }`, "only the command uses os.Exit"},
 		{"dataset/x.go", `import "os"; var home = os.Getenv("HOME")`, "only the command uses os.Getenv"},
+		{"observe/x.go", `const name = "scores.json"`, "only package rundir names scores.json"},
+		{"observe/x.go", `var dir = filepath.Join("a", "checkpoints")`, "only package rundir builds paths"},
+		{"observe/x.go", `var file = filepath.Join("a", rundir.JournalName)`, "only package rundir builds paths"},
 	} {
 		s, err := parse(c.file, []byte("package x; "+c.source))
 		if err != nil {
 			t.Fatal(err)
 		}
 		problems := strings.Join(slices.Concat(
-			importProblems(s), libraryProblems(s), purityProblems(s), processProblems(s)), "\n")
+			importProblems(s), libraryProblems(s), purityProblems(s), processProblems(s), layoutProblems(s), commandProblems(s)), "\n")
 		if !strings.Contains(problems, c.want) {
 			t.Errorf("%s with %q: problems %q, want one that says %q", c.file, c.source, problems, c.want)
 		}

@@ -9,7 +9,7 @@ import (
 
 // Sets of folders that several layers import.
 const (
-	bottom      = "internal/sys internal/compute internal/format "
+	bottom      = "internal/sys internal/rundir internal/compute internal/format "
 	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
 	belowEngine = middleLayer + "job internal/recipe exchange internal/family tune train/report "
 	belowTrain  = belowEngine + "internal/engine internal/node "
@@ -19,8 +19,9 @@ const (
 // includes all packages below it that have no line of their own.
 var layers = map[string]string{
 	"internal/sys":     "",
+	"internal/rundir":  "internal/sys",
 	"internal/compute": "internal/sys",
-	"internal/format":  "internal/sys internal/compute",
+	"internal/format":  "internal/sys internal/rundir internal/compute",
 
 	// The middle layer. Its public packages don't import each other; net and data hold their internal parts.
 	"cluster":       bottom + "internal/net",

@@ -1,4 +1,3 @@
-// Package rundir keeps two processes from using one run directory: both would write its journal.
 package rundir
 
 import (
@@ -13,12 +12,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// lockName is the name of the locked file. It stays when the lock is released, because a process that
-// removed it could remove that of the next one.
-const lockName = ".lock"
-
-// Lock is held by the process that uses a run directory. The system releases it when the process ends,
-// even after kill -9.
+// Lock is held by the process that uses a run directory, since two would both write its journal. The system releases it when the process
+// ends, even after kill -9. The file stays, because a process that removed it could remove that of the next one.
 type Lock struct{ file io.Closer }
 
 // InUseError is the error of Acquire for a directory that another process uses.
@@ -42,7 +37,7 @@ func Acquire(dir, what string) (*Lock, error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)
 	}
-	path := filepath.Join(dir, lockName)
+	path := filepath.Join(dir, LockName)
 	file, err := files.Lock(path, os.O_CREATE)
 	l := &Lock{file}
 	switch {
@@ -62,7 +57,7 @@ func Acquire(dir, what string) (*Lock, error) {
 
 // Share locks an existing directory for processes that use it together. Where locks work, they and a caller of Acquire exclude each other.
 func Share(dir, what string) (*Lock, error) {
-	path := filepath.Join(dir, lockName)
+	path := filepath.Join(dir, LockName)
 	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o666)
 	if err != nil {
 		return nil, fmt.Errorf("run directory: %w", err)

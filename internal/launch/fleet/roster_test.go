@@ -9,11 +9,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
 func TestTheRosterKnowsTheNewestProcessOfEachNode(t *testing.T) {
-	dir := Layout(t.TempDir())
+	dir := rundir.Dir(t.TempDir())
 	r := Roster{PID: 5, Job: "mnist", Started: time.Unix(1000, 0).UTC()}
 	r.put(train.Ready{Node: "node-2", PID: 12})
 	r.put(train.Ready{Node: "node-1", PID: 11})
@@ -35,8 +36,8 @@ func TestTheRosterKnowsTheNewestProcessOfEachNode(t *testing.T) {
 }
 
 func TestACorruptRosterNamesItsFile(t *testing.T) {
-	dir := Layout(t.TempDir())
-	if err := os.WriteFile(dir.roster(), []byte("{"), 0o644); err != nil {
+	dir := rundir.Dir(t.TempDir())
+	if err := os.WriteFile(dir.Roster(), []byte("{"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ReadRoster(dir); err == nil || errors.Is(err, fs.ErrNotExist) {

@@ -1,0 +1,196 @@
+// Package rundir owns the layout of a run directory: the path of each file, the default directory of each command, and the lock. The
+// formats belong to the packages that write them.
+//
+//	runs/NAME/                  a run
+//	    .lock                   held by the process that uses the directory
+//	    job-file                the absolute path of the job file with which the run was last started
+//	    job-as-started.yaml     its content
+//	    work-dir                the working directory of that start
+//	    nodes.json              the addresses of the running nodes
+//	    checkpoints/            FINGERPRINT/VERSION/, and the ledger
+//	    curves.svg, curves.png  of a finished run
+//	    scores.json             of its final model
+//	    logs/node-1.log         standard error of each node of dlnode launch
+//	    .nodes/                 where the nodes of a shared run meet
+//	    node-1/                 the directory of each node of a launch or a shared run; a single node uses that of the run
+//	        journal.jsonl       its steps and events
+//	        about.json          for the live page: the settings and layers,
+//	        past.json           the history from before the node joined,
+//	        samples.json        and example predictions
+//	        train/, validation/ event files for TensorBoard
+//	        cached-blocks/      its copy of remote data
+//
+//	runs/NAME-tune/             a search
+//	    search.yaml             the search file with which it was started or resumed
+//	    origin.json             what it depends on beside that file
+//	    trials/007/             the run of a trial
+//	        job.yaml
+//	        result.json         once the trial has ended or is paused
+package rundir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// The names that other packages show or recognize. They get paths from the methods of [Dir] and [Search].
+const (
+	LockName             = ".lock"
+	JobPointerName       = "job-file"
+	CheckpointsName      = "checkpoints"
+	CurvesName           = "curves"
+	JournalName          = "journal.jsonl"
+	SamplesName          = "samples.json"
+	TrainEventsName      = "train" // as in Keras' TensorBoard callback
+	ValidationEventsName = "validation"
+	OriginName           = "origin.json"
+	TrialsName           = "trials"
+	NodePrefix           = "node-"
+)
+
+const (
+	jobCopyName    = "job-as-started.yaml"
+	workDirName    = "work-dir"
+	rosterName     = "nodes.json"
+	scoresName     = "scores.json"
+	logsName       = "logs"
+	rendezvousName = ".nodes"
+	aboutName      = "about.json"
+	pastName       = "past.json"
+	cacheName      = "cached-blocks" // unlike "data", it is unlikely to be a file of the user, as with "--dir ."
+	searchName     = "search.yaml"
+)
+
+// Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
+func Names() []string {
+	return []string{
+		LockName, JobPointerName, jobCopyName, workDirName, rosterName, CheckpointsName, scoresName, logsName, rendezvousName,
+		JournalName, aboutName, pastName, SamplesName, cacheName,
+	}
+}
+
+// A Dir is the directory of a run, or of one of its nodes.
+type Dir string
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
+
+// Checkpoints returns the default directory of the checkpoints. All nodes of a run write the same files there.
+func (d Dir) Checkpoints() string { return d.path(CheckpointsName) }
+
+// Roster returns the file that lists the running nodes.
+func (d Dir) Roster() string { return d.path(rosterName) }
+
+// Curves returns the plot of the learning curves, without its extension.
+func (d Dir) Curves() string { return d.path(CurvesName) }
+
+// Scores returns the file with the scores of the final model.
+func (d Dir) Scores() string { return d.path(scoresName) }
+
+// Logs returns the directory of the nodes' logs.
+func (d Dir) Logs() string { return d.path(logsName) }
+
+// Log returns the log of a node.
+func (d Dir) Log(node string) string { return filepath.Join(d.Logs(), node+".log") }
+
+// Rendezvous returns the directory in which the nodes of a shared run meet.
+func (d Dir) Rendezvous() string { return d.path(rendezvousName) }
+
+// Node returns the directory of a node.
+func (d Dir) Node(name string) Dir { return Dir(d.path(name)) }
+
+// NodeName returns the name of a node of a launch or a shared run. The first has the number 1.
+func NodeName(number int) string { return fmt.Sprint(NodePrefix, number) }
+
+// WithNodes returns d, and then each entry in it, which may be the directory of a node. It returns d even with an error.
+func (d Dir) WithNodes() ([]Dir, error) {
+	all := []Dir{d}
+	entries, err := os.ReadDir(string(d))
+	for _, e := range entries {
+		if !e.Type().IsRegular() {
+			all = append(all, d.Node(e.Name()))
+		}
+	}
+	return all, err
+}
+
+// Journal returns the journal of a node.
+func (d Dir) Journal() string { return d.path(JournalName) }
+
+// About returns the file that describes the job for the live page.
+func (d Dir) About() string { return d.path(aboutName) }
+
+// Past returns the file with the history that a node has copied for its live page.
+func (d Dir) Past() string { return d.path(pastName) }
+
+// Samples returns the file with a node's example predictions.
+func (d Dir) Samples() string { return d.path(SamplesName) }
+
+// TrainEvents returns the directory of TensorBoard's event files for training.
+func (d Dir) TrainEvents() string { return d.path(TrainEventsName) }
+
+// ValidationEvents is like TrainEvents, for validation.
+func (d Dir) ValidationEvents() string { return d.path(ValidationEventsName) }
+
+// Cache returns the directory with a node's copy of remote data.
+func (d Dir) Cache() string { return d.path(cacheName) }
+
+// FormerCache returns where earlier releases kept that copy.
+func (d Dir) FormerCache() string { return d.path("data") }
+
+// TrialJob returns the job file of a trial.
+func (d Dir) TrialJob() string { return d.path("job.yaml") }
+
+// TrialResult returns the result of a trial.
+func (d Dir) TrialResult() string { return d.path("result.json") }
+
+// IsTrial reports whether d is the run of a trial in a search.
+func (d Dir) IsTrial() bool {
+	return files.Exists(d.TrialJob()) && files.Exists(Search(d.path("../..")).File())
+}
+
+// A Search is the directory of a hyperparameter search.
+type Search Dir
+
+// File returns the search file.
+func (s Search) File() string { return Dir(s).path(searchName) }
+
+// Origin returns the file with what the search depends on beside its file.
+func (s Search) Origin() string { return Dir(s).path(OriginName) }
+
+// Trials returns the parent of the trials' directories, whose names are their numbers.
+func (s Search) Trials() string { return Dir(s).path(TrialsName) }
+
+// Trial returns the run directory of a trial.
+func (s Search) Trial(number int) Dir { return Dir(s.Trials()).Node(fmt.Sprintf("%03d", number)) }
+
+// StoreOf returns the directory of checkpoints that holds a checkpoint.
+func StoreOf(checkpoint string) string { return filepath.Join(checkpoint, "..", "..") }
+
+// Around returns a path and its parents, as far as from RUN/checkpoints/FINGERPRINT/VERSION to RUN.
+func Around(path string) []Dir { return withParents(Dir(path), 3) }
+
+// withParents returns d and n levels above it.
+func withParents(d Dir, n int) []Dir {
+	all := []Dir{d}
+	for range n {
+		d = Dir(d.path(".."))
+		all = append(all, d)
+	}
+	return all
+}
+
+// Of returns the directory of the run or the trial that a checkpoint belongs to, or "" if there is none that knows its job.
+func Of(checkpoint string) Dir {
+	if checkpoint == "" {
+		return ""
+	}
+	for _, d := range Around(checkpoint) {
+		if d.IsTrial() || files.Exists(d.path(JobPointerName)) {
+			return d
+		}
+	}
+	return ""
+}

@@ -1,0 +1,112 @@
+package rundir
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// RememberJob records the job file and the working directory with which the run is started. The latter is on one line relative to d, and
+// on the next absolute.
+func (d Dir) RememberJob(file string) error {
+	work, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	absolute := func(path string) string {
+		if filepath.IsAbs(path) {
+			return path
+		}
+		return filepath.Join(work, path)
+	}
+	relative, err := filepath.Rel(absolute(string(d)), work)
+	if err != nil { // they are on different volumes
+		relative = work
+	}
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return err
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		files.Replace(d.path(JobPointerName), []byte(absolute(file)+"\n")),
+		files.Replace(d.path(jobCopyName), text),
+		files.Replace(d.path(workDirName), []byte(filepath.ToSlash(relative)+"\n"+work+"\n")))
+}
+
+// lines returns the lines of a file in d, or nil if it can't be read or d is "".
+func (d Dir) lines(name string) []string {
+	text, err := os.ReadFile(d.path(name))
+	if err != nil || d == "" {
+		return nil
+	}
+	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
+}
+
+// StartedBy returns the absolute path of the job file with which the run was last started, or "" if that is unknown.
+func (d Dir) StartedBy() string { return strings.TrimSpace(cmp.Or(d.lines(JobPointerName)...)) }
+
+// JobFiles returns the files that may hold the job of the run: its own copy, which older runs lack, and then the original, which may have
+// been edited, or moved with its project. d may be "".
+func (d Dir) JobFiles() []string {
+	if d == "" {
+		return nil
+	}
+	original := d.StartedBy()
+	if original == "" {
+		return []string{d.TrialJob()}
+	}
+	all := []string{d.path(jobCopyName), original}
+	for _, work := range d.WorkDirs() {
+		all = append(all, filepath.Join(work, filepath.Base(original)))
+	}
+	if all = existing(all); all != nil {
+		return all
+	}
+	return []string{original} // for the error
+}
+
+// JobFile returns the first of the JobFiles, or "" if there are none.
+func (d Dir) JobFile() string { return cmp.Or(d.JobFiles()...) }
+
+// WorkDirs returns the directories from which the relative paths in the job of the run may start, the most likely first. What is found
+// there must be verified, since the run or its project may have been moved. d may be "".
+func (d Dir) WorkDirs() []string {
+	all := d.lines(workDirName)
+	if all != nil && !filepath.IsAbs(all[0]) {
+		all[0] = d.path(all[0])
+	}
+	if all = existing(all); all != nil {
+		return all
+	}
+	if file := d.StartedBy(); file != "" {
+		all = append(all, filepath.Dir(file), filepath.Dir(filepath.Dir(file)))
+	}
+	if d != "" {
+		for _, parent := range withParents(d, 4)[1:] { // as far as from runs/SEARCH/trials/NUMBER
+			all = append(all, string(parent))
+		}
+	}
+	return existing(append(all, "."))
+}
+
+// existing returns the paths that exist, each file once.
+func existing(paths []string) (found []string) {
+	var seen []fs.FileInfo
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err == nil && !slices.ContainsFunc(seen, func(other fs.FileInfo) bool { return os.SameFile(info, other) }) {
+			seen = append(seen, info)
+			found = append(found, path)
+		}
+	}
+	return found
+}

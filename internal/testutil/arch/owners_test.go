@@ -1,0 +1,89 @@
+package arch
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/rundir"
+)
+
+// isProduct reports whether a file is a part of the product, and not of what tests it.
+func isProduct(s source) bool {
+	return !s.test && !slices.Contains([]string{"internal/testutil", "sim", "chaos", "e2e"}, layerOf(s.dir()))
+}
+
+// layoutProblems finds the paths in a run directory that a file builds without package rundir.
+func layoutProblems(s source) (bad []string) {
+	if !isProduct(s) || s.dir() == "internal/rundir" {
+		return nil
+	}
+	names := append(rundir.Names(), rundir.Parent, rundir.TrialsName, rundir.OriginName)
+	// nameIn returns the name in a run directory that is an element of a literal path, or "".
+	nameIn := func(n ast.Node) string {
+		literal, ok := n.(*ast.BasicLit)
+		if !ok {
+			return ""
+		}
+		text, _ := strconv.Unquote(literal.Value) // a number has no name
+		for element := range strings.SplitSeq(text, "/") {
+			if slices.Contains(names, element) {
+				return element
+			}
+		}
+		return ""
+	}
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		if name := nameIn(n); strings.ContainsAny(strings.TrimPrefix(name, ".lock"), ".-") { // the others are also words, or suffixes
+			bad = append(bad, s.at(n.Pos(), "only package rundir names %s", name))
+		}
+		call, ok := n.(*ast.CallExpr)
+		if !ok || !isSelector(call.Fun, "filepath", "Join") {
+			return true
+		}
+		for _, arg := range call.Args {
+			if nameIn(arg) != "" || isSelector(arg, "rundir", "") {
+				bad = append(bad, s.at(arg.Pos(), "only package rundir builds paths in a run directory"))
+			}
+		}
+		return true
+	})
+	return bad
+}
+
+// isSelector reports whether an expression is pkg.name. An empty name stands for all.
+func isSelector(e ast.Expr, pkg, name string) bool {
+	selector, ok := e.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	x, ok := selector.X.(*ast.Ident)
+	return ok && x.Name == pkg && (name == "" || selector.Sel.Name == name)
+}
+
+// notInTheCommand lists the packages that cmd/dlnode reaches only through those that own a run.
+var notInTheCommand = []string{}
+
+func commandProblems(s source) (bad []string) {
+	s.imports(func(pos token.Pos, path string) {
+		if !s.test && s.dir() == "cmd/dlnode" && slices.Contains(notInTheCommand, strings.TrimPrefix(path, module+"/")) {
+			bad = append(bad, s.at(pos, "the command may not import %s", path))
+		}
+	})
+	return bad
+}
+
+func TestOnePackageOwnsTheLayoutOfARun(t *testing.T) {
+	for _, s := range sources(t) {
+		report(t, layoutProblems(s))
+	}
+}
+
+func TestTheCommandNeitherStartsNorScoresARunItself(t *testing.T) {
+	for _, s := range sources(t) {
+		report(t, commandProblems(s))
+	}
+}
