@@ -17,7 +17,7 @@ var versions = [...]struct {
 	3: {decoder: 5}, // released as 0421556
 	4: {decoder: 6}, // released as fb23775
 	5: {decoder: 7}, // released as 79550cb
-	6: {decoder: 8},
+	6: {decoder: 8}, // released as 049ecf6
 }
 
 const (
