@@ -159,48 +159,40 @@ func TestTheNewestFactArrives(t *testing.T) {
 
 func TestAnExitIsSeenAtOnceAndIsFinal(t *testing.T) {
 	t.Parallel()
-	for range 5 {
-		if leaveInOrder(t) {
-			return
-		}
+	var exits atomic.Int32 // exit messages that have arrived
+	patient := func(name string, join ...string) *node {
+		cfg := quick(name, join...)
+		cfg.SuspicionMult = int(time.Minute / cfg.ProbeInterval) // no node fails within the test
+		cfg.LeaveTimeout = time.Minute
+		cfg.Exited = func(view.Fact) { exits.Add(1) }
+		return start(t, cfg)
 	}
-	t.Error("each time another node took the leaving one for dead before its exit message came")
-}
-
-// leaveInOrder has one of three nodes leave. It returns false if another node took it for dead before that, as happens with
-// these short timeouts on a busy machine.
-func leaveInOrder(t *testing.T) bool {
-	a := start(t, quick("a"))
-	b := start(t, quick("b", a.Addr()))
-	c := start(t, quick("c", a.Addr()))
-	defer func() { a.Close(); b.Close(); c.Close() }()
+	a := patient("a")
+	b := patient("b", a.Addr())
+	c := patient("c", a.Addr())
 	eventually(t, "three see each other", everyoneSees(a, b, c))
-	begin := time.Now()
+
+	// The gossip of Leave may overtake its exit message (see Config.Exited), so the message is first sent alone.
+	c.sendExit(t.Context(), c.list.Load())
+	eventually(t, "a and b have the exit message", func() bool { return exits.Load() == 2 })
+	eventually(t, "c has left", func() bool { return a.last(c.fact.Node()).Kind == Left && b.last(c.fact.Node()).Kind == Left })
+
 	if err := c.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	took := time.Since(begin)
+	eventually(t, "Leave has sent the message too", func() bool { return exits.Load() == 4 })
 	c.Close()
 	for _, n := range []*node{a, b} {
-		eventually(t, "c is gone", func() bool { k := n.last(c.fact.Node()).Kind; return k == Left || k == Failed })
-		if ev := n.last(c.fact.Node()); ev.Kind == Failed {
-			t.Logf("%s took c for dead: %v", n.fact.ID, n.events)
-			return false
-		}
-	}
-	if took > 2*time.Second {
-		t.Errorf("leaving took %v", took)
-	}
-	time.Sleep(600 * time.Millisecond) // a failure would be noticed by now
-	for _, n := range []*node{a, b} {
+		// memberlist reports an exit like a failure, and nothing about the node afterwards.
+		eventually(t, "memberlist has removed c", func() bool { return n.list.Load().NumMembers() == 2 })
+		<-n.mail.settled()
 		if ev := n.last(c.fact.Node()); ev.Kind != Left {
-			t.Errorf("after the exit came %v", ev.Kind)
+			t.Errorf("%s: after the exit came %v", n.fact.ID, ev.Kind)
 		}
-		if s := n.Status(); s.Lost != 0 {
-			t.Errorf("a node that left is searched for: %+v", s)
+		if s := n.Status(); s.Live != 1 || s.Lost != 0 {
+			t.Errorf("%s: status %+v, want 1 live, 0 lost", n.fact.ID, s)
 		}
 	}
-	return true
 }
 
 // A leaving node that can't reach all others directly has announced its exit in its fact.
