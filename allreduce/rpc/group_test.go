@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/dlnode/dlnode/allreduce"
@@ -382,10 +383,16 @@ func TestAllMembersMayCloseAtOnce(t *testing.T) {
 	}
 }
 
+// patient makes the timeouts of a group longer than any wait of a test, so that they cannot be what ends it.
+func patient(c *GroupConfig) {
+	c.SetupTimeout = time.Minute
+	c.Linger = time.Minute
+}
+
 func TestAllMembersLearnWhichNodeWasKilled(t *testing.T) {
 	for name, busy := range map[string]bool{"idle": false, "in an op": true} {
 		t.Run(name, func(t *testing.T) {
-			nodes := newWorld(t, 4, nil)
+			nodes := newWorld(t, 4, patient)
 			reduce(t, nodes, 1, 1000)
 			if busy { // all but the victim
 				for _, n := range []*node{nodes[0], nodes[2], nodes[3]} {
@@ -394,14 +401,10 @@ func TestAllMembersLearnWhichNodeWasKilled(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			up(t, nodes)
-			killed := time.Now()
 			kill(nodes, 1)
 			for _, rank := range []int{0, 2, 3} {
 				d := wait(t, "Down of "+nodes[rank].id, nodes[rank].down)
-				if took := d.at.Sub(killed); d.Blame != "node-1" || took > 250*time.Millisecond {
-					t.Errorf("%s: after %v blames %q: %v", nodes[rank].id, took, d.Blame, d.Reason)
-				}
-				if d.By == "node-1" || !strings.HasPrefix(d.Reason, "stream reset after ") {
+				if d.Blame != "node-1" || d.By == "node-1" || !strings.HasPrefix(d.Reason, "stream reset after ") {
 					t.Errorf("%s: %+v", nodes[rank].id, d.ClosingNote)
 				}
 			}
@@ -528,7 +531,7 @@ func openRaw(t *testing.T, n *node, from string, f allreduce.Fence) (ringStream,
 
 func openOn(t *testing.T, conn *clientConn, from string, f allreduce.Fence) (ringStream, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	ctx = metadata.AppendToOutgoingContext(ctx, fromKey, from, fenceKey, string(f[:]))
 	stream, err := nodepb.NewNodeClient(conn.cc).Ring(ctx)
@@ -617,11 +620,9 @@ func TestAPeerThatEndsItsStreamIsLost(t *testing.T) {
 func TestARefusedConnectionEndsTheGroupAtOnce(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
 	nodes[1].server.Close()
-	start := time.Now()
-	nodes[0].start(0, nodes, nil)
-	d := wait(t, "Down", nodes[0].down)
-	if d.Reason != "connection refused" || d.Blame != "node-1" || time.Since(start) > 250*time.Millisecond {
-		t.Fatalf("after %v blames %q: %v", time.Since(start), d.Blame, d.Reason)
+	nodes[0].start(0, nodes, patient)
+	if d := wait(t, "Down", nodes[0].down); d.Blame != "node-1" || d.Reason != "connection refused" {
+		t.Fatalf("blames %q: %v", d.Blame, d.Reason)
 	}
 }
 
@@ -649,13 +650,17 @@ func TestSetupTimesOutForASilentNeighbour(t *testing.T) {
 
 func TestCloseUnblocksAGroupThatIsBeingSetUp(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
-	nodes[0].start(0, nodes, func(c *GroupConfig) { c.Addrs[1] = silent(t); c.Linger = 20 * time.Millisecond })
-	time.Sleep(20 * time.Millisecond)
-	start := time.Now()
+	accepted := make(chan struct{})
+	accept := sync.OnceFunc(func() { close(accepted) })
+	nodes[0].start(0, nodes, func(c *GroupConfig) {
+		c.Addrs[1] = acceptor(t, func(net.Conn) { accept() })
+		c.SetupTimeout = time.Minute
+		c.Linger = 20 * time.Millisecond
+	})
+	wait(t, "the connection to the silent peer", accepted)
 	nodes[0].group.Close(allreduce.Broken, "", "never mind")
-	wait(t, "Down", nodes[0].down)
-	if took := time.Since(start); took > 250*time.Millisecond {
-		t.Fatalf("took %v", took)
+	if d := wait(t, "Down", nodes[0].down); d.Blame != "" || d.Reason != "never mind" {
+		t.Fatalf("blames %q: %v", d.Blame, d.Reason)
 	}
 }
 
@@ -799,6 +804,18 @@ func TestGRPCReleasesAllBuffers(t *testing.T) {
 	}
 }
 
+// watchedConn calls closing before it closes.
+type watchedConn struct {
+	net.Conn
+	closing func()
+}
+
+func (c watchedConn) Close() error {
+	c.closing()
+	return c.Conn.Close()
+}
+
+// gRPC waits five seconds for such a peer, unless the socket is closed first. That timeout is fixed, so the test checks the order.
 func TestALinkClosesAtOnceWhenThePeerReadsNothing(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
 	nodes[1].start(1, nodes, nil)
@@ -811,17 +828,20 @@ func TestALinkClosesAtOnceWhenThePeerReadsNothing(t *testing.T) {
 	if err := conn.conn.(*net.TCPConn).SetWriteBuffer(4 << 10); err != nil { // so that the kernel's buffer is full too
 		t.Fatal(err)
 	}
+	var messages atomic.Int32
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		for stream.SendMsg(newMessage(make([]byte, 1<<20))) == nil {
+			messages.Add(1)
 		}
 	}()
-	time.Sleep(50 * time.Millisecond)
-	start := time.Now()
+	eventually(t, "a message is queued", func() bool { return messages.Load() > 0 })
+	socketFirst := false
+	conn.conn = watchedConn{conn.conn, func() { socketFirst = conn.cc.GetState() != connectivity.Shutdown }}
 	conn.close()
-	if took := time.Since(start); took > 250*time.Millisecond {
-		t.Fatalf("took %v", took)
+	if !socketFirst {
+		t.Error("the socket was not closed before gRPC shut down")
 	}
 	wait(t, "the end of the send", sent)
 }
