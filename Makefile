@@ -136,7 +136,7 @@ lint-scripts: ## ruff, mypy and ESLint on the files that .ci/lint/exempt.txt doe
 
 .PHONY: modules
 modules: ## update the list of the modules that the program links
-	go test ./internal/testutil/arch -count=1 -run '^TestTheLinkedModulesAreListed$$' -rewrite
+	go test ./internal/testutil/arch -count=1 -run '^TestTheLinkedModulesAreListed$$' -update
 
 .PHONY: arch
 arch: ## check import rules, pure packages, and that the compiler fuses no operations
@@ -189,7 +189,7 @@ browser: ## the live page in a real browser, while its node is killed (needs chr
 
 .PHONY: generate-k8s
 generate-k8s: ## regenerate deploy/k8s/dlnode.yaml from its kustomization
-	cd deploy/k8s/check && go run . -write
+	cd deploy/k8s/check && go run . -update
 
 # K8S is a directory with a control plane for one machine, KUBECTL a command for another cluster: see deploy/k8s/try.sh.
 K8S ?=

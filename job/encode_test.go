@@ -22,7 +22,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/augment"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // anyJob draws a valid job of the test registry's kinds.
 func anyJob(t *rapid.T) *Job {
@@ -206,11 +206,11 @@ func TestShowWritesTheRecordedText(t *testing.T) {
 	golden(t, "small.yaml", text.Bytes())
 }
 
-// golden compares got with a file in testdata, or writes the file if -rewrite is set.
+// golden compares got with a file in testdata, or writes the file if -update is set.
 func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
-	if *rewrite {
+	if *update {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ import (
 	"github.com/dlnode/dlnode/optim"
 )
 
-//go:generate go test . -count=1 -run ^TestTheManualIsCurrent$ -rewrite
+//go:generate go test . -count=1 -run ^TestTheManualIsCurrent$ -update
 
 // docs/reference/job-file.md is the text in testdata/job-file.md with tables filled in. Names,
 // types and defaults come from the code. Descriptions are the comments of types and
@@ -43,7 +43,7 @@ func TestTheManualIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	const file = "../docs/reference/job-file.md"
-	if *rewrite && !t.Failed() {
+	if *update && !t.Failed() {
 		if err := os.WriteFile(file, got.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}

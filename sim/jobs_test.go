@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-var golden = flag.Bool("golden", false, "record the final states of the workloads; only after a change of the numerics version")
+var record = flag.Bool("record", false, "record the final states of the workloads; only after a change of the numerics version")
 
 // singleNode runs one node without faults.
 func singleNode(w *Workload) Options {
@@ -28,7 +28,7 @@ func singleNode(w *Workload) Options {
 func TestASingleNodeEndsWithTheRecordedState(t *testing.T) {
 	var lines []string
 	for _, w := range workloads(t) {
-		if *golden {
+		if *record {
 			w.Want = [32]byte{} // turns the check of the final state off
 		}
 		c := mustStop(t, singleNode(w), (*Cluster).startNodes)
@@ -37,11 +37,11 @@ func TestASingleNodeEndsWithTheRecordedState(t *testing.T) {
 		t.Logf("%s: %d versions, %d steps, %d retries, %d parameters, early stop after epoch %d of %d, best %d",
 			w.Name, s.Transition, s.Step, s.Repeats, len(s.Params()), s.Stopping.Stopped, w.Task.Job.Epochs, s.Stopping.BestEpoch)
 		lines = append(lines, fmt.Sprintf("%s %d %x", w.Name, w.Task.Job.Numerics, d))
-		if !*golden && d != w.Want {
+		if !*record && d != w.Want {
 			t.Errorf("%s ends with %x", w.Name, d)
 		}
 	}
-	if *golden {
+	if *record {
 		writeFile(t, goldenFile, strings.Join(lines, "\n")+"\n")
 	}
 }

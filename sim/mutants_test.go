@@ -31,7 +31,7 @@ import (
 //
 //	FOUND seed=<n> checker=<check> <text>
 //
-// The seed that found the mutant last time, from testdata/mutants.txt, is tried before these; -rewrite updates that file. A mutant of
+// The seed that found the mutant last time, from testdata/mutants.txt, is tried before these; -update updates that file. A mutant of
 // directedTests runs that test instead, which prints the same line.
 //
 // A panic or hang of the test binary does not count: a check must report what is wrong.
@@ -127,7 +127,7 @@ func TestMutantsAreFound(t *testing.T) {
 	if *mutantsTable != "" {
 		writeFile(t, *mutantsTable, table)
 	}
-	if *rewrite {
+	if *update {
 		lines := ""
 		for _, name := range slices.Sorted(maps.Keys(seeds)) {
 			lines += fmt.Sprintln(name, seeds[name])

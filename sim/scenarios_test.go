@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the transcripts in testdata/scenarios, or the seeds in testdata/mutants.txt")
+var update = flag.Bool("update", false, "update the transcripts in testdata/scenarios, or the seeds in testdata/mutants.txt")
 
 // TestScenarios runs the files in testdata/scenarios on a simulated cluster. A file consists of blocks separated by blank lines:
 //
@@ -40,7 +40,7 @@ var rewrite = flag.Bool("rewrite", false, "update the transcripts in testdata/sc
 //
 // After a change of the protocol, update the transcripts and review the diff, including the comments:
 //
-//	go test ./sim -run '^TestScenarios$' -rewrite
+//	go test ./sim -run '^TestScenarios$' -update
 func TestScenarios(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if len(files) == 0 {
@@ -60,15 +60,15 @@ func TestScenarios(t *testing.T) {
 					if head, want, ok := strings.Cut(block+"\n", "\n----\n"); ok {
 						command := head[strings.LastIndex(head, "\n")+1:]
 						got := s.execute(command)
-						if got != want && !*rewrite {
-							t.Fatalf("%s: %s\ngot:\n%swant:\n%sif the change is intended, run the test with -rewrite", file, command, got, want)
+						if got != want && !*update {
+							t.Fatalf("%s: %s\ngot:\n%swant:\n%sif the change is intended, run the test with -update", file, command, got, want)
 						}
 						block = head + "\n----\n" + strings.TrimSuffix(got, "\n")
 					}
 					blocks = append(blocks, block)
 				}
 			})
-			if *rewrite {
+			if *update {
 				writeFile(t, file, strings.Join(blocks, "\n\n")+"\n")
 			}
 		})

@@ -20,12 +20,12 @@ import (
 )
 
 var (
-	seeds  = flag.Int("seeds", longtest.Or(20, 200), "number of schedules that TestSeeds runs")
-	from   = flag.Int("from", 0, "first seed of TestSeeds")
-	seed   = flag.Int("seed", -1, "run only this seed and print its events")
-	stop   = flag.Bool("stop", false, "stop at the first seed that fails and print it in one line")
-	record = flag.String("record", "", "write the hashes of the histories to this file")
-	same   = flag.String("same", "", "compare the hashes of the histories with this file")
+	seeds         = flag.Int("seeds", longtest.Or(20, 200), "number of schedules that TestSeeds runs")
+	from          = flag.Int("from", 0, "first seed of TestSeeds")
+	seed          = flag.Int("seed", -1, "run only this seed and print its events")
+	stop          = flag.Bool("stop", false, "stop at the first seed that fails and print it in one line")
+	historiesFile = flag.String("histories", "", "write the hashes of the histories to this file")
+	same          = flag.String("same", "", "compare the hashes of the histories with this file")
 )
 
 // A simulated cluster has a small heap and allocates much: collecting garbage less often saves a quarter of the time.
@@ -152,8 +152,8 @@ func histories(t *testing.T, results []*Result) {
 			fmt.Fprintf(&b, "%d %016x\n", r.Seed, r.History)
 		}
 	}
-	if *record != "" {
-		writeFile(t, *record, b.String())
+	if *historiesFile != "" {
+		writeFile(t, *historiesFile, b.String())
 	}
 	if *same == "" {
 		return

@@ -21,7 +21,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite testdata/graphs.txt")
+var update = flag.Bool("update", false, "rewrite testdata/graphs.txt")
 
 // everyLayer has each kind of layer at least once, in models that still lack their last layers.
 var everyLayer = []struct {
@@ -164,7 +164,7 @@ lora: {rank: 2}`, "binary_crossentropy", []int{5}, nil},
 		fmt.Fprintf(&got, "-- %s\n%s\n", c.name, textOf(m))
 	}
 	const file = "testdata/graphs.txt"
-	if *rewrite {
+	if *update {
 		if err := os.WriteFile(file, []byte(got.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -174,7 +174,7 @@ lora: {rank: 2}`, "binary_crossentropy", []int{5}, nil},
 		t.Fatal(err)
 	}
 	if got.String() != string(want) {
-		t.Errorf("the graphs have changed. If bench/onnx finds no difference, rewrite them: go test ./exchange/onnx -run TestGraphs -rewrite\n%s", got.String())
+		t.Errorf("the graphs have changed. If bench/onnx finds no difference, rewrite them: go test ./exchange/onnx -run TestGraphs -update\n%s", got.String())
 	}
 }
 

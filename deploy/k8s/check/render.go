@@ -2,7 +2,7 @@
 // Kubernetes API has for it. It is a module of its own, so that dlnode itself does not depend on Kubernetes.
 //
 //	go run . ../statefulset        # print what kubectl kustomize prints
-//	go run . -write                # renew ../dlnode.yaml
+//	go run . -update               # renew ../dlnode.yaml
 //	go test .
 package main
 
@@ -32,23 +32,23 @@ const header = `# A training run on Kubernetes: equal pods that find each other 
 `
 
 func main() {
-	write := flag.Bool("write", false, "renew "+rendered)
+	update := flag.Bool("update", false, "renew "+rendered)
 	flag.Parse()
-	if err := run(*write, flag.Arg(0)); err != nil {
+	if err := run(*update, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(write bool, dir string) error {
-	if write {
+func run(update bool, dir string) error {
+	if update {
 		dir = "../statefulset"
 	}
 	out, err := render(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		return err
 	}
-	if write {
+	if update {
 		return os.WriteFile(rendered, append([]byte(header), out...), 0o644)
 	}
 	_, err = os.Stdout.Write(out)

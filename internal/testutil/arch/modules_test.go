@@ -16,10 +16,10 @@ import (
 // modulesFile lists the modules that the program links on any system, one per line.
 const modulesFile = "testdata/modules.txt"
 
-var rewrite = flag.Bool("rewrite", false, "rewrite "+modulesFile)
+var update = flag.Bool("update", false, "rewrite "+modulesFile+", or the table of rules in docs/design/numerics.md")
 
 func TestTheLinkedModulesAreListed(t *testing.T) {
-	if !*rewrite {
+	if !*update {
 		longtest.Only(t) // loads the import graph three times
 	}
 	var linked []string
@@ -34,7 +34,7 @@ func TestTheLinkedModulesAreListed(t *testing.T) {
 	}
 	slices.Sort(linked)
 	linked = slices.Compact(linked)
-	if *rewrite {
+	if *update {
 		if err := os.WriteFile(modulesFile, []byte(strings.Join(linked, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

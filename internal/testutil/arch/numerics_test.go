@@ -1,7 +1,6 @@
 package arch
 
 import (
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -12,8 +11,6 @@ import (
 	"strings"
 	"testing"
 )
-
-var document = flag.Bool("document", false, "rewrite the table of rules in docs/design/numerics.md")
 
 const (
 	numericsDir = "internal/compute/numerics"
@@ -124,11 +121,11 @@ func TestNumericsRulesAreDocumented(t *testing.T) {
 	for _, r := range numericsRules(t) {
 		want += fmt.Sprintf("\n| `%s` | %s | %s |", r.name, r.last, r.behavior)
 	}
-	if *document {
+	if *update {
 		if err := os.WriteFile(page, []byte(before+header+want+"\n\n"+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	} else if got != want {
-		t.Errorf("the table of %s differs from %s: run this test with -document", page, rulesFile)
+		t.Errorf("the table of %s differs from %s: run this test with -update", page, rulesFile)
 	}
 }
