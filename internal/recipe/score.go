@@ -40,6 +40,7 @@ type Completion struct {
 
 // A Sheet holds how a model did on each record.
 type Sheet struct {
+	Model    string    // names the model in the notes of a comparison, as in "base"; may be empty
 	Measures []Measure // the most important one first
 	Marks    []Mark
 

@@ -71,9 +71,25 @@ func TestUnfinishedReasoningIsNoAnswer(t *testing.T) {
 			t.Errorf("%q and %q: got ROUGE-L %v, want 0", expected, given, rouge)
 		}
 	}
-	card := (&Sheet{Marks: []Mark{{}}}).Card(&Sheet{Marks: []Mark{{Thinking: true}}})
-	if got, want := fmt.Sprint(card.Notes), "[answers that stop inside <think>, and are scored as empty: 0 (first column: 1)]"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+}
+
+func TestNotesNameTheModelWhoseAnswersDidNotEnd(t *testing.T) {
+	limit := fmt.Sprintf("cut at the length limit (twice the expected length plus %d tokens)", AnswerLimit(0))
+	ended, cut := []Mark{{}, {}}, []Mark{{Cut: true}, {Cut: true}}
+	for _, c := range []struct {
+		own  []Mark
+		base *Sheet
+		want string
+	}{
+		{ended, &Sheet{Marks: ended}, "[]"},
+		{ended, &Sheet{Model: "base", Marks: []Mark{{Cut: true}, {}}}, "[base: 1 answer was " + limit + "]"},
+		{ended, &Sheet{Marks: []Mark{{Thinking: true}, {}}}, "[other model: 1 answer was scored as empty for stopping inside <think>]"},
+		{cut, &Sheet{Marks: ended}, "[this model: 2 answers were " + limit + "]"},
+		{cut, nil, "[2 answers were " + limit + "]"},
+	} {
+		if got := fmt.Sprint((&Sheet{Marks: c.own}).Card(c.base).Notes); got != c.want {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
 	}
 }
 

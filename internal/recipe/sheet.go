@@ -38,7 +38,13 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 			baseThinking++
 		}
 	}
-	card.Notes = notesOn(card, thinking, baseThinking)
+	if base == nil {
+		card.Notes = unfinishedNotes("", card.Cut, thinking)
+	} else {
+		card.Notes = unfinishedNotes(cmp.Or(base.Model, "other model")+": ", card.BaseCut, baseThinking)
+		card.Notes = append(card.Notes, unfinishedNotes("this model: ", card.Cut, thinking)...)
+	}
+	card.Notes = append(card.Notes, recordNotes(card)...)
 	s.addStatistics(card, base)
 	for k, m := range s.Measures {
 		var own, theirs []float64
@@ -64,18 +70,28 @@ func (s *Sheet) Card(base *Sheet) *scorecard.Card {
 	return card
 }
 
-func notesOn(c *scorecard.Card, thinking, baseThinking int) (notes []string) {
-	count := func(what string, own, base int) {
-		if base > 0 {
-			notes = append(notes, fmt.Sprintf("%s: %d (first column: %d)", what, own, base))
-		} else if own > 0 {
-			notes = append(notes, fmt.Sprintf("%s: %d", what, own))
+// unfinishedNotes describes the answers of one model that did not end. Each note begins with prefix, which names the model.
+func unfinishedNotes(prefix string, cut, thinking int) (notes []string) {
+	add := func(n int, what string) {
+		if n == 1 {
+			notes = append(notes, fmt.Sprintf("%s1 answer was %s", prefix, what))
+		} else if n > 1 {
+			notes = append(notes, fmt.Sprintf("%s%d answers were %s", prefix, n, what))
 		}
 	}
-	count(fmt.Sprintf("answers that had not ended after twice the expected length plus %d tokens, and were cut", AnswerLimit(0)), c.Cut, c.BaseCut)
-	count("answers that stop inside <think>, and are scored as empty", thinking, baseThinking)
-	count("documents searched for each query", c.Documents, 0)
-	count("chats that are not scored, because sequence_length cuts their expected answer", c.Truncated, 0)
+	add(cut, fmt.Sprintf("cut at the length limit (twice the expected length plus %d tokens)", AnswerLimit(0)))
+	add(thinking, "scored as empty for stopping inside <think>")
+	return notes
+}
+
+// recordNotes returns the notes that apply to both models.
+func recordNotes(c *scorecard.Card) (notes []string) {
+	if c.Documents > 0 {
+		notes = append(notes, fmt.Sprintf("documents searched for each query: %d", c.Documents))
+	}
+	if c.Truncated > 0 {
+		notes = append(notes, fmt.Sprintf("chats that are not scored, because sequence_length cuts their expected answer: %d", c.Truncated))
+	}
 	return notes
 }
 
