@@ -121,3 +121,21 @@ func TestAPanicInConfigEpochDoesNotEndTraining(t *testing.T) {
 		t.Errorf("epochs %v of %d, finished: %t (%v)", w.epochs, len(r.History), r.Finished, err)
 	}
 }
+
+func TestAnEpochEndsBeforeTheNextOneHasProgress(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, smallTask(t)).config("a", "", 0)
+	ended := 0
+	c.Line = func(l report.Line) {
+		if l.Epoch != nil {
+			ended = l.Epoch.Epoch
+		}
+		if l.Progress != nil && l.Progress.Epoch > ended+1 {
+			t.Errorf("progress of epoch %d before the end of epoch %d", l.Progress.Epoch, ended+1)
+		}
+	}
+	must(Run(t.Context(), c))(t)
+	if ended < 2 {
+		t.Errorf("only %d epochs ended", ended)
+	}
+}

@@ -164,8 +164,6 @@ func (a *agent) Committed(c replica.Committed) {
 		if f := a.cfg.Flip; f.ActiveIn(a.returns) && !f.InGradients() && c.Step >= f.Step && !a.faultInjected.Swap(true) {
 			f.Apply(a.host.Node().State())
 		}
-	} else {
-		a.sendProgress(now)
 	}
 	if c.Epoch != nil && (c.Kind == step.Evaluate || a.task.Validation == nil) {
 		within := step.EpochsWithin(a.host.Node().State().History)
@@ -173,6 +171,9 @@ func (a *agent) Committed(c replica.Committed) {
 			a.reportEpoch(now, c.Generation, e, len(within)-i)
 		}
 		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
+	}
+	if c.Kind != step.Update { // after the epoch's end, since the progress is already that of the next epoch
+		a.sendProgress(now)
 	}
 }
 
