@@ -31,6 +31,7 @@ type Screen struct {
 	began    time.Time        // when the first progress came
 	from     uint64           // its step
 	ended    *report.EpochEnd // the last epoch, if it has no plain line yet
+	endStep  uint64           // at which the last epoch ended; 0 before the first
 	complete bool             // the last epoch has ended
 	started  bool             // Progress was called
 	stale    bool             // progress has changed since it was written
@@ -69,13 +70,13 @@ func (s *Screen) Progress(now time.Time, p Progress, width int) []byte {
 	return s.Tick(now, width)
 }
 
-// EndEpoch writes a line with the metrics of an epoch. A plain one waits until the last line is old enough, and
-// is replaced if another epoch ends before.
+// EndEpoch writes a line with the metrics of an epoch. A plain one waits until the last line is old enough or an
+// event follows, and is replaced if another epoch ends before.
 func (s *Screen) EndEpoch(now time.Time, e report.EpochEnd, width int) []byte {
 	if s.closed {
 		return nil
 	}
-	s.complete = e.Step == e.Steps
+	s.endStep, s.complete = e.Step, e.Step == e.Steps
 	if !s.cfg.Live {
 		s.ended = &e
 		return s.Tick(now, width)
@@ -110,6 +111,8 @@ func (s *Screen) Event(now time.Time, text string, width int) []byte {
 	out, style := s.erase(), Style{}
 	if s.cfg.Live {
 		style = Style{Width: width, Color: s.cfg.Color}
+	} else if s.ended != nil { // the epoch ended before the event
+		out = s.line(now)
 	}
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
 		out = append(append(out, style.Format(Clean(line))...), '\n')
@@ -163,7 +166,7 @@ func (s *Screen) line(now time.Time) []byte {
 	case s.ended != nil:
 		text = EpochText(*s.ended, s.progress.Rate, s.progress.World, 0)
 		s.stale = s.stale && s.progress.Step > s.ended.Step
-	case s.stale:
+	case s.stale && !s.repeatsEpoch():
 		text = join(partsOf(s.progress), gap)
 		s.stale = false
 	default:
@@ -171,6 +174,11 @@ func (s *Screen) line(now time.Time) []byte {
 	}
 	s.ended, s.last = nil, now
 	return []byte(text + "\n")
+}
+
+// repeatsEpoch reports whether the progress adds nothing to the line of the last epoch.
+func (s *Screen) repeatsEpoch() bool {
+	return s.endStep > 0 && s.progress.Step == s.endStep && s.progress.Note == ""
 }
 
 // Clean replaces control characters, since events contain names and texts from other machines.

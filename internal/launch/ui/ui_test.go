@@ -292,10 +292,24 @@ epoch 1/2   4/24  ETA 20s
 epoch 1/2   9/24  ETA 15s
 epoch 1/2  12/24  val_loss 1.0000
 epoch 2/2  19/24  ETA 5s
-test accuracy 0.97
 epoch 2/2  24/24  val_loss 0.5000
+test accuracy 0.97
 `
 	if diff := cmp.Diff(want, plain(2, 12, time.Second)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestALogDoesNotRepeatTheLineOfAnEpoch(t *testing.T) {
+	s := NewScreen(Config{})
+	var out bytes.Buffer
+	now := time.Unix(1000, 0)
+	must(&out, s.EndEpoch(now, epochEnd(3, 3), 80))
+	p := Progress{Epoch: 3, Epochs: 3, Step: 3, Steps: 3}
+	must(&out, s.Progress(now.Add(time.Minute), p, 80))
+	p.Note = "saving"
+	must(&out, s.Progress(now.Add(2*time.Minute), p, 80))
+	if diff := cmp.Diff("epoch 3/3  3/3  loss 0.5000  val_loss 0.2500\nepoch 3/3  3/3  saving\n", out.String()); diff != "" {
 		t.Error(diff)
 	}
 }
