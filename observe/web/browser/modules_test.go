@@ -49,6 +49,14 @@ func TestAMetricThatIsNaNIsUndefined(t *testing.T) {
 	}
 }
 
+func TestAColumnHasTheDigitsThatAnyOfItsNumbersNeeds(t *testing.T) {
+	got := evaluate(t, "format.js", `({ columnFormat }) =>
+		[[0, 0.5, 1], [-12.5, 1500, null, NaN], [0.001, 0.00002], [0]].map((c) => c.map(columnFormat(c)).join(' '))`)
+	if want := `["0.0000 0.5000 1.0000","−12.50 1500.00 – NaN","1.00e−3 2.00e−5","0.0000"]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // The page leads with the epoch whose weights are saved.
 func TestTheModelEpochIsTheOneThatIsSaved(t *testing.T) {
 	got := evaluate(t, "data.js", `({ Store }) => {

@@ -26,6 +26,32 @@ func TestEachViewFitsAndDraws(t *testing.T) {
 	p.complaints()
 }
 
+func TestAChatModelLeadsWithItsScores(t *testing.T) {
+	p := open(t, address(t, program(t, "serve"))+"/chats/")
+	figures := await[string](p, `[...document.querySelectorAll('#overview .figures > div > *')].map((e) => e.textContent).join('|')`)
+	if !strings.HasPrefix(figures, "exact match|0.9000|base: 0.0000|ROUGE-L|") || strings.Contains(figures, "end token") {
+		t.Errorf("the header has %s", figures)
+	}
+	if first := await[string](p, `document.querySelector('#effect tbody th').textContent`); first != "exact match" {
+		t.Errorf("the tables begin with %s", first)
+	}
+	p.complaints()
+}
+
+func TestTheNumbersOfAColumnHaveTheSameDigits(t *testing.T) {
+	const unevenColumns = `JSON.stringify([...document.querySelectorAll(%q)].flatMap((table) => {
+		const rows = [...table.tBodies[0].rows];
+		const columns = [...rows[0].cells].map((_, i) => rows.map((r) => r.cells[i].innerText).join(' '));
+		return columns.filter((c) => new Set(c.match(/\.\d+/g)?.map((digits) => digits.length)).size > 1);
+	}))`
+	p := open(t, address(t, program(t, "serve"))+"/chats/")
+	p.do(chromedp.Click(chromedp.CSS(".epochs summary")), chromedp.WaitVisible(chromedp.CSS(".epochs tbody tr")))
+	if got := p.afterFrame(fmt.Sprintf(unevenColumns, "#effect table, .epochs table")); got != "[]" {
+		t.Errorf("uneven columns: %s", got)
+	}
+	p.complaints()
+}
+
 // Names that users gave can't become part of the page.
 func TestTextsStayTexts(t *testing.T) {
 	p := open(t, address(t, program(t, "serve"))+"/markup/")

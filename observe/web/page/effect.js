@@ -1,6 +1,6 @@
-// What training has changed: the validation of the base beside that of the run's model, and the scores of a finished run.
+// What training has changed: the scores of a finished run, and the validation of the base beside that of the run's model.
 import { byId, h, show } from './dom.js';
-import { value, metric, title, integer, plural, capital } from './format.js';
+import { columnFormat, metric, title, integer, plural, capital } from './format.js';
 
 let drawn;
 
@@ -9,7 +9,7 @@ export function showEffect(run) {
   const state = JSON.stringify([run.id, run.base, model, card]);
   if (state === drawn) return;
   drawn = state;
-  const tables = [run.base && validationOf(run, model), card && scoresOf(card)].filter(Boolean);
+  const tables = [card && scoresOf(card), run.base && validationOf(run, model)].filter(Boolean);
   show(byId('effect'), tables.length > 0);
   byId('effect').replaceChildren(h('h2', { id: 'effect-title' }, run.base ? 'Before and after' : 'Scores'), h('div', { class: 'tables' }, tables));
 }
@@ -21,13 +21,18 @@ const table = (headings, rows) =>
 // validationOf compares the base with an epoch, which is undefined until the first one has ended.
 function validationOf(run, epoch) {
   const names = [...new Set(['val_loss', ...Object.keys(run.base)])];
-  const rows = names.map((n) => row(title(n, run), metric(n, run.base[n]), h('b', {}, metric(n, epoch?.values[n]))));
+  const format = columnFormat(names.flatMap((n) => [run.base[n], epoch?.values[n]]));
+  const rows = names.map((n) => row(title(n, run), metric(n, run.base[n], format), h('b', {}, metric(n, epoch?.values[n], format))));
   return h('div', {}, table(['Validation set', 'Before training', `After epoch ${epoch?.epoch ?? 1}`], rows));
 }
 
+// scoreFormat returns the format of all numbers of a scorecard.Card.
+export const scoreFormat = (card) => columnFormat((card.scores ?? []).flatMap((s) => [s.base?.value, s.model.value]));
+
 // scoresOf shows a scorecard.Card.
 function scoresOf(card) {
-  const estimate = (e, tag) => (e ? [h(tag, {}, value(e.value)), h('small', {}, `${value(e.low)} to ${value(e.high)}`)] : '–');
+  const format = scoreFormat(card);
+  const estimate = (e, tag) => (e ? [h(tag, {}, format(e.value)), h('small', {}, `${format(e.low)} to ${format(e.high)}`)] : '–');
   const rows = (card.scores ?? []).map((s) =>
     row(
       [s.title, s.records !== card.records && h('small', {}, plural(s.records, 'record'))],

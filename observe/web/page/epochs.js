@@ -1,6 +1,6 @@
 // The curves as a table, for screen readers and for copying values.
 import { byId, h, show, list, write } from './dom.js';
-import { value, metric, clock, title, integer } from './format.js';
+import { columnFormat, metric, clock, title, integer } from './format.js';
 
 let run, box;
 
@@ -22,7 +22,9 @@ export function showEpochs(shown) {
 function fill() {
   if (!box.open) return;
   const names = [...new Set(run.epochs.flatMap((e) => Object.keys(e.values)))];
-  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n) => metric(n, e.values[n])), value(e.learning_rate)];
+  const formats = names.map((n) => columnFormat(run.epochs.map((e) => e.values[n])));
+  const rate = columnFormat(run.epochs.map((e) => e.learning_rate));
+  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...names.map((n, i) => metric(n, e.values[n], formats[i])), rate(e.learning_rate)];
   list(
     box.querySelector('thead tr'),
     ['epoch', 'step', 'time', ...names.map((n) => title(n, run)), 'learning rate'],

@@ -1,21 +1,30 @@
 // Formatting of numbers, times and names.
 
-// value writes a loss or metric with four significant digits.
-export function value(x) {
-  if (x == null) return '–';
-  if (!Number.isFinite(x)) return Number.isNaN(x) ? 'NaN' : x > 0 ? '∞' : '−∞';
+const needsExponent = (x) => x !== 0 && (Math.abs(x) < 1e-4 || Math.abs(x) >= 1e6);
+
+// decimalsOf returns the number of decimals that a number needs for about four significant digits.
+function decimalsOf(x) {
   const size = Math.abs(x);
-  if (x !== 0 && (size < 1e-4 || size >= 1e6))
-    return x
-      .toExponential(2)
-      .replace(/\.?0+e/, 'e')
-      .replace(/-/g, '−');
-  const digits = size >= 1000 ? 0 : size >= 100 ? 1 : size >= 10 ? 2 : size >= 0.01 ? 4 - (size >= 1) : 5;
-  return minus(x.toFixed(digits));
+  return size >= 1000 ? 0 : size >= 100 ? 1 : size >= 10 ? 2 : size >= 1 ? 3 : size >= 0.01 ? 4 : 5;
 }
 
-// metric is like value for the scalar with the given name. A metric that is NaN is undefined; a loss that is NaN has diverged.
-export const metric = (name, x) => (Number.isNaN(x) && !name.endsWith('loss') ? 'undefined' : value(x));
+// columnFormat returns a function that writes all numbers of a column with the same number of digits: as many as any of them needs.
+export function columnFormat(values) {
+  const numbers = values.filter((x) => Number.isFinite(x) && x !== 0);
+  const hasExponent = numbers.some(needsExponent);
+  const decimals = numbers.length ? numbers.reduce((most, x) => Math.max(most, decimalsOf(x)), 0) : 4;
+  return (x) => {
+    if (x == null) return '–';
+    if (!Number.isFinite(x)) return Number.isNaN(x) ? 'NaN' : x > 0 ? '∞' : '−∞';
+    return minus(hasExponent ? x.toExponential(2) : x.toFixed(decimals));
+  };
+}
+
+// value writes a single loss or metric with four significant digits.
+export const value = (x) => columnFormat([x])(x).replace(/\.?0+e/, 'e');
+
+// metric formats a value of the scalar with the given name. A metric that is NaN is undefined; a loss that is NaN has diverged.
+export const metric = (name, x, format = value) => (Number.isNaN(x) && !name.endsWith('loss') ? 'undefined' : format(x));
 
 // si writes a positive number with three digits: 15.8k.
 export function si(x) {
@@ -27,7 +36,7 @@ export function si(x) {
 }
 
 export const integer = (n) => minus(Math.round(n).toLocaleString('en-US'));
-const minus = (text) => text.replace('-', '−');
+const minus = (text) => text.replaceAll('-', '−');
 
 // duration writes seconds with one or two units: 42 s, 3 min 5 s, 2 h 10 min.
 export function duration(seconds) {

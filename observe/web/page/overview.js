@@ -2,8 +2,11 @@
 import { byId, h, write, show, list } from './dom.js';
 import { value, metric, si, duration, integer, percent, title, capital, plural } from './format.js';
 import { isFinished, isLossLike, number } from './data.js';
+import { scoreFormat } from './effect.js';
 
 const heartbeat = 5; // seconds between two updates of the elapsed time within a slow step
+const leadingScores = 2; // the table below the header has all
+const endProbability = 'end_token_probability'; // recipe.EndProbability: a diagnostic, which a warning reports if it is low
 
 // headline returns the name of a run's main metric: the first one, on the validation set if there is one.
 export function headline(run) {
@@ -100,10 +103,11 @@ export function stateText(run) {
   return [capital(doing || state || 'starting'), place, part].filter(Boolean).join('  ·  ');
 }
 
-// figuresOf returns the metrics of the run's model, followed by the best value of the main metric if another epoch had it.
+// figuresOf returns the scores of a language model, then the metrics of the run's model, followed by the best value of the main metric if
+// another epoch had it.
 function figuresOf(run) {
   const model = run.modelEpoch();
-  const figures = [];
+  const figures = run.tokens && run.result?.scores ? scoreFigures(run.result.scores) : [];
   if (model) {
     const scalars = leading(run);
     const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
@@ -114,9 +118,17 @@ function figuresOf(run) {
     if (top && top.values[main] !== model.values[main])
       figures.push({ name: `${isLossLike(main) ? 'lowest' : 'highest'} ${title(main, run)}`, value: value(top.values[main]), note: `epoch ${top.epoch}` });
   } else if (run.steps.loss.length) figures.push({ name: 'loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
-  figures.push(...(run.result?.assessment?.comparisons ?? []).flatMap((c) => comparisonFigures(run, c, figures)));
+  const comparisons = (run.result?.assessment?.comparisons ?? []).filter((c) => c.metric !== endProbability);
+  figures.push(...comparisons.flatMap((c) => comparisonFigures(run, c, figures)));
   if (run.progress) figures.push(...progressFigures(run, run.progress));
   return figures;
+}
+
+// scoreFigures returns the most important scores of a scorecard.Card, each with that of the base.
+function scoreFigures(card) {
+  const format = scoreFormat(card);
+  const note = (s) => (s.base ? `${card.base}: ${format(s.base.value)}` : 'saved model');
+  return (card.scores ?? []).slice(0, leadingScores).map((s) => ({ name: s.title, value: format(s.model.value), note: note(s) }));
 }
 
 // comparisonFigures returns the baseline of a metric, after the metric of the saved model unless that is among the shown figures.

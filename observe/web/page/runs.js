@@ -1,7 +1,7 @@
 // Several runs in one figure. The list of runs is the legend and shows each run's values at the cursor. The page shows the nodes,
 // events and predictions of the selected run.
 import { byId, h, write, show, list } from './dom.js';
-import { value, title, setting, duration, capital } from './format.js';
+import { value, columnFormat, title, setting, duration, capital } from './format.js';
 import { colours, mark } from './marks.js';
 import { headline } from './overview.js';
 import { valueAt } from './curves.js';
@@ -146,11 +146,12 @@ export function showComparison(runs) {
   compared = facts;
   if (!place.firstChild) place.append(h('h2', { id: 'comparison-title' }, 'Comparison'), table.element);
   const scalar = headline(runs[0]);
+  const result = (r) => r.modelEpoch()?.values[scalar];
   table.show(
     [
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(r.state) },
-      { name: title(scalar, runs[0]), of: (r) => r.modelEpoch()?.values[scalar], text: value },
+      { name: title(scalar, runs[0]), of: result, text: columnFormat(runs.map(result)) },
       { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),

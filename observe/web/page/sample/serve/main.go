@@ -2,7 +2,7 @@
 //
 //	go run ./observe/web/page/sample/serve -sources observe/web/page
 //
-// It prints an address. Below it are the pages run, live, early, finished, several, many, search, homes, reviews, markup and empty.
+// It prints an address. Below it are the pages run, live, early, finished, several, many, search, homes, reviews, chats, markup and empty.
 package main
 
 import (
@@ -90,6 +90,7 @@ var shows = map[string]func() func() observe.Update{
 	"many":     func() func() observe.Update { return growing(sample.Many(100, 10000)...) },
 	"homes":    func() func() observe.Update { return once(sample.Homes()) },
 	"reviews":  func() func() observe.Update { return once(sample.Reviews()) },
+	"chats":    func() func() observe.Update { return once(sample.Chats()) },
 	"markup":   func() func() observe.Update { return once(sample.Markup()) },
 	"empty":    func() func() observe.Update { return once() },
 	"search": func() func() observe.Update {
