@@ -46,6 +46,8 @@ type initCommand struct {
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
+
+	opened func(train dataset.Dataset) // if set, replaces printReading
 }
 
 func newInitCommand(m *Main) *cobra.Command {
@@ -269,6 +271,9 @@ func (cmd *initCommand) request(name string) draft.Request {
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
 		Opened:   func(train dataset.Dataset) { printReading(cmd.stdout, train) },
+	}
+	if cmd.opened != nil {
+		r.Opened = cmd.opened
 	}
 	if cmd.output == "-" { // the output is only the job
 		r.File = "job.yaml"

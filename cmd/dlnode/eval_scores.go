@@ -95,6 +95,7 @@ func (cmd *evalCommand) score(ctx context.Context, run *predict.Run, data *predi
 		if s.other, err = cmd.sheetOf(ctx, base, other.run, other.data, samples); err != nil {
 			return s, err
 		}
+		s.other.Model = base
 		if !slices.Equal(s.own.Measures, s.other.Measures) {
 			return s, inference.Incompatible(fmt.Errorf("the models have different tasks: one is scored by %s, and the other by %s", titlesOf(s.own), titlesOf(s.other)))
 		}

@@ -74,10 +74,15 @@ func (cmd *trainCommand) writeJob(ctx context.Context) error {
 	defer stop()
 	in.override = shellText(slices.Concat([]string{"dlnode", "init", cmd.data}, in.flags(), in.fieldFlags(), []string{"--output", in.output})) +
 		"\n  " + shellText([]string{"dlnode", "train", in.output})
+	var read dataset.Dataset // the run logs its notes, so they are printed here only if there is no run
+	in.opened = func(train dataset.Dataset) { read = train }
 	text, err := in.job(ctx, cmd.data)
 	if ctx.Err() != nil {
 		return errInterrupted
 	} else if err != nil {
+		if read != nil {
+			printReading(cmd.stdout, read)
+		}
 		return err
 	}
 	var written []string
