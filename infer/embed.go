@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/transformers"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // An Encoder computes text embeddings: vectors that are close to each other for texts of similar meaning.
@@ -27,8 +27,8 @@ type Encoder struct {
 // model may also be a run that has fine-tuned such an encoder. For a run that did not start from a published model, the error matches
 // [ErrIncompatible].
 func LoadEncoder(model string) (*Encoder, error) {
-	dir, err := predict.Encoder(context.Background(), model, dataset.Env{})
-	if errors.Is(err, predict.ErrRun) {
+	dir, err := run.Encoder(context.Background(), model, dataset.Env{})
+	if errors.Is(err, run.ErrRun) {
 		return nil, inference.Incompatible(err)
 	}
 	if err != nil {

@@ -1,12 +1,10 @@
 package infer
 
 import (
-	"cmp"
 	"context"
 	"os"
 
-	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/evaluate"
 )
 
 // An Evaluation holds the loss and the metrics of a model on labeled data.
@@ -30,27 +28,22 @@ func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) 
 	if _, err := os.Stat(path); err != nil {
 		return nil, err
 	}
-	data, err := m.run.OpenOther(ctx, predict.Other{Path: path, Split: "test"}, dataset.Env{})
+	r, err := evaluate.Run(ctx, evaluate.Request{Model: m.run, Data: evaluate.Data{Path: path}, Metrics: true})
 	if err != nil {
 		return nil, err
 	}
-	defer dataset.Close(data.Data) // only read
-	known, err := m.run.Ledger()
-	if err := cmp.Or(err, data.CountTrained(ctx, known)); err != nil {
-		return nil, err
-	}
-	scores, err := m.run.Evaluate(ctx, data)
-	if err != nil {
-		return nil, err
-	}
-	e := &Evaluation{Samples: data.Data.Len(), Metrics: map[string]float64{}, Confusion: scores.Confusion}
-	for _, v := range scores.Values {
+	e := &Evaluation{Samples: r.Samples, Metrics: map[string]float64{}, Confusion: r.Confusion, Warnings: warningsOf(r)}
+	for _, v := range r.Values {
 		e.Metrics[v.Name] = float64(v.Value)
 	}
-	for _, n := range data.Notes {
+	return e, nil
+}
+
+func warningsOf(r *evaluate.Result) (texts []string) {
+	for _, n := range r.Notes {
 		if n.Warning {
-			e.Warnings = append(e.Warnings, n.Text)
+			texts = append(texts, n.Text)
 		}
 	}
-	return e, nil
+	return texts
 }

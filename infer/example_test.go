@@ -117,6 +117,25 @@ func ExampleModel_Evaluate() {
 	// Output: accuracy 1.00 on 48 samples
 }
 
+// Without Data, the scores are those of the run's held-out records. With Against, each is compared with that of another model.
+func ExampleModel_Score() {
+	model, err := infer.Load("runs/reviews")
+	if err != nil {
+		log.Fatal(err)
+	}
+	card, err := model.Score(context.Background(), infer.ScoreOptions{Data: "reviews", Records: 20})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%d of %d records\n", card.Records, card.Of)
+	for _, s := range card.Scores {
+		fmt.Printf("%s %.2f (%.2f to %.2f)\n", s.Title, s.Value, s.Low, s.High)
+	}
+	// Output:
+	// 20 of 48 records
+	// accuracy 1.00 (0.83 to 1.00)
+}
+
 func ExampleModel_Generate() {
 	model, err := infer.Load("runs/counting")
 	if err != nil {

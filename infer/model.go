@@ -9,7 +9,8 @@
 //
 // A checkpoint stores the architecture, the weights, the preprocessing and the class names, so neither the job file nor the
 // training data are needed. [Model.Predict], [Model.PredictBatch] and [Model.PredictFiles] serve classifiers and regression
-// models, [Model.Generate], [Model.Stream] and [Model.ChatBatch] language models, and [Model.Evaluate] computes metrics on labeled data.
+// models, [Model.Generate], [Model.Stream] and [Model.ChatBatch] language models, [Model.Evaluate] computes metrics on labeled data, and
+// [Model.Score] scores and compares models.
 // [Load] also loads published classifiers and language models. [LoadEncoder] loads a Hugging Face text encoder, whose
 // [Encoder.Embed] computes embeddings.
 //
@@ -24,14 +25,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -51,12 +52,14 @@ type Model struct {
 	// Warnings describes each newer checkpoint that [Load] skipped because it is corrupt, and the unused tensors of a published model.
 	Warnings []string
 
-	run *predict.Run // without optimizer state
+	run *run.Run // without optimizer state
 	job *job.Maths
 	pre *dataset.Preprocessing // nil if the checkpoint has none
 
 	options Options
 	plain   *Model // the model without options, if this is a result of With
+
+	evaluating sync.Mutex // opening the data of a run changes how its store decodes
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones
@@ -89,20 +92,22 @@ func Load(path string) (*Model, error) { return LoadContext(context.Background()
 func LoadContext(ctx context.Context, path string) (*Model, error) {
 	var warnings []string
 	var skipped []error
-	run, err := predict.Opener{Find: locate.FindRun, Notify: func(n dataset.Note, cause error) {
-		warnings, skipped = append(warnings, n.Text), append(skipped, cause)
-	}}.Model(ctx, path)
+	l := run.Loader{
+		Notify:  func(text string) { warnings = append(warnings, strings.TrimPrefix(text, "warning: ")) },
+		Skipped: func(err error) { skipped = append(skipped, err) },
+	}
+	opened, err := l.OpenModel(ctx, path)
 	if err != nil {
 		if skipped != nil {
 			err = errors.Join(append([]error{err}, skipped...)...)
 		}
 		return nil, err
 	}
-	m, err := FromSnapshot(run.Snapshot, run.Path)
+	m, err := FromSnapshot(opened.Snapshot, opened.Path)
 	if err != nil {
 		return nil, err
 	}
-	m.Warnings = warnings
+	m.Warnings, m.run.Name, m.run.Checkpoints = warnings, opened.Name, opened.Checkpoints
 	return m, nil
 }
 
@@ -111,7 +116,8 @@ func LoadContext(ctx context.Context, path string) (*Model, error) {
 func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
 	var err error
 	m := &Model{Checkpoint: path, Step: snap.Step}
-	m.run = &predict.Run{Path: path, Snapshot: &checkpoint.Snapshot{Job: snap.Job, Meta: snap.Meta, Data: snap.Data, Model: snap.Model}}
+	m.run = &run.Run{Path: path, Snapshot: new(*snap)}
+	m.run.Snapshot.State = nil
 	if m.pre, err = m.run.Preprocessing(); err != nil {
 		return nil, err
 	}
@@ -141,7 +147,8 @@ type Options struct {
 	NoThinking bool
 }
 
-// With returns a model that predicts with the given options and shares the weights of m. It doesn't affect [Model.Evaluate].
+// With returns a model that predicts with the given options and shares the weights of m. It affects neither [Model.Evaluate] nor
+// [Model.Score].
 func (m *Model) With(o Options) (*Model, error) {
 	err := errors.Join(field.Check(o.Threshold >= 0 && o.Threshold < 1, "Options.Threshold", o.Threshold, "a number between 0 and 1"),
 		field.OneOf("Options.Missing", cmp.Or(o.Missing, "error"), "error", "median"))

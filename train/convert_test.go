@@ -11,11 +11,12 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 func TestInternalErrorsBecomePublicOnes(t *testing.T) {
 	for _, c := range []struct{ internal, public error }{
-		{&agent.ConfigError{Err: context.Canceled}, &ConfigError{Err: context.Canceled}},
+		{&run.ConfigError{Err: context.Canceled}, &ConfigError{Err: context.Canceled}},
 		{&step.FatalError{Err: context.Canceled}, &FatalError{Err: context.Canceled}},
 		{&replica.ExpelledError{Node: "a", Final: true}, &ExpelledError{Node: "a", Final: true}},
 		{&replica.IncompatibleError{Node: "a", Numerics: 2}, &StrangerError{Node: "a", Numerics: 2}},

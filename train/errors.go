@@ -6,6 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // A ConfigError reports an invalid [Config], or a job whose model doesn't fit its data.
@@ -74,7 +75,7 @@ func (e *OtherTrajectoryError) Error() string { return (*replica.OtherRunError)(
 
 // publicError returns an error with the same message and causes as err, in which errors.As finds the types of this package.
 func publicError(err error) error {
-	err = expose(err, func(e *agent.ConfigError) error { return (*ConfigError)(e) })
+	err = expose(err, func(e *run.ConfigError) error { return (*ConfigError)(e) })
 	err = expose(err, func(e *step.FatalError) error { return (*FatalError)(e) })
 	err = expose(err, func(e *replica.ExpelledError) error { return (*ExpelledError)(e) })
 	err = expose(err, func(e *replica.IncompatibleError) error { return (*StrangerError)(e) })

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 )
 
@@ -42,7 +43,7 @@ func (c Config) internal() startup.Config {
 			MinNodes: c.MinNodes, Expect: c.Expect, ExpectFor: c.ExpectFor, NoStandby: c.NoStandby, Stay: c.Stay,
 			Log: c.Log, HTTP: c.HTTP, AllLosses: c.AllLosses, Past: cmp.Or(c.Past, agent.NewPast()), Flip: c.Flip, Even: c.Even, Locked: c.Locked,
 		},
-		Loader: startup.Loader{Env: c.Data}, Fork: c.Fork, DataFromPeers: c.DataFromPeers, ReserveProc: c.ReserveProc,
+		Loader: run.Loader{Env: c.Data}, Fork: c.Fork, DataFromPeers: c.DataFromPeers, ReserveProc: c.ReserveProc,
 	}
 	if c.Job != nil {
 		node.Job = new(*c.Job)

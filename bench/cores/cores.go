@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/bench/internal/table"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -86,7 +86,7 @@ func (c *config) measure(ctx context.Context, env *harness.Env) (r Result, err e
 	if err != nil {
 		return r, err
 	}
-	task, err := startup.Loader{Env: dataset.Env{CacheDir: os.Getenv("DLNODE_DATA")}}.Task(ctx, j, nil)
+	task, err := run.Loader{Env: dataset.Env{CacheDir: os.Getenv("DLNODE_DATA")}}.Task(ctx, j, nil)
 	if err != nil {
 		return r, err
 	}

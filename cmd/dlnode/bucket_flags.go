@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint/mirror"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -41,12 +41,12 @@ func (p *checkpointPlace) String() string { return p.dir + p.bucket }
 // Type implements pflag.Value.
 func (p *checkpointPlace) Type() string { return "string" }
 
-// of returns the checkpoint directory of a job for a node with the run directory run, and the bucket to upload to, if any.
-func (p checkpointPlace) of(j *job.Job, run string) (dir, address string) {
+// of returns the checkpoint directory of a job for a node with a run directory, and the bucket to upload to, if any.
+func (p checkpointPlace) of(j *job.Job, runDir string) (dir, address string) {
 	if p.dir != "" {
 		return p.dir, p.bucket
 	}
-	dir, address = startup.CheckpointDir(j, run)
+	dir, address = run.CheckpointDir(j, runDir)
 	return dir, cmp.Or(p.bucket, address)
 }
 

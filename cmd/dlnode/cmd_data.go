@@ -121,7 +121,7 @@ func packData(ctx context.Context, m *Main, text, dir string) error {
 		defer dataset.Close(t.Train, t.Test) // only read
 		arg.spec, env.Fitted = t.Job.Data.(dataset.Spec), dataset.PreprocessingOf(t.Train.Info())
 	} else if j != nil {
-		if env.Fitted, err = m.loader(m.dataEnv(), uploads{}).Inherited(ctx, j); err != nil {
+		if env.Fitted, err = m.loader().Inherited(ctx, j); err != nil {
 			return loadError(ctx, err)
 		}
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -144,7 +144,7 @@ func printParts(out *printer, train, test dataset.Dataset) error {
 		if err != nil {
 			return err
 		}
-		row := []any{predict.Splits[i], d.Len()}
+		row := []any{run.Splits[i], d.Len()}
 		for c := range classes {
 			row = append(row, counts[c])
 		}
@@ -203,7 +203,7 @@ func printNotes(ctx context.Context, out *printer, j *job.Job, data, test datase
 		out.lines("")
 	}
 	for _, n := range notes {
-		out.lines(noteLine(n))
+		out.lines(run.NoteText(n))
 	}
 	return nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
@@ -135,7 +135,7 @@ func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) err
 		return err
 	}
 	cmd.stdout.printf("%s took %s%s\n", ui.Plural(cmd.nodes, "node"), took(several.Took), faults.summary())
-	if err := cmd.printTest(ctx, j, several.Result.Checkpoint); err != nil {
+	if err := cmd.printTest(ctx, several.Result.Checkpoint, path); err != nil {
 		return err
 	}
 	cmd.stdout.printf("model SHA-256  %s\n\nthe same job again, from scratch with a single process\n", several.Result.ModelSHA256)
@@ -158,20 +158,19 @@ func writeJob(j *job.Job, path string) error {
 }
 
 // printTest prints loss and metrics of a model on the test set.
-func (cmd *demoCommand) printTest(ctx context.Context, j *job.Job, path string) error {
+func (cmd *demoCommand) printTest(ctx context.Context, checkpoint, jobFile string) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	run, err := cmd.openRun(path)
+	model, err := cmd.openRun(checkpoint)
 	if err != nil {
 		return err
 	}
-	t, err := cmd.openTask(ctx, j, cmd.dataEnv())
-	if err != nil || t.Test == nil {
-		return err
-	}
-	e, err := run.Evaluate(ctx, &predict.Labeled{Task: t, Data: t.Test})
+	e, err := evaluate.Run(ctx, evaluate.Request{Model: model, Data: evaluate.Data{JobFile: jobFile}, Loader: cmd.loader(), Metrics: true})
 	if err != nil {
 		return dataError(ctx, err)
+	}
+	if e.Split != "test" {
+		return nil
 	}
 	for _, v := range e.Values {
 		cmd.stdout.printf("%-14s %s\n", "test "+v.Name, ui.Number(float64(v.Value)))

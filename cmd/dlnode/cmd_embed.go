@@ -16,7 +16,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // embedCommand is dlnode embed.
@@ -45,8 +45,8 @@ func newEmbedCommand(m *Main) *cobra.Command {
 
 // loadEncoder loads an encoder, and shows the progress of its download.
 func (cmd *embedCommand) loadEncoder(ctx context.Context, model string) (*infer.Encoder, error) {
-	dir, err := predict.Encoder(ctx, model, cmd.dataEnv())
-	if errors.Is(err, predict.ErrRun) {
+	dir, err := run.Encoder(ctx, model, cmd.dataEnv())
+	if errors.Is(err, run.ErrRun) {
 		err = fmt.Errorf("%w\nIts job has no field pretrained. To run inference with its model: dlnode predict %s FILE", err, model)
 	}
 	if err != nil {

@@ -3,17 +3,25 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"math"
+	"os"
 	"runtime"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/engine/diagnose"
-	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/cores"
+	"github.com/dlnode/dlnode/job"
 )
 
 func newEvalCommand(m *Main) *cobra.Command {
@@ -35,7 +43,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 	}
 	fl := c.Flags()
 	cmd.given = fl.Changed
-	fl.StringVar(&cmd.part, "split", "test", "`split` to evaluate on: train, validation or test; without a test set, the default is validation, or else train")
+	fl.StringVar(&cmd.split, "split", "test", "`split` to evaluate on: train, validation or test; without a test set, the default is validation, or else train")
 	fl.StringVar(&cmd.jobFile, "job", "", jobUsage)
 	fl.StringVar(&cmd.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
@@ -54,15 +62,30 @@ func newEvalCommand(m *Main) *cobra.Command {
 // evalCommand is dlnode eval.
 type evalCommand struct {
 	*Main
-	part, jobFile, on, plotDir string
-	against, answersFile       string
-	records                    recordCount
-	worst, threads             int
-	threshold                  float64 // 0 if not given
-	json                       bool
-	given                      func(flag string) bool
+	split, jobFile, on, plotDir string
+	against, answersFile        string
+	records                     recordCount
+	worst, threads              int
+	threshold                   float64 // 0 if not given
+	json                        bool
+	given                       func(flag string) bool
+}
 
-	base []checkpoint.Tensor // of the model of --against, if they are already in memory
+// recordCount is the value of --records.
+type recordCount int
+
+func (*recordCount) Type() string     { return "number" }
+func (c *recordCount) String() string { return strconv.Itoa(int(*c)) }
+
+func (c *recordCount) Set(text string) error {
+	n, err := strconv.Atoi(text)
+	if text == "all" {
+		n = math.MaxInt
+	} else if err != nil || n < 0 {
+		return errors.New("want a number of at least 0, or all")
+	}
+	*c = recordCount(n)
+	return nil
 }
 
 // checkThreshold checks the flag --threshold, which is 0 only if it is not given.
@@ -70,66 +93,54 @@ func checkThreshold(x float64, given bool) error {
 	return field.Check(x > 0 && x < 1 || !given, "--threshold", x, "a number above 0 and below 1")
 }
 
-func (cmd *evalCommand) checkFlags() error {
-	if cmd.given("records") && cmd.records == 0 && (cmd.against != "" || cmd.answersFile != "" || cmd.worst > 0) {
+// needsRecords reports whether a flag other than --records asks for scored records.
+func (cmd *evalCommand) needsRecords() bool {
+	return cmd.against != "" || cmd.answersFile != "" || cmd.worst > 0
+}
+
+func (cmd *evalCommand) checkFlags(model string) error {
+	if cmd.given("records") && cmd.records == 0 && cmd.needsRecords() {
 		return usage("--records 0 leaves no records for --against, --answers or --worst")
 	}
-	return invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.part, predict.Splits...),
-		field.AtLeast("--worst", cmd.worst, 0), field.AtLeast("--threads", cmd.threads, 0), checkAnswersFile(cmd.answersFile))
+	err := invalid(checkThreshold(cmd.threshold, cmd.given("threshold")), field.OneOf("--split", cmd.split, run.Splits...),
+		field.AtLeast("--worst", cmd.worst, 0), field.AtLeast("--threads", cmd.threads, 0))
+	if err != nil {
+		return err
+	}
+	if err := evaluate.CheckAnswersFile(cmd.answersFile); err != nil && cmd.answersFile != "" {
+		return usage("--answers: %w", err)
+	}
+	if cmd.on == "" && run.IsPublished(model) {
+		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", model)
+	}
+	return nil
 }
 
 func (cmd *evalCommand) run(ctx context.Context, args []string) error {
-	if err := cmd.checkFlags(); err != nil {
+	if err := cmd.checkFlags(args[0]); err != nil {
 		return err
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads())))
-	if cmd.on == "" && predict.IsPublished(args[0]) {
-		return usage("%s is not a run directory; to evaluate a published model, specify labeled data with --on", args[0])
-	}
-	run, err := cmd.openSharing(ctx, args[0], nil)
+	req, err := cmd.request(ctx, args[0])
 	if err != nil {
 		return dataError(ctx, err)
 	}
-	cmd.noteUnfinished(run)
-	open := cmd.jobData
-	if cmd.on != "" {
-		open = cmd.otherData
-	}
-	data, err := open(ctx, run)
-	if err != nil {
-		return err
-	}
-	if err := needClasses(data); err != nil && cmd.plotDir != "" {
-		return err
-	}
-	other, err := cmd.openRival(ctx, run, data)
-	if err != nil {
-		return dataError(ctx, fmt.Errorf("--against %s: %w", cmd.against, err))
-	}
-	if other != nil {
-		cmd.noteUnknownRecords(ctx, args[0], run, other.run)
-		cmd.noteUnknownRecords(ctx, cmd.against, other.run, run)
-	}
-	for _, n := range data.Notes {
-		cmd.notef("%s", noteLine(n))
-	}
-	if err := cmd.applyThreshold(data); err != nil {
-		return err
-	}
-	r, err := cmd.evaluate(ctx, run, data)
-	if err == nil {
-		err = cmd.addScores(ctx, run, data, other, r)
-	}
-	if ctx.Err() != nil {
+	r, err := evaluate.Run(ctx, req)
+	switch {
+	case ctx.Err() != nil:
 		return errInterrupted
+	case is[*evaluate.ScoreError](err) && !cmd.given("records") && !cmd.needsRecords():
+		cmd.notef("warning: cannot compute the scores: %v", err)
+	case err != nil:
+		return exit(codeData, err)
 	}
-	if err != nil {
+	if err := cmd.writeFiles(r); err != nil {
 		return err
 	}
 	if cmd.json {
 		cmd.stdout.jsonLine(r)
 	} else {
-		r.print(cmd.stdout, data.Task)
+		printEvaluation(cmd.stdout, r)
 	}
 	for _, text := range r.Assessment.Warnings {
 		cmd.notef("warning: %s", text)
@@ -137,40 +148,77 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	return nil
 }
 
-func (cmd *evalCommand) applyThreshold(data *predict.Labeled) (err error) {
-	if cmd.threshold == 0 {
-		return nil
+// request opens the models, and returns what the flags ask for.
+func (cmd *evalCommand) request(ctx context.Context, model string) (req evaluate.Request, err error) {
+	req = cmd.evaluation()
+	req.Metrics, req.Baseline, req.Notify = true, true, func(n dataset.Note) { cmd.notef("%s", run.NoteText(n)) }
+	req.Records, req.Worst, req.Threshold = int(cmd.records), cmd.worst, cmd.threshold
+	req.Answers, req.Plots = cmd.answersFile != "", cmd.plotDir != ""
+	switch {
+	case cmd.given("records") && cmd.records == 0:
+		req.Scores = evaluate.NoScores
+	case cmd.given("records") || cmd.json:
+		req.Scores = evaluate.AllScores
+	default:
+		req.Scores = evaluate.UsualScores
 	}
-	if data.Task, err = data.Task.WithThreshold(cmd.threshold); err != nil {
-		return usage("--threshold: %w", err)
+	if req.Model, err = req.Loader.OpenToEvaluate(ctx, model, nil); err != nil {
+		return req, err
 	}
-	return nil
+	if req.Data, err = cmd.data(); err != nil || cmd.against == "" {
+		return req, err
+	}
+	if req.Against, err = req.Loader.OpenToEvaluate(ctx, cmd.against, req.Model.Snapshot.Model); err != nil {
+		return req, fmt.Errorf("--against %s: %w", cmd.against, err)
+	}
+	return req, nil
 }
 
-// evaluate computes all that the command prints, except for the scores.
-func (cmd *evalCommand) evaluate(ctx context.Context, run *predict.Run, data *predict.Labeled) (*evalResult, error) {
-	data.Progress = cmd.lateProgress()
-	e, err := run.Evaluate(ctx, data)
-	if err != nil {
-		return nil, dataError(ctx, err)
+// data returns the data of --split, --job and --on.
+func (cmd *evalCommand) data() (evaluate.Data, error) {
+	d := evaluate.Data{JobFile: cmd.jobFile, Path: cmd.on}
+	if cmd.given("split") {
+		d.Split = cmd.split
 	}
-	t := e.Task
-	r := &evalResult{
-		Checkpoint: run.Path, Step: run.Snapshot.Step, Epoch: run.Snapshot.Epoch, Data: cmd.part, On: cmd.on, Samples: data.Data.Len(),
-		LeftOut: data.LeftOut, Trained: data.Trained,
-		Values: e.Values, Confusion: e.Confusion, ClassNames: t.ClassNames(), Positives: t.Positives(), Threshold: cmd.threshold,
-		PerClass: metricsOf(e.Confusion, t.ClassNames(), t.Job.Numerics), PerTarget: perTarget(t, e.Evaluation),
+	if cmd.on == "" {
+		return d, nil
 	}
-	subject := diagnose.Subject{Task: &t.Task, Params: e.Params, Data: data.Data, Split: cmd.part, Known: e.Values}
-	if subject.History, r.Restored, err = step.HistoryOf(run.Snapshot); err != nil {
-		return nil, exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
+	arg, err := specOn(cmd.on)
+	d.Spec = arg.spec
+	if arg.job != nil {
+		d.Validation = arg.job.Validation
 	}
-	if cmd.on != "" { // the history says nothing about other data
-		subject.History = nil
+	return d, err
+}
+
+// specOn returns the dataset that --on names, which is empty if it is a path.
+func specOn(on string) (specArg, error) {
+	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
+		return specArg{}, nil
 	}
-	r.Assessment = diagnose.Assess(ctx, subject)
-	if (cmd.worst > 0 || cmd.plotDir != "") && needClasses(data) == nil {
-		err = cmd.addMistakes(ctx, e, r)
+	if files, err := source.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
+		return specArg{}, nil
 	}
-	return r, err
+	arg, err := parseSpec(on)
+	if err == nil {
+		return arg, nil
+	}
+	likePath := !isJobFile(on) && !strings.Contains(on, ":") // and not like an invalid spec
+	if e, ok := errors.AsType[*job.Error](err); ok && e.Field == "data" && likePath {
+		return specArg{}, usage("--on: %s is neither a file nor the name of a dataset", on)
+	}
+	return specArg{}, usage("--on: %w", err)
+}
+
+// writeFiles writes the files of --plots and --answers.
+func (cmd *evalCommand) writeFiles(r *evaluate.Result) (err error) {
+	if r.Plots != nil {
+		if r.PlotFiles, err = plotMistakes(cmd.plotDir, fmt.Sprintf("%s: %d %s samples", r.Plots.Job, r.Samples, r.Split), r.Plots); err != nil {
+			return err
+		}
+	}
+	if cmd.answersFile == "" {
+		return nil
+	}
+	return createNew(cmd.answersFile, func(file io.Writer) error { return r.WriteAnswers(file, cmd.answersFile) })
 }

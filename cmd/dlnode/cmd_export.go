@@ -16,7 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/gguf"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -129,7 +129,7 @@ func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
 }
 
 // writePublished writes a fine-tuned published model, its adapters or its weights, and prints what was written.
-func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, tuned *family.Run, to string) error {
+func (cmd *exportCommand) writePublished(ctx context.Context, r *run.Run, tuned *family.Run, to string) error {
 	write, directory := tuned.Export, filepath.Ext(to) == ""
 	tuned.DType = cmd.dtype
 	if cmd.adapter {
@@ -138,7 +138,7 @@ func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, 
 		write = tuned.ExportWeights
 	}
 	if directory || cmd.dtype == family.PublishedDType {
-		if err := locate.ReadBase(ctx, tuned, run.Path, cmd.dataEnv()); ctx.Err() != nil {
+		if err := locate.ReadBase(ctx, tuned, r.Path, cmd.dataEnv()); ctx.Err() != nil {
 			return dataError(ctx, ctx.Err())
 		} else if err != nil {
 			cmd.notef("warning: the export may lack published files that a run does not store, such as LICENSE and tokenizer.model: %v", err)
@@ -151,42 +151,42 @@ func (cmd *exportCommand) writePublished(ctx context.Context, run *predict.Run, 
 	for _, note := range notes {
 		cmd.notef("%s", note)
 	}
-	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, tuned.Name, run.Path)
+	cmd.stdout.printf("%s: %s, as fine-tuned in %s\n", to, tuned.Name, r.Path)
 	return nil
 }
 
 // writeRaw writes the file model.safetensors of a checkpoint, which need not store it.
-func (cmd *exportCommand) writeRaw(run *predict.Run, file string) error {
-	content := safetensors.NewEncoder(run.Snapshot.Model)
+func (cmd *exportCommand) writeRaw(r *run.Run, file string) error {
+	content := safetensors.NewEncoder(r.Snapshot.Model)
 	if err := files.Write(file, content); err != nil {
 		return err
 	}
-	cmd.stdout.printf("%s: %s, model.safetensors of %s\n", file, byteCount(content.Size()), run.Path)
+	cmd.stdout.printf("%s: %s, model.safetensors of %s\n", file, byteCount(content.Size()), r.Path)
 	return nil
 }
 
-func (cmd *exportCommand) writeWeights(run *predict.Run, file string) error {
+func (cmd *exportCommand) writeWeights(r *run.Run, file string) error {
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), family.ConfigFile)); err == nil {
 		cmd.notef("warning: %s has dlnode's tensor names, which transformers and sentence-transformers do not load "+
 			"(to export a model for them, train a job with pretrained, and export it to a directory)", file)
 	}
 	var content bytes.Buffer
-	tensors, err := onnx.WriteWeights(&content, run.Snapshot, cmd.Options)
+	tensors, err := onnx.WriteWeights(&content, r.Snapshot, cmd.Options)
 	if err != nil {
-		return usage("%s: %w", run.Path, err)
+		return usage("%s: %w", r.Path, err)
 	}
 	if err := files.Write(file, bytes.NewReader(content.Bytes())); err != nil {
 		return err
 	}
-	cmd.stdout.printf("%s: %s, %d tensors of %s\n", file, byteCount(int64(content.Len())), tensors, run.Path)
+	cmd.stdout.printf("%s: %s, %d tensors of %s\n", file, byteCount(int64(content.Len())), tensors, r.Path)
 	return nil
 }
 
 // writeONNX writes the model, and prints how to run it.
-func (cmd *exportCommand) writeONNX(run *predict.Run, file string) error {
-	model, err := onnx.Export(run.Snapshot, cmd.Options)
+func (cmd *exportCommand) writeONNX(r *run.Run, file string) error {
+	model, err := onnx.Export(r.Snapshot, cmd.Options)
 	if err != nil {
-		return usage("%s: %w", run.Path, err)
+		return usage("%s: %w", r.Path, err)
 	}
 	content, err := model.Encode()
 	if err != nil {
@@ -202,7 +202,7 @@ func (cmd *exportCommand) writeONNX(run *predict.Run, file string) error {
 	for _, out := range model.Outputs {
 		t.add("output", out.Name, "float32", batchOf(out.Shape), out.Content)
 	}
-	cmd.stdout.printf("%s: %s, the model of %s\n\n", file, byteCount(int64(len(content))), run.Path)
+	cmd.stdout.printf("%s: %s, the model of %s\n\n", file, byteCount(int64(len(content))), r.Path)
 	cmd.stdout.table(t)
 	cmd.stdout.printf("\nIn Python, with onnxruntime installed:\n\n%s", model.Python(file))
 	return nil

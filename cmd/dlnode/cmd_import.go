@@ -17,7 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -169,7 +169,7 @@ func publishedModel(path string) (model, dir string, ok bool) {
 
 // importPublished writes the job of dlnode init --from into dir, with placeholders for the data. The model's files stay where they are.
 func importPublished(ctx context.Context, m *Main, model, dir string) error {
-	if !predict.IsPublished(model) {
+	if !run.IsPublished(model) {
 		if _, noRun := locate.Find(model); noRun == nil {
 			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add weights: {from: %[1]s} to a job)", model))
 		}

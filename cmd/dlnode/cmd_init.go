@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -286,7 +287,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 // printReading prints how the files of a dataset were interpreted.
 func printReading(out *printer, train dataset.Dataset) {
 	for _, n := range dataset.Notes(train) {
-		out.lines(noteLine(n))
+		out.lines(run.NoteText(n))
 	}
 	if skipped := dataset.SkippedText(train); skipped != "" {
 		out.messagef("warning: %s\n", skipped)

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -68,7 +68,7 @@ func dataComments(ctx context.Context, m *Main, j *job.Job) (lines []string, err
 		return []string{fmt.Sprintf("A run of this job fails: %v", err)}, nil
 	}
 	if t.LacksWeights() {
-		if loaded, err := startup.LoadWeights(t); err != nil {
+		if loaded, err := run.LoadWeights(t); err != nil {
 			lines = append(lines, fmt.Sprintf("A run of this job fails: %v", err))
 		} else {
 			t = loaded
@@ -76,7 +76,7 @@ func dataComments(ctx context.Context, m *Main, j *job.Job) (lines []string, err
 	}
 	notes, err := t.Notes()
 	for _, n := range notes {
-		lines = append(lines, noteLine(n))
+		lines = append(lines, run.NoteText(n))
 	}
 	return lines, errors.Join(exit(codeData, err), dataset.Close(t.Train, t.Test))
 }

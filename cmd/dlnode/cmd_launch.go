@@ -21,7 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/job"
@@ -124,7 +124,7 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	}
 	d := cmd.stdout.display()
 	for _, n := range data.notes {
-		d.Event(noteLine(n))
+		d.Event(run.NoteText(n))
 	}
 	o, err := cmd.train(ctx, j, path, d, nil)
 	if err = errors.Join(err, d.Close()); err != nil {
@@ -294,7 +294,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if cmd.data.source != fromPeers && cmd.data.cache != 0 {
 		return data, nil
 	}
-	l := cmd.loader(cmd.data.env(cmd.dataEnv(), cmd.dir), cmd.uploads)
+	l := cmd.loaderWith(cmd.data.env(cmd.dataEnv(), cmd.dir), cmd.uploads)
 	if cmd.nodes > 0 {
 		l.Fits = func(j *job.Job) error { return step.CheckJobMemory(j, cmd.nodeThreads(), cmd.nodes, cmd.nodes) }
 	}
@@ -314,7 +314,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	}
 	data.foreign = !existing.Accepts(t)
 	if data.notes, err = t.Notes(); err == nil && !data.foreign {
-		err = startup.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
+		err = run.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
 	}
 	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
 )
 
 // trainCommand is dlnode train: dlnode init, followed by dlnode run.
@@ -111,10 +113,9 @@ func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
 	defer n.keepPage()()
 	ctx, stop := cmd.untilStopped(c.Context(), false)
 	defer stop()
-	started, scores := false, &closingScores{}
+	var saved *run.Saved
 	n.started = func(t *step.Task) {
-		started = true
-		scores.begin(n, t)
+		saved = run.SavedBy(t, rundir.Dir(n.runDir), n.cfg.Checkpoints)
 		if grown := cmd.outgrown(n.jobFile, t.AllData.Len()); grown != "" {
 			n.out.log.Warn(grown)
 		}
@@ -124,7 +125,7 @@ func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
 	} else {
 		err = n.train(ctx)
 	}
-	if err != nil && !started {
+	if err != nil && saved == nil {
 		err = cmd.explain(ctx, n, err)
 		if cmd.jobBefore != nil { // so that the earlier command still resumes
 			cmd.stderr.messagef("restoring %s\n", n.jobFile)
@@ -134,7 +135,7 @@ func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
 	if err != nil || !n.result.Finished || !n.group.leads() {
 		return err
 	}
-	scores.print(ctx, n.result.ModelSHA256) // n is no longer used, so its memory can be freed
+	n.Main.printFinalScores(ctx, saved, n.result.ModelSHA256, n.threads) // n is no longer used, so its memory can be freed
 	return nil
 }
 

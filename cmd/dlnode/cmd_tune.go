@@ -101,7 +101,7 @@ func (cmd *tuneCommand) run(ctx context.Context, path string) error {
 	}
 	cfg := tuner.Config{
 		Search: s, Dir: dir, Workers: cmd.workers, Threads: cmd.threads, Program: program, Env: cmd.env, Gossip: gossip,
-		Data:  cmd.loader(cmd.dataEnv(), uploads{}),
+		Data:  cmd.loader(),
 		Ended: func(e tuner.Ended) { d.Event(endedLine(s, e)) },
 		Warn:  func(err error) { d.Event("warning: " + err.Error()) },
 	}

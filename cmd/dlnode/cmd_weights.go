@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/exchange/weights/fit"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 func newWeightsCommand(m *Main) *cobra.Command {
@@ -52,7 +52,7 @@ type shownTensor struct {
 }
 
 func showWeights(ctx context.Context, m *Main, path, jobFile string, asJSON bool) (err error) {
-	if path, err = startup.WeightsFile(path); err != nil {
+	if path, err = run.WeightsFile(path); err != nil {
 		return exit(codeData, err)
 	}
 	var plan *fit.Plan

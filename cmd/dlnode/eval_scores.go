@@ -1,136 +1,37 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math"
-	"runtime/debug"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/predict"
-	"github.com/dlnode/dlnode/internal/recipe"
 )
 
-// recordCount is the value of --records.
-type recordCount int
-
-func (*recordCount) Type() string     { return "number" }
-func (c *recordCount) String() string { return strconv.Itoa(int(*c)) }
-
-func (c *recordCount) Set(text string) error {
-	n, err := strconv.Atoi(text)
-	if text == "all" {
-		n = math.MaxInt
-	} else if err != nil || n < 0 {
-		return errors.New("want a number of at least 0, or all")
-	}
-	*c = recordCount(n)
-	return nil
+// evaluation returns a request that prints its progress.
+func (m *Main) evaluation() evaluate.Request {
+	return evaluate.Request{Loader: m.loader(), Progress: m.lateProgress(), Answered: func(model string, t time.Duration) {
+		m.stderr.messagef("%s: generated the answers in %s\n", model, took(t))
+	}}
 }
 
-// recordsToScore returns the limit on the number of records. Scoring takes a second pass over them. Except for chats, entities and
-// embeddings the metrics tell the same, so it is done only for a flag that needs it.
-func (cmd *evalCommand) recordsToScore(data *predict.Labeled) int {
-	switch o := data.Task.Outputs()[0]; {
-	case cmd.given("records"):
-		return int(cmd.records)
-	case o.Kind == recipe.Chat, o.Kind == recipe.Entities, recipe.Embeds(o.Kind), cmd.json, cmd.against != "", cmd.answersFile != "", cmd.worst > 0 && needClasses(data) != nil:
-		return data.ScoredRecords()
-	}
-	return 0
-}
-
-// addScores adds the scores and the answers to a result. other may be nil.
-func (cmd *evalCommand) addScores(ctx context.Context, run *predict.Run, data *predict.Labeled, other *rival, r *evalResult) error {
-	n := cmd.recordsToScore(data)
-	if n == 0 {
-		return nil
-	}
-	s, err := cmd.score(ctx, run, data, other, n)
-	asked := cmd.given("records") || cmd.against != "" || cmd.answersFile != "" || cmd.worst > 0
-	if err != nil && !asked && ctx.Err() == nil {
-		cmd.notef("warning: cannot compute the scores: %v", err)
-		return nil
-	}
-	if err != nil {
-		return exit(codeData, err)
-	}
-	r.Card, r.Scores = s.card, map[string]float64{}
-	for _, score := range s.card.Scores {
-		r.Scores[score.Name] = score.Tuned.Value
-	}
-	return cmd.addAnswers(ctx, data, s, r)
-}
-
-// scored holds the marks of one or two models.
-type scored struct {
-	samples    []int         // indices in the data of the first model
-	own, other *recipe.Sheet // other is nil without a rival
-	card       *scorecard.Card
-}
-
-// score scores a model on at most n records. other may be nil.
-func (cmd *evalCommand) score(ctx context.Context, run *predict.Run, data *predict.Labeled, other *rival, n int) (s scored, err error) {
-	if s.samples, err = data.Sample(ctx, n); err != nil {
-		return s, err
-	}
-	if s.own, err = cmd.sheetOf(ctx, "model", run, data, s.samples); err != nil {
-		return s, err
-	}
-	base := ""
-	if other != nil {
-		base = other.name
-		var samples []int
-		for _, i := range s.samples {
-			samples = append(samples, other.indices[i])
-		}
-		if s.other, err = cmd.sheetOf(ctx, base, other.run, other.data, samples); err != nil {
-			return s, err
-		}
-		s.other.Model = base
-		if !slices.Equal(s.own.Measures, s.other.Measures) {
-			return s, inference.Incompatible(fmt.Errorf("the models have different tasks: one is scored by %s, and the other by %s", titlesOf(s.own), titlesOf(s.other)))
-		}
-	}
-	s.card = s.own.Card(s.other)
-	s.card.Base, s.card.Of = base, data.Data.Len()
-	if cmd.on == "" {
-		s.card.Split = cmd.part
-	}
-	return s, nil
-}
-
-func titlesOf(s *recipe.Sheet) string {
-	return joinFunc(s.Measures, " and ", func(m recipe.Measure) string { return m.Title })
-}
-
-// sheetOf is Run.Score with progress, and with the time that generating took.
-func (cmd *evalCommand) sheetOf(ctx context.Context, name string, run *predict.Run, data *predict.Labeled, samples []int) (*recipe.Sheet, error) {
-	debug.FreeOSMemory() // the buffers of the pass before, beside which the KV cache may not fit
-	began := time.Now()
-	data.Progress = cmd.lateProgress()
-	sheet, err := run.Score(ctx, data, samples)
-	if err == nil && data.Task.Outputs()[0].Kind == recipe.Chat {
-		cmd.stderr.messagef("%s: generated the answers in %s\n", name, took(time.Since(began)))
-	}
-	return sheet, err
-}
-
-// lateProgress returns a function that shows progress once the work turns out to take a while.
+// lateProgress returns a function that shows progress once a pass over the records turns out to take a while.
 func (m *Main) lateProgress() func(dataset.Progress) {
-	began, quiet := time.Now(), 5*time.Second
+	quiet := 5 * time.Second
 	if m.stderr.interactive() {
 		quiet = time.Second / 2
 	}
+	var began time.Time
+	var last dataset.Progress
 	return func(p dataset.Progress) {
+		if p.File != last.File || p.Done < last.Done {
+			began = time.Now()
+		}
+		last = p
 		if time.Since(began) > quiet {
 			m.meter.show(p)
 		}
@@ -174,4 +75,42 @@ func decimalsFor(e scorecard.Estimate) int {
 		return 3
 	}
 	return max(0, 2-int(math.Floor(math.Log10(e.High))))
+}
+
+// printWorstAnswers prints a paragraph for each record.
+func printWorstAnswers(out *printer, all []evaluate.ScoredRecord, card *scorecard.Card) {
+	if len(all) > 0 {
+		out.lines("", "Worst answers:")
+	}
+	for _, r := range all {
+		var scores []string
+		for _, s := range card.Scores {
+			if v, applies := r.Scores[s.Name]; applies {
+				scores = append(scores, fmt.Sprintf("%s %.4g", s.Name, float64(v)))
+			}
+		}
+		t := table{{"source", r.Source}}
+		add := func(name, text string) { t.add(name, shortened(strings.ReplaceAll(text, "\n", `\n`), 3*maxShown)) }
+		if r.Prompt != "" {
+			add("prompt", r.Prompt)
+		}
+		if r.Expected+r.Given != "" {
+			add("expected", r.Expected)
+			add("given", r.Given)
+			if r.Against != nil {
+				add(card.Base, r.Against.Given)
+			}
+		}
+		t.add("scores", strings.Join(scores, ", "))
+		out.lines("")
+		out.table(t)
+	}
+}
+
+// shortened returns at most n characters of a text.
+func shortened(text string, n int) string {
+	if all := []rune(text); len(all) > n {
+		return string(all[:n-1]) + "…"
+	}
+	return text
 }

@@ -12,9 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
-	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
@@ -51,9 +49,9 @@ func codeOf(err error) int {
 		return codeFailed
 	case is[hub.TransientError](err):
 		return codeFailed
-	case is[*agent.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err), is[predict.UnknownDataError](err):
+	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err):
 		return codeUsage
-	case is[startup.DataError](err), is[startup.StateError](err), is[task.SampleError](err):
+	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err):
 		return codeData
 	case is[*train.StrangerError](err), is[*train.OtherTrajectoryError](err), is[tuner.MismatchError](err),
 		errors.Is(err, cluster.ErrSecret), errors.Is(err, infer.ErrIncompatible):
@@ -100,9 +98,9 @@ func dataError(ctx context.Context, err error) error {
 	return exit(codeData, err)
 }
 
-// loadError is dataError for an error of package startup, which may have other causes than the data.
+// loadError is dataError for an error of package run, which may have other causes than the data.
 func loadError(ctx context.Context, err error) error {
-	if is[startup.DataError](err) && codeOf(err) == codeData {
+	if is[run.DataError](err) && codeOf(err) == codeData {
 		return dataError(ctx, err)
 	}
 	return err

@@ -8,13 +8,13 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // writeGGUF writes a language model and its Modelfile, and prints how to run it.
 func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error {
 	open := cmd.tunedGGUF
-	if predict.IsPublished(from) {
+	if run.IsPublished(from) {
 		open = cmd.publishedGGUF
 	}
 	model, description, err := open(ctx, from)

@@ -1,6 +1,10 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +12,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -61,4 +71,48 @@ func TestPackageSearchGivesTheResultsOfTheCommand(t *testing.T) {
 	if want := commandOutput(t, "tune", "--dir", t.TempDir(), file); !strings.Contains(want, tune.Digest(got.Trials)) {
 		t.Errorf("trials %+v, but the command prints\n%s", got.Trials, want)
 	}
+}
+
+// scores MODEL [--on=DATA] [--against=MODEL] checks that package infer computes the scores of dlnode eval --json.
+func sameScoresInGo(ts *testscript.TestScript, args []string) {
+	ts.Check(ts.Exec("dlnode", slices.Concat([]string{"eval", "--json"}, args)...))
+	var printed struct{ Scorecard scorecard.Card }
+	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &printed))
+	card := printed.Scorecard
+	want := &infer.Scorecard{Split: card.Split, Records: card.Records, Of: card.Of, Notes: card.Notes}
+	for _, s := range card.Scores {
+		score := infer.Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: infer.Estimate(s.Tuned)}
+		if s.Base != nil {
+			score.Comparison = &infer.Comparison{Against: infer.Estimate(*s.Base), Difference: infer.Estimate(*s.Difference), Verdict: infer.Verdict(s.Verdict)}
+		}
+		want.Scores = append(want.Scores, score)
+	}
+	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} { // the default cache of each system
+		ts.Setenv(name, ts.MkAbs("home"))
+	}
+	ts.Check(ts.Exec("dlnode", slices.Concat([]string{scoreFlag}, args)...))
+	got := &infer.Scorecard{}
+	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), got))
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(infer.Scorecard{}, "Warnings")); diff != "" || len(got.Scores) == 0 {
+		ts.Fatalf("%d scores; -eval +infer:\n%s", len(got.Scores), diff)
+	}
+}
+
+// scoreFlag makes the test binary a Go program that scores a model, with the working directory and the cache of a script.
+const scoreFlag = "--score-in-go"
+
+func scoreInGo(args []string) error {
+	var o infer.ScoreOptions
+	flags := flag.NewFlagSet(scoreFlag, flag.ExitOnError)
+	flags.StringVar(&o.Data, "on", "", "")
+	flags.StringVar(&o.Against, "against", "", "")
+	model, err := infer.Load(args[0])
+	if err := errors.Join(err, flags.Parse(args[1:])); err != nil {
+		return err
+	}
+	card, err := model.Score(context.Background(), o)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(card)
 }

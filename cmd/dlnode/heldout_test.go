@@ -16,7 +16,7 @@ import (
 	"unicode"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/evaluate"
 )
 
 var editSeeds = flag.Int("edit-seeds", 1, "number of sequences of edits for each kind of data")
@@ -102,32 +102,45 @@ func (p *project) train() {
 		}
 		p.run = args[slices.Index(args, "--dir")+1]
 	}
-	data := p.open(p.run, "train")
-	p.trained[p.run] = append(p.recordsOf(data, data.Data), inherited...)
-	p.wantUnseen(p.run, "training", p.recordsOf(data, data.Task.Validation))
+	trained, _ := p.scored(p.run, "train")
+	p.trained[p.run] = append(trained, inherited...)
+	p.wantUnseen(p.run, "training", p.validated(p.run))
 }
 
-// open returns the samples that dlnode eval scores.
-func (p *project) open(dir, split string) *predict.Labeled {
-	cmd := &evalCommand{Main: NewMain(nil, io.Discard, io.Discard, p.env), part: split, given: func(string) bool { return true }}
-	run, err := cmd.openRun(dir)
+// scored returns the records of a split that dlnode eval scores, and the number of those that it leaves out.
+func (p *project) scored(dir, split string) (records []int, leftOut int) {
+	l := NewMain(nil, io.Discard, io.Discard, p.env).loader()
+	model, err := l.OpenRun(dir)
 	check(p.t, err)
-	data, err := cmd.jobData(p.t.Context(), run)
+	r, err := evaluate.Run(p.t.Context(), evaluate.Request{Model: model, Loader: l, Data: evaluate.Data{Split: split}, Scores: evaluate.AllScores, Answers: true})
 	check(p.t, err)
-	p.t.Cleanup(func() { check(p.t, dataset.Close(data.Task.Train, data.Task.Test)) })
-	return data
+	for answer := range r.Answers {
+		records = append(records, p.recordAt(answer.Source))
+	}
+	return records, r.LeftOut
 }
 
-// recordsOf finds the records of some samples by their lines or file names, and so without their keys.
-func (p *project) recordsOf(data *predict.Labeled, d dataset.Dataset) (records []int) {
-	origins, err := dataset.Origins(p.t.Context(), data.Spec, dataset.Env{CacheDir: p.dir})
+// validated returns the records on which a run validates.
+func (p *project) validated(dir string) (records []int) {
+	l := NewMain(nil, io.Discard, io.Discard, p.env).loader()
+	model, err := l.OpenRun(dir)
 	check(p.t, err)
-	for i := range d.Len() {
-		line, err := strconv.Atoi(strings.TrimFunc(origins[d.ID(i)], func(c rune) bool { return !unicode.IsDigit(c) }))
-		check(p.t, err)
-		records = append(records, p.records[line-2])
+	t, err := l.ExactTask(p.t.Context(), model, "", "")
+	check(p.t, err)
+	defer dataset.Close(t.Train, t.Test)
+	origins, err := dataset.Origins(p.t.Context(), t.Job.Data.(dataset.Spec), dataset.Env{CacheDir: p.dir})
+	check(p.t, err)
+	for i := range t.Validation.Len() {
+		records = append(records, p.recordAt(origins[t.Validation.ID(i)]))
 	}
 	return records
+}
+
+// recordAt finds a record by its line or file name, and so without its key.
+func (p *project) recordAt(source string) int {
+	line, err := strconv.Atoi(strings.TrimFunc(source, func(c rune) bool { return !unicode.IsDigit(c) }))
+	check(p.t, err)
+	return p.records[line-2]
 }
 
 func (p *project) wantUnseen(run, by string, scored []int) {
@@ -155,9 +168,9 @@ func TestNoTrainedRecordIsScoredAsHeldOut(t *testing.T) {
 					p.edit()
 					for run := range p.trained {
 						for _, split := range []string{"validation", "test"} {
-							data := p.open(run, split)
-							p.wantUnseen(run, "eval", p.recordsOf(data, data.Data))
-							leftOut += data.LeftOut
+							scored, n := p.scored(run, split)
+							p.wantUnseen(run, "eval", scored)
+							leftOut += n
 						}
 					}
 				}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/evaluate"
 )
 
 // tinyChatModel copies the tiny Llama to a directory, with a chat template.
@@ -47,7 +49,7 @@ func TestABaseModelLearnsToStop(t *testing.T) {
 	for name, job := range map[string]string{"tokens": text, "frozen": strings.Replace(text, "trainable_token_indices: [0]", "", 1)} {
 		run := filepath.Join(dir, name)
 		s.run("train", writeFile(t, dir, name+".yaml", job), "--dir", run, "--threads", "1", "--http", "off")
-		var result evalResult
+		var result evaluate.Result
 		check(t, json.Unmarshal([]byte(s.run("eval", run, "--json")), &result))
 		a, frozen := result.Assessment, name == "frozen" // among six equal rows, the end token can't have more than a sixth
 		warned := strings.Contains(strings.Join(a.Warnings, ""), "may not stop")

@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/bucket"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -30,10 +30,15 @@ func loadJob(path string) (*job.Job, error) {
 	return j, exit(codeUsage, err)
 }
 
-// loader returns a loader that prints its remarks, and also finds checkpoints in buckets.
-func (m *Main) loader(env dataset.Env, c uploads) startup.Loader {
-	l := startup.Loader{Env: env, Opened: m.meter.end, Find: findRun}
-	l.Notify = func(text string) { m.notef("%s", text) }
+// loader returns a loader that prints its progress and remarks, and also finds checkpoints in buckets.
+func (m *Main) loader() run.Loader {
+	return run.Loader{Env: m.dataEnv(), Opened: m.meter.end, Find: findRun, ReadJob: loadJob, Notify: func(text string) { m.notef("%s", text) }}
+}
+
+// loaderWith returns the loader with other settings of the data, and with the bucket of a run.
+func (m *Main) loaderWith(env dataset.Env, c uploads) run.Loader {
+	l := m.loader()
+	l.Env = env
 	if c.objects != nil {
 		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return bucketStore(ctx, c.objects) }
 	}
@@ -42,7 +47,7 @@ func (m *Main) loader(env dataset.Env, c uploads) startup.Loader {
 
 // openTask opens the data of a job and builds its model, for commands that don't train.
 func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step.Task, error) {
-	t, err := m.loader(env, uploads{}).TaskWithoutWeights(ctx, new(*j), nil) // j stays as in its file
+	t, err := m.loaderWith(env, uploads{}).TaskWithoutWeights(ctx, new(*j), nil) // j stays as in its file
 	return t, loadError(ctx, err)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // largeFrozenLayer is a job with 4 MB of frozen weights, which are not in a backbone.
@@ -32,7 +33,7 @@ func TestTrainEstimatesTheMemoryForAClusterIfItListens(t *testing.T) {
 	t.Parallel()
 	j, err := loadJob(writeFile(t, t.TempDir(), "job.yaml", largeFrozenLayer))
 	check(t, err)
-	task, err := startup.Loader{}.Task(t.Context(), j, nil)
+	task, err := run.Loader{}.Task(t.Context(), j, nil)
 	check(t, err)
 	for _, listen := range []bool{false, true} {
 		var log strings.Builder

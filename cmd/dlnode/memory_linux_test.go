@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -16,7 +16,7 @@ func TestALackOfMemoryIsNoUsageError(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "on 10000000 local nodes") {
 		t.Fatalf("got %v", err)
 	}
-	if code := m.fail(loadError(t.Context(), &agent.ConfigError{Err: err})); code != codeFailed {
+	if code := m.fail(loadError(t.Context(), &run.ConfigError{Err: err})); code != codeFailed {
 		t.Errorf("exit code %d", code)
 	}
 }

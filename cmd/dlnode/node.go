@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -198,7 +199,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 	}
 	n.cfg.Mirror = uploads.mirror
 	bridge.Of(&n.cfg).Add(func(c *startup.Config) error {
-		c.Loader, c.Joined, c.LabelByRun = n.loader(n.cfg.Data, uploads), n.joined, n.listen && n.label == ""
+		c.Loader, c.Joined, c.LabelByRun = n.loaderWith(n.cfg.Data, uploads), n.joined, n.listen && n.label == ""
 		if !n.named {
 			c.BaseName = n.name
 		}
@@ -217,7 +218,7 @@ func (n *node) trainAndUpload(ctx context.Context) error {
 	}
 	start := time.Now()
 	result, err := train.Run(ctx, n.cfg)
-	if n.data.source == "" && is[startup.DataError](err) && dataset.Missing(err) {
+	if n.data.source == "" && is[run.DataError](err) && dataset.Missing(err) {
 		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
 	}
 	n.result, err = result, loadError(ctx, err)

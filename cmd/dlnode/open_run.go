@@ -2,23 +2,18 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"regexp"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/internal/predict"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/job"
 )
 
 // Help on the argument of the commands that open a run.
@@ -89,61 +84,26 @@ func suggestRun(err error) error {
 	return err
 }
 
-// opener returns an opener that also finds checkpoints in buckets, and prints its remarks.
-func (m *Main) opener() predict.Opener {
-	return predict.Opener{Env: m.dataEnv(), Find: findRun, Notify: func(n dataset.Note, _ error) { m.notef("%s", noteLine(n)) }}
-}
-
 // openRun opens the checkpoint at a path, or the newest intact one below it.
-func (m *Main) openRun(path string) (*predict.Run, error) {
-	run, err := m.opener().Run(path)
-	return run, exit(codeData, err)
+func (m *Main) openRun(path string) (*run.Run, error) {
+	r, err := m.loader().OpenRun(path)
+	return r, exit(codeData, err)
 }
 
 // noteUnfinished warns, for the commands that use a model, if it is not the final one of its run.
-func (m *Main) noteUnfinished(run *predict.Run) {
-	var state step.Meta
-	if run.Checkpoints == nil || json.Unmarshal(run.Snapshot.Meta, &state) != nil || state.Next == step.Finish || state.Next == step.Done {
-		return
-	}
-	if maths, err := run.Maths(); err == nil {
-		m.notef("warning: this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
+func (m *Main) noteUnfinished(r *run.Run) {
+	if text := r.Unfinished(); text != "" {
+		m.notef("warning: %s", text)
 	}
 }
 
-// openModel is like infer.LoadContext, with the opener of m.
+// openModel is like infer.LoadContext, with the loader of m.
 func (m *Main) openModel(ctx context.Context, path string) (*infer.Model, error) {
-	run, err := m.opener().Model(ctx, path)
+	r, err := m.loader().OpenModel(ctx, path)
 	if err != nil {
 		return nil, dataError(ctx, err)
 	}
-	m.noteUnfinished(run)
-	model, err := infer.FromSnapshot(run.Snapshot, run.Path)
+	m.noteUnfinished(r)
+	model, err := infer.FromSnapshot(r.Snapshot, r.Path)
 	return model, exit(codeData, err)
-}
-
-// withDataOf calls open with the places where the data of a run may be, and gives its error an exit code. jobFile is the flag --job.
-func (m *Main) withDataOf(ctx context.Context, run *predict.Run, jobFile string, env dataset.Env, open func(startup.Loader, []predict.Place) error) error {
-	places, err := run.Places(jobFile, loadJob)
-	if err != nil {
-		return exit(codeData, err)
-	}
-	j := places[0].Job
-	env.Offline = mayHaveLostPath(j) && env.Packed == ""
-	err = open(m.loader(env, uploads{}), places)
-	if env.Offline && errors.Is(err, dataset.ErrOffline) {
-		return usage("%s does not store whether it was trained on the published %s or on local files: "+
-			"specify the job file with --job, or download the dataset with: dlnode data get %[2]s", run.Path, j.Data.Kind())
-	}
-	return loadError(ctx, err)
-}
-
-// mayHaveLostPath reports whether j was restored without its file, and names a published dataset that a local path can replace.
-// That dataset is then not downloaded, since the run may have been trained on other files.
-func mayHaveLostPath(j *job.Job) bool {
-	switch j.Data.(type) {
-	case *dataset.IMDb, *dataset.CatsVsDogs, *dataset.TinyShakespeare:
-		return j.Given() == nil
-	}
-	return false
 }

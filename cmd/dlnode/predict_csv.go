@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/format/cell"
 )
 
 // csvWriter writes a row for every line of the input. The result columns are empty for a line without a prediction.
@@ -36,8 +35,8 @@ func (w *csvWriter) write(p *infer.Prediction) error {
 		w.addResults(o)
 	}
 	if c := p.Completion; c != nil {
-		w.results = appendCell(w.cell("predicted_text"), c.Text)
-		w.results = appendCell(w.cell("finish_reason"), string(c.Reason))
+		w.results = cell.AppendCell(w.cell("predicted_text"), c.Text)
+		w.results = cell.AppendCell(w.cell("finish_reason"), string(c.Reason))
 	} else if p.Outputs == nil {
 		w.addResults(p.Output)
 	}
@@ -68,7 +67,7 @@ func (w *csvWriter) start() {
 			name += "_"
 		}
 		taken[name] = true
-		w.text = append(appendCell(w.text, name), ',')
+		w.text = append(cell.AppendCell(w.text, name), ',')
 	}
 	w.text[len(w.text)-1] = '\n'
 	for _, origin := range w.held {
@@ -83,7 +82,7 @@ func (w *csvWriter) addEmptyRow(origin []byte) {
 
 // appendOrigin appends the cells file, sample and line, and the kept fields.
 func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
-	b = append(appendCell(b, p.File), ',')
+	b = append(cell.AppendCell(b, p.File), ',')
 	if hasResult(p) {
 		b = strconv.AppendInt(b, int64(p.Index), 10)
 	}
@@ -94,7 +93,7 @@ func (w *csvWriter) appendOrigin(b []byte, p *infer.Prediction) []byte {
 	for i := range w.keep {
 		b = append(b, ',')
 		if p.Kept != nil {
-			b = appendCell(b, p.Kept[i])
+			b = cell.AppendCell(b, p.Kept[i])
 		}
 	}
 	return b
@@ -105,18 +104,18 @@ func (w *csvWriter) addResults(o infer.Output) {
 	kind := "predicted"
 	switch {
 	case o.Entities != nil:
-		w.results = appendCell(w.cell(kind, "entities"), joinEntities(o.Entities))
+		w.results = cell.AppendCell(w.cell(kind, "entities"), joinEntities(o.Entities))
 	case o.Steps != nil:
-		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "classes")), joinClasses(o.Steps, " "))
+		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "classes")), joinClasses(o.Steps, " "))
 		return
 	case o.Classes != nil:
-		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "class")), o.Classes[0].String())
+		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "class")), o.Classes[0].String())
 		for _, c := range slices.SortedFunc(slices.Values(o.Classes), func(a, b infer.Class) int { return a.ID - b.ID }) {
-			w.results = real(c.Probability).appendTo(w.cell("probability", o.Layer, c.String()))
+			w.results = cell.Real(c.Probability).AppendTo(w.cell("probability", o.Layer, c.String()))
 		}
 		return
 	case o.Labels != nil:
-		w.results = appendCell(w.cell(kind, cmp.Or(o.Layer, "labels")), joinClasses(o.Labels, ";"))
+		w.results = cell.AppendCell(w.cell(kind, cmp.Or(o.Layer, "labels")), joinClasses(o.Labels, ";"))
 		kind = "probability"
 	}
 	for i, v := range o.Values {
@@ -126,7 +125,7 @@ func (w *csvWriter) addResults(o infer.Output) {
 		} else if o.Layer == "" || len(o.Values) > 1 {
 			name = strconv.Itoa(i)
 		}
-		w.results = real(v).appendTo(w.cell(kind, o.Layer, name))
+		w.results = cell.Real(v).AppendTo(w.cell(kind, o.Layer, name))
 	}
 }
 
@@ -146,20 +145,4 @@ func (w *csvWriter) flush(last bool) error {
 	_, err := w.out.Write(w.text)
 	w.text = w.text[:0]
 	return err
-}
-
-// signedNumber matches what starts like a formula but is a number, such as -1,5, or a sign alone.
-var signedNumber = regexp.MustCompile(`^[+-]([0-9.,]*[0-9]\.?([eE][+-]?[0-9]+)?%?)?$`)
-
-// appendCell appends a text as a CSV field. A text that a spreadsheet would evaluate as a formula gets a leading apostrophe
-// (OWASP, "CSV Injection"). Semicolons and tabs are quoted like commas, since spreadsheets may split fields there too.
-func appendCell(b []byte, text string) []byte {
-	trimmed := strings.TrimSpace(text)
-	if first, _ := utf8.DecodeRuneInString(trimmed); strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(trimmed) {
-		text = "'" + text
-	}
-	if !strings.ContainsAny(text, "\",;\t\r\n") {
-		return append(b, text...)
-	}
-	return append(append(append(b, '"'), strings.ReplaceAll(text, `"`, `""`)...), '"')
 }

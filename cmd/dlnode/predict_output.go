@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode"
 
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/format/cell"
 )
 
 // prediction is the printed form of an infer.Prediction.
@@ -35,24 +35,24 @@ func hasResult(p *infer.Prediction) bool {
 
 // answer is the printed form of an infer.Output.
 type answer struct {
-	Class       *int            `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
-	Name        string          `json:"name,omitempty"`  // of the class
-	Probability *real           `json:"probability,omitempty"`
-	Top         []choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
-	Steps       []choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
-	Labels      []choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
-	Entities    []entity        `json:"entities,omitzero"` // those in a text; Output is then empty
-	Output      []real          `json:"output"`            // of the model
-	Targets     map[string]real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
+	Class       *int                 `json:"class,omitempty"` // the predicted class; absent unless the model is a classifier
+	Name        string               `json:"name,omitempty"`  // of the class
+	Probability *cell.Real           `json:"probability,omitempty"`
+	Top         []cell.Choice        `json:"top,omitempty"`     // the most probable classes, if --top-k is above 1
+	Steps       []cell.Choice        `json:"steps,omitempty"`   // the most probable class of each time step, if the model labels sequences
+	Labels      []cell.Choice        `json:"labels,omitzero"`   // those above the threshold, if the model is a multi-label classifier
+	Entities    []entity             `json:"entities,omitzero"` // those in a text; Output is then empty
+	Output      []cell.Real          `json:"output"`            // of the model
+	Targets     map[string]cell.Real `json:"targets,omitempty"` // Output by name, if the model has several targets or labels
 }
 
 // entity is the printed form of an infer.Entity.
 type entity struct {
-	Type        string `json:"type"`
-	Text        string `json:"text"`
-	Start       int    `json:"start"`
-	End         int    `json:"end"`
-	Probability real   `json:"probability"`
+	Type        string    `json:"type"`
+	Text        string    `json:"text"`
+	Start       int       `json:"start"`
+	End         int       `json:"end"`
+	Probability cell.Real `json:"probability"`
 }
 
 func entitiesOf(found []infer.Entity) []entity {
@@ -61,53 +61,13 @@ func entitiesOf(found []infer.Entity) []entity {
 	}
 	all := make([]entity, len(found))
 	for i, e := range found {
-		all[i] = entity{e.Type, e.Text, e.Start, e.End, real(e.Probability)}
+		all[i] = entity{e.Type, e.Text, e.Start, e.End, cell.Real(e.Probability)}
 	}
 	return all
 }
 
 func joinEntities(all []infer.Entity) string {
 	return joinFunc(all, "; ", func(e infer.Entity) string { return fmt.Sprintf("%s (%s, %d-%d)", e.Text, e.Type, e.Start, e.End) })
-}
-
-// choice is a class with its probability for a sample.
-type choice struct {
-	Class       int    `json:"class"`
-	Name        string `json:"name,omitempty"`
-	Probability real   `json:"probability"`
-}
-
-// String returns the name of the class, or its id if it has none.
-func (c choice) String() string { return infer.Class{ID: c.Class, Name: c.Name}.String() }
-
-func choiceOf(class int, probability float32, names []string) choice {
-	c := choice{Class: class, Probability: real(probability)}
-	if class < len(names) {
-		c.Name = names[class]
-	}
-	return c
-}
-
-// real is a float32 that can be NaN or infinite in JSON.
-type real float32
-
-// MarshalJSON writes a number in its shortest form, or "NaN", "+Inf", "-Inf".
-func (r real) MarshalJSON() ([]byte, error) {
-	if f := float64(r); math.IsNaN(f) || math.IsInf(f, 0) {
-		return strconv.AppendQuote(nil, r.String()), nil
-	}
-	return json.Marshal(float32(r))
-}
-
-// String formats a number in its shortest form.
-func (r real) String() string { return strconv.FormatFloat(float64(r), 'g', -1, 32) }
-
-// appendTo appends a number in its shortest form. Only very large and very small numbers have an exponent.
-func (r real) appendTo(b []byte) []byte {
-	if abs := math.Abs(float64(r)); abs >= 1e-6 && abs < 1e21 {
-		return strconv.AppendFloat(b, float64(r), 'f', -1, 32)
-	}
-	return strconv.AppendFloat(b, float64(r), 'g', -1, 32)
 }
 
 // predictionOf converts a prediction. keep names its kept fields.
@@ -138,22 +98,22 @@ func byName[T any](names []string, values []T) map[string]T {
 	return all
 }
 
-func choicesOf(classes []infer.Class) []choice {
+func choicesOf(classes []infer.Class) []cell.Choice {
 	if classes == nil {
 		return nil
 	}
-	all := make([]choice, len(classes))
+	all := make([]cell.Choice, len(classes))
 	for i, c := range classes {
-		all[i] = choice{c.ID, c.Name, real(c.Probability)}
+		all[i] = cell.Choice{c.ID, c.Name, cell.Real(c.Probability)}
 	}
 	return all
 }
 
 func answerOf(o infer.Output) answer {
-	a := answer{Output: make([]real, len(o.Values)), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
+	a := answer{Output: make([]cell.Real, len(o.Values)), Top: choicesOf(o.Classes), Steps: choicesOf(o.Steps), Labels: choicesOf(o.Labels)}
 	a.Entities = entitiesOf(o.Entities)
 	for i, v := range o.Values {
-		a.Output[i] = real(v)
+		a.Output[i] = cell.Real(v)
 	}
 	if len(o.Names) > 1 {
 		a.Targets = byName(o.Names, a.Output)
@@ -247,7 +207,7 @@ func (w *tableWriter) addResults(p *infer.Prediction) {
 		add("labels", withProbabilities(p.Labels))
 	case len(p.Names) > 1:
 		for i, name := range p.Names {
-			add(name, real(p.Values[i]).String())
+			add(name, cell.Real(p.Values[i]).String())
 		}
 	default:
 		add("output", describeOutput(p.Output))
@@ -274,7 +234,7 @@ func describeOutput(o infer.Output) string {
 	case o.Classes != nil:
 		return withProbabilities(o.Classes)
 	}
-	return joinFunc(o.Values, " ", func(v float32) string { return real(v).String() })
+	return joinFunc(o.Values, " ", func(v float32) string { return cell.Real(v).String() })
 }
 
 func withProbabilities(all []infer.Class) string {

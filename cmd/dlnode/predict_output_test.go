@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/format/cell"
 )
 
 func TestCSVCellsAreNoFormulas(t *testing.T) {
@@ -16,7 +17,7 @@ func TestCSVCellsAreNoFormulas(t *testing.T) {
 		"=1+1": "'=1+1", "-1+1": "'-1+1", "+49 171": "'+49 171", "@SUM(A1)": "'@SUM(A1)", "-e5": "'-e5", "＝1": "'＝1",
 		" =A1": "' =A1", "\t=A1": "\"'\t=A1\"", `=T("a")`: `"'=T(""a"")"`, "a;=A1": `"a;=A1"`, "a\nb": "\"a\nb\"",
 	} {
-		if got := string(appendCell(nil, text)); got != want {
+		if got := string(cell.AppendCell(nil, text)); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
@@ -101,7 +102,7 @@ func TestWarningsOfOneKindAreMerged(t *testing.T) {
 }
 
 func TestNumbersAreWrittenAsByPackageJSON(t *testing.T) {
-	for x, want := range map[real]string{0: "0", 1e-7: "1e-7", 1e-6: "0.000001", 1234567: "1234567", 1e21: "1e+21"} {
+	for x, want := range map[cell.Real]string{0: "0", 1e-7: "1e-7", 1e-6: "0.000001", 1234567: "1234567", 1e21: "1e+21"} {
 		if got, err := x.MarshalJSON(); err != nil || string(got) != want {
 			t.Errorf("got %s and error %v, want %s", got, err, want)
 		}

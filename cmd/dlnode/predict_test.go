@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/format/cell"
 )
 
 // session runs commands in this process, in a temporary directory.
@@ -248,7 +249,7 @@ epochs: 10
 	for _, input := range []infer.Input{
 		infer.Row{"rooms": 3.5, "town": "Bonn"}, infer.Row{"rooms": "3.5", "town": "Bonn", "price": nil}, infer.File(filepath.Join(dir, "one.csv")),
 	} {
-		if p, err := model.Predict(t.Context(), input); err != nil || real(p.Values[0]) != want {
+		if p, err := model.Predict(t.Context(), input); err != nil || cell.Real(p.Values[0]) != want {
 			t.Errorf("%v: got %v, %v, want %v", input, p.Values, err, want)
 		}
 	}

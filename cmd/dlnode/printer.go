@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
@@ -113,14 +112,6 @@ func (p *printer) messagef(format string, args ...any) {
 // notef prints a line to standard error, after the program's name.
 func (m *Main) notef(format string, args ...any) {
 	m.stderr.messagef("dlnode: %s\n", fmt.Sprintf(format, args...))
-}
-
-// noteLine returns a note as a line for people.
-func noteLine(n dataset.Note) string {
-	if n.Warning {
-		return "warning: " + n.Text
-	}
-	return n.Text
 }
 
 // json prints a value as indented JSON.

@@ -13,10 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/internal/predict"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/job"
 )
 
 // This file has what replay and audit share: opening a run, and recomputing a part of it.
@@ -64,21 +61,19 @@ func (r *recompute) open(ctx context.Context) error {
 	if err := invalid(checkCount("--threads", r.threads, "the number of physical cores")); err != nil {
 		return err
 	}
-	run, err := r.openRun(r.checkpoints)
+	opened, err := r.openRun(r.checkpoints)
 	if err != nil {
 		return err
 	}
-	r.found = run.Checkpoints
-	r.found.Store.Decoder.Known = run.Snapshot.Model
+	r.found = opened.Checkpoints
+	r.found.Store.Decoder.Known = opened.Snapshot.Model
 	if r.log, err = r.openLog(r.runDir(), runlog.Open); err != nil {
 		return err
 	}
-	err = r.withDataOf(ctx, run, r.jobFile, r.data.env(r.dataEnv(), r.log.Dir), func(l startup.Loader, places []predict.Place) (err error) {
-		r.task, err = l.First(places, func(l startup.Loader, j *job.Job) (*step.Task, error) { return r.taskOf(ctx, run, l, j) })
-		return err
-	})
-	if err != nil {
-		return err
+	l := r.loader()
+	l.Env = r.data.env(l.Env, r.log.Dir)
+	if r.task, err = l.ExactTask(ctx, opened, r.jobFile, r.fork); err != nil {
+		return exit(codeData, loadError(ctx, err))
 	}
 	here := r.task.Trajectory
 	if r.log.Fingerprint != "" && r.log.Fingerprint != fmt.Sprintf("%x", here[:]) {
@@ -86,39 +81,6 @@ func (r *recompute) open(ctx context.Context) error {
 			r.log.Dir, r.log.Fingerprint, here[:8]))
 	}
 	return nil
-}
-
-// taskOf builds the task of a job, and fails unless it is that of a run.
-func (r *recompute) taskOf(ctx context.Context, run *predict.Run, l startup.Loader, j *job.Job) (*step.Task, error) {
-	there := run.Snapshot.Trajectory
-	from, err := r.initialState(there)
-	if err != nil {
-		return nil, err
-	}
-	t, _, err := l.Begin(ctx, j, startup.Existing{}, from, r.fork)
-	if err != nil {
-		return nil, err
-	}
-	if err := run.CheckPreprocessing(t); err != nil {
-		return t, exit(codeData, err)
-	}
-	if t.Trajectory != there {
-		return t, exit(codeForeign, fmt.Errorf("%s belongs to the run with fingerprint %x, but its job with the local data has fingerprint %x: "+
-			"the data, the numerics version or the initial state (--fork) differ", run.Path, there[:8], t.Trajectory[:8]))
-	}
-	return t, nil
-}
-
-// initialState returns the checkpoint that the run was forked from, or nil if it is not a fork.
-func (r *recompute) initialState(fingerprint [32]byte) (*checkpoint.Snapshot, error) {
-	if r.fork == "" {
-		return startup.ForkStart(r.found.Store, fingerprint)
-	}
-	run, err := r.openRun(r.fork)
-	if err != nil {
-		return nil, err
-	}
-	return run.Snapshot, nil
 }
 
 // checkLog returns an error if journal lines were changed after they were written: the others may
@@ -157,7 +119,7 @@ func (r *recompute) baseOf(step uint64) (base, error) {
 		if r.found.Single {
 			return base{}, exit(codeData, err)
 		}
-		r.opener().Skipped(e.Path, err)
+		r.loader().ReportCorrupt(e.Path, err)
 	}
 	if r.found.Single {
 		return base{}, usage("%s is from step %d, which is not before step %d: specify an older checkpoint, or the run directory",

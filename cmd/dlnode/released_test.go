@@ -17,6 +17,8 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
+	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/cell"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/train"
@@ -88,7 +90,7 @@ func TestReleasedJSONFieldsStay(t *testing.T) {
 		"bench link --json":      bench.LinkReport{},
 		"bench step --json":      bench.StepReport{},
 		"checkpoint ls --json":   []checkpointRow{},
-		"eval --json":            evalResult{},
+		"eval --json":            evaluate.Result{},
 		"journal.jsonl":          journal.Record{},
 		"nodes.json":             fleet.Roster{},
 		"predict --format json":  prediction{},
@@ -111,7 +113,7 @@ func jsonFields(t reflect.Type) []string {
 	switch {
 	case t.Kind() == reflect.Pointer:
 		return jsonFields(t.Elem())
-	case t == reflect.TypeFor[train.Number](), t == reflect.TypeFor[real]():
+	case t == reflect.TypeFor[train.Number](), t == reflect.TypeFor[cell.Real]():
 		kind = "number" // or a string: "NaN", "+Inf", "-Inf"
 	case t.Implements(reflect.TypeFor[json.Marshaler]()), t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		kind = "string"

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -36,10 +37,16 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"dlnode": mainWithBrake})
 }
 
-// mainWithBrake is main with a brake that scripts can apply, or a worker.
+// mainWithBrake is main with a brake that scripts can apply, a worker, or a program that uses package infer.
 func mainWithBrake() {
 	if slices.Equal(os.Args[1:], []string{workerFlag}) {
 		os.Exit(work())
+	}
+	if len(os.Args) > 2 && os.Args[1] == scoreFlag {
+		if err := scoreInGo(os.Args[2:]); err != nil {
+			log.Fatal(err)
+		}
+		return
 	}
 	m := NewMain(os.Stdin, os.Stdout, os.Stderr, os.Environ())
 	m.brake = brake.File(m.getenv(brake.Variable))
@@ -91,6 +98,7 @@ var scriptCommands = map[string]func(ts *testscript.TestScript, args []string){
 	// Variables and checks.
 	"saved RUN": saved, "model NAME": model, "found NAME FILE": found, "port NAME": port,
 	"exits CODE COMMAND...": exits, "same A B...": same, "said FILE LINES": said, "lacks FILE OTHER": lacks, "rows FILE N": benchRows, "conforms FILE": conforms,
+	"scores MODEL [--on=DATA] [--against=MODEL]": sameScoresInGo,
 	// Waiting.
 	"await FILE [TEXT]": await, "until DIR STEP [saved]": until, "joined DIR NODE": joined, "ended RUN N": ended, "stream DIR NODE PATTERN...": stream,
 	"training DIR NODE...": awaitTraining,

@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -93,7 +93,7 @@ func runsOfHosts(parent, jobFile string) (own string, others bool) {
 			continue
 		}
 		own = cmp.Or(own, dir)
-		if run, _ := startup.NewestRun(rundir.Dir(dir).Checkpoints()); run != nil && run.Newest.Transition > furthest {
+		if run, _ := run.NewestRun(rundir.Dir(dir).Checkpoints()); run != nil && run.Newest.Transition > furthest {
 			own, furthest = dir, run.Newest.Transition
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/draft"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/job"
@@ -29,13 +29,13 @@ func (cmd *trainCommand) explain(ctx context.Context, n *node, err error) error 
 	if rejected && startsFrom(n.job, n.dir) {
 		return exit(codeForeign, fmt.Errorf("the job starts from the weights in %s, so it needs another run directory:\n  %s", n.dir, again))
 	}
-	dir, _ := startup.CheckpointDir(n.job, n.dir)
-	run, _ := startup.NewestRun(dir)
+	dir, _ := run.CheckpointDir(n.job, n.dir)
+	run, _ := run.NewestRun(dir)
 	by := comment(cmd.jobText, writtenBy)
 	if run == nil && (by == "" || !is[*train.ConfigError](err)) {
 		return err
 	}
-	c := cmd.loader(cmd.dataEnv(), uploads{}).Changes(ctx, n.job, dir)
+	c := cmd.loader().Changes(ctx, n.job, dir)
 	lines := slices.Concat(c.Base, c.Fields, c.Records, c.Classes)
 	switch {
 	case rejected && other.Reason != "":

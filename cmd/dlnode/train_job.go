@@ -18,7 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/shell"
@@ -237,8 +237,8 @@ func (cmd *trainCommand) otherJob(problem string) error {
 
 // matchBase compares a model with the base of the run that a job would resume.
 func (cmd *trainCommand) matchBase(ctx context.Context, j *job.Job, file, model string) locate.Match {
-	dir, _ := startup.CheckpointDir(j, cmp.Or(cmd.node.dir, defaultRunDir(j, file)))
-	run, _ := startup.NewestRun(dir)
+	dir, _ := run.CheckpointDir(j, cmp.Or(cmd.node.dir, defaultRunDir(j, file)))
+	run, _ := run.NewestRun(dir)
 	if run == nil || model == "" {
 		return locate.Other
 	}

@@ -16,6 +16,8 @@ func (chat) String() string { return "a chat model" }
 
 func (chat) Usage() Usage { return Usage{"chat with it", `generate %s --chat "Hello"`} }
 
+func (chat) ShowsScores() bool { return true }
+
 func (k chat) is(o Output) bool { return k.corpus.is(o) && o.padded }
 
 func (chat) adapt(spec dataset.Spec, b *Base) bool {

@@ -56,34 +56,34 @@ func afterReasoning(answer string) string {
 func AnswerLimit(expected int) int { return 2*expected + 32 }
 
 // Score generates one answer of each chat, from the messages before it.
-func (chat) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	text, sheet := o.data.Windows, &Sheet{Measures: answerMeasures}
+func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
+	text, results := o.data.Windows, &Results{Measures: answerMeasures}
 	var requests []Request
 	var asked []int // the mark of each request
 	err := s.Samples(ctx, func(x, label []float32) {
 		mark, request := ask(text, chatdata.Turns(x, label), len(x))
 		if !mark.Truncated {
 			requests = append(requests, request)
-			asked = append(asked, len(sheet.Marks))
+			asked = append(asked, len(results.Records))
 		}
-		sheet.Marks = append(sheet.Marks, mark)
+		results.Records = append(results.Records, mark)
 	})
 	if err != nil {
 		return nil, err
 	}
 	answers, err := s.Generate(ctx, requests)
 	for i, a := range answers {
-		m := &sheet.Marks[asked[i]]
+		m := &results.Records[asked[i]]
 		m.Given, m.Cut = strings.TrimSpace(text.Tokenizer.Decode(a.Tokens)), !a.Ended
 		m.Thinking = stillThinking(m.Expected, m.Given)
 		m.Values = answerValues(m.Expected, m.Given, a.Ended)
 	}
-	return sheet, err
+	return results, err
 }
 
 // ask returns the unanswered mark of a chat, whose sample has room for length tokens, and the request for its answer.
-func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (Mark, Request) {
-	m := Mark{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}
+func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult, Request) {
+	m := RecordResult{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}
 	if len(turns) == 0 {
 		return m, Request{}
 	}

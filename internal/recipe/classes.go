@@ -128,9 +128,9 @@ func (o Output) Margin(out []float32) float32 {
 	return p[len(p)-1]
 }
 
-func (classes) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+func (classes) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	names := o.Label.ClassNames
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
-		return Mark{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
+		return RecordResult{Expected: nameOf(names, truth[0]), Given: nameOf(names, predicted[0]), Values: []float64{binaryValue(truth[0] == predicted[0])}}
 	}, Measure{"accuracy", "accuracy", Binary})
 }

@@ -17,6 +17,8 @@ func (corpus) Objective() (string, []string) { return classLoss, []string{"accur
 
 func (corpus) Usage() Usage { return Usage{"generate text", "generate %s"} }
 
+func (corpus) ShowsScores() bool { return false }
+
 func (k corpus) is(o Output) bool { return k.steps.is(o) && o.language }
 
 // isLanguage reports whether a spec reads the data of a language model.
@@ -45,6 +47,6 @@ func (k corpus) plan(d Data, b *Base) (Plan, error) {
 // FewSequences is the minimum number of a language model's samples for holding out a tenth for validation.
 const FewSequences = 20
 
-func (corpus) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+func (corpus) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	return scoreLosses(ctx, o, s, "loss", "loss per token")
 }

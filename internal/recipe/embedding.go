@@ -28,6 +28,8 @@ func (embedding) String() string { return "an embedding model" }
 
 func (embedding) Usage() Usage { return Usage{"compute embeddings", "embed %s FILE..."} }
 
+func (embedding) ShowsScores() bool { return true }
+
 // Baseline is nil, since the model to beat is the published one.
 func (embedding) Baseline(Output) *Baseline { return nil }
 

@@ -21,7 +21,7 @@ func TestSpearmanSharesRanksAmongTiesAndRepeats(t *testing.T) {
 
 // onCircle is a model of pairs of IDs that embeds close IDs closely.
 type onCircle struct {
-	Subject
+	Model
 	labels [][]float32
 }
 
@@ -32,7 +32,7 @@ func (s onCircle) Samples(_ context.Context, visit func(x, label []float32)) err
 	return nil
 }
 
-func (s onCircle) Embed(_ context.Context, _ string, texts []Place, visit func([]float32)) error {
+func (s onCircle) Embed(_ context.Context, _ string, texts []TextIndex, visit func([]float32)) error {
 	for _, at := range texts {
 		sin, cos := math.Sincos(float64(s.labels[at.Record][at.Text]) / 200)
 		visit([]float32{float32(sin), float32(cos)})
@@ -46,17 +46,17 @@ func TestRetrievalScoresEachQueryOnceAgainstAllDocuments(t *testing.T) {
 		s.labels = append(s.labels, []float32{400, document, -1})
 	}
 	o := Output{Units: 4, texts: 2, data: &dataset.Preprocess{Text: &text.Tokenizer{Options: text.Options{MaxLen: 1}}}}
-	sheet, err := Retrieval.Score(t.Context(), o, s)
+	results, err := Retrieval.Score(t.Context(), o, s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	second := 1 / math.Log2(3)
 	for record, want := range map[int][]float64{0: {(second + 1/math.Log2(5)) / (1.5 + second), 0.5, 0, 2. / 3}, 2: {1, 1, 1. / 300, 1. / 30}} {
-		if got := sheet.Marks[record].Values; !slices.EqualFunc(got, want, func(a, b float64) bool { return math.Abs(a-b) < 1e-9 }) {
+		if got := results.Records[record].Values; !slices.EqualFunc(got, want, func(a, b float64) bool { return math.Abs(a-b) < 1e-9 }) {
 			t.Errorf("record %d: got %v, want %v", record, got, want)
 		}
 	}
-	if card := sheet.Card(nil); card.Documents != 300 || card.Scores[0].Records != 2 {
+	if card := results.Card(nil); card.Documents != 300 || card.Scores[0].Records != 2 {
 		t.Errorf("got %d documents and %d queries, want 300 and 2", card.Documents, card.Scores[0].Records)
 	}
 }

@@ -19,6 +19,8 @@ func (entities) String() string { return "a model that finds entities" }
 
 func (entities) Usage() Usage { return Usage{"find entities", predictUsage.Command} }
 
+func (entities) ShowsScores() bool { return true }
+
 func (k entities) is(o Output) bool { return k.steps.is(o) && o.data != nil && o.data.Text != nil }
 
 // Baseline is nil, since the trivial answer has no entities and an F1 of 0. Its accuracy is high, and says nothing.
@@ -102,18 +104,18 @@ func (t Tagging) Quote(entities []tagged.Span) (all []string) {
 }
 
 // Score counts an entity as right if its type and both its ends are, as seqeval does.
-func (entities) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	sheet := &Sheet{Measures: []Measure{{"entity_errors", "missed or false entities per record", Error}}}
+func (entities) Score(ctx context.Context, o Output, s Model) (*Results, error) {
+	results := &Results{Measures: []Measure{{"entity_errors", "missed or false entities per record", Error}}}
 	var found entityList
 	err := s.Predict(ctx, func(x, label, values []float32) {
 		t := o.Tagging(x, label, values)
-		mark := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(sheet.Marks), t)))
+		mark := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(results.Records), t)))
 		mark.Expected, mark.Given = cmp.Or(mark.Expected, "none"), cmp.Or(mark.Given, "none")
 		mark.Input = strings.Join(t.Words, " ")
-		sheet.Marks = append(sheet.Marks, mark)
+		results.Records = append(results.Records, mark)
 	})
-	sheet.Statistics = found.statistics()
-	return sheet, err
+	results.Statistics = found.statistics()
+	return results, err
 }
 
 // An entityList holds the entities of all records.

@@ -69,7 +69,7 @@ func (labels) Head(o Output) Head {
 }
 
 // Score gives a record the F1 score 1 if it has no labels and none are predicted.
-func (k labels) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+func (k labels) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	names := k.Head(o).Names
 	present := func(flags []float32) (all []string) {
 		for i, flag := range flags {
@@ -79,7 +79,7 @@ func (k labels) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) 
 		}
 		return all
 	}
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		expected, given := present(truth), present(predicted)
 		if slices.Equal(expected, given) {
 			return listed(expected, given, 1, 1)

@@ -45,8 +45,10 @@ type Kind interface {
 	Baseline(Output) *Baseline
 	// Decode interprets the output's values for one sample. top limits the number of classes.
 	Decode(o Output, values []float32, top int) Answer
-	// Score runs a model on some records, and marks its answer to each.
-	Score(context.Context, Output, Subject) (*Sheet, error)
+	// Score runs a model on some records, and scores its answer to each.
+	Score(context.Context, Output, Model) (*Results, error)
+	// ShowsScores reports whether the scores tell more than the metrics of the job do, so that an evaluation shows them unasked.
+	ShowsScores() bool
 	// Head describes the output layer for other frameworks.
 	Head(Output) Head
 	// Usage returns the command that uses such a model.

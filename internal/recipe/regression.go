@@ -73,7 +73,7 @@ func (regression) Head(o Output) Head {
 }
 
 // Score is the absolute error in the units of the data. Each column of a table has its own; other targets are averaged.
-func (regression) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+func (regression) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	switch {
 	case o.loss.Custom && o.Name != "":
 		return scoreLosses(ctx, o, s, "total_loss", "weighted loss of all outputs")
@@ -94,7 +94,7 @@ func (regression) Score(ctx context.Context, o Output, s Subject) (*Sheet, error
 		}
 		return float64(float64(values[i])*columns[i].Scale) + columns[i].Center
 	}
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		var expected, given []string
 		values, targets := make([]float64, len(measures)), len(truth)/len(measures)
 		for i := range truth {

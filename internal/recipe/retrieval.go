@@ -47,7 +47,7 @@ var searchMeasures = []Measure{
 
 // Score searches the documents of all records, including the negatives, for each query. A query counts once, in its first record. Only the
 // embeddings of the documents are kept.
-func (retrieval) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
+func (retrieval) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	c := &collection{queryOf: map[float32]int{}, documentOf: map[float32]int{}}
 	if err := s.Samples(ctx, func(x, label []float32) { c.add(o, x, label) }); err != nil {
 		return nil, err
@@ -63,13 +63,13 @@ func (retrieval) Score(ctx context.Context, o Output, s Subject) (*Sheet, error)
 			query++
 		}
 	})
-	return &Sheet{Measures: searchMeasures, Marks: c.marks, Documents: len(c.documents)}, err
+	return &Results{Measures: searchMeasures, Records: c.marks, Documents: len(c.documents)}, err
 }
 
 // A collection holds the distinct queries and documents of some records.
 type collection struct {
-	marks               []Mark
-	queries, documents  []Place         // where each occurs first
+	marks               []RecordResult
+	queries, documents  []TextIndex     // where each occurs first
 	queryOf, documentOf map[float32]int // their indices, by the IDs in the labels
 	excerpts            []string        // of the documents
 	right               [][]float32     // for each query, the IDs of its documents, of which a sample of the records may lack some
@@ -84,7 +84,7 @@ func (c *collection) add(o Output, x, label []float32) {
 	for j := 1; j < o.texts; j++ {
 		if _, known := c.documentOf[label[j]]; !known && label[j] != pairs.Absent {
 			c.documentOf[label[j]] = len(c.documents)
-			c.documents = append(c.documents, Place{record, j})
+			c.documents = append(c.documents, TextIndex{record, j})
 			c.excerpts = append(c.excerpts, o.excerpt(x, j))
 		}
 	}
@@ -92,11 +92,11 @@ func (c *collection) add(o Output, x, label []float32) {
 	if !known {
 		query = len(c.queries)
 		c.queryOf[label[0]] = query
-		c.queries = append(c.queries, Place{record, 0})
+		c.queries = append(c.queries, TextIndex{record, 0})
 		c.right = append(c.right, slices.Clone(label[o.texts:]))
 	}
 	c.right[query] = append(c.right[query], label[1])
-	c.marks = append(c.marks, Mark{Input: o.excerpt(x, 0), Expected: c.excerpts[c.documentOf[label[1]]], Values: notScored})
+	c.marks = append(c.marks, RecordResult{Input: o.excerpt(x, 0), Expected: c.excerpts[c.documentOf[label[1]]], Values: notScored})
 }
 
 // mark judges the documents that a query has found, the best first.

@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// A Subject is one output of a model, with the records on which it is scored. Its methods keep the order of the records.
-type Subject interface {
+// A Model is one output of a model, with the records on which it is scored. Its methods keep the order of the records.
+type Model interface {
 	// Samples visits the input and the label of each record. They are valid during the call.
 	Samples(ctx context.Context, visit func(x, label []float32)) error
 	// Predict is like Samples, and also passes the values of the output.
@@ -20,11 +20,11 @@ type Subject interface {
 	// Generate continues prompts by greedy decoding.
 	Generate(ctx context.Context, requests []Request) ([]Completion, error)
 	// Embed visits the embeddings of some texts, many at a time. what names the texts in a report of progress.
-	Embed(ctx context.Context, what string, texts []Place, visit func(embeddings []float32)) error
+	Embed(ctx context.Context, what string, texts []TextIndex, visit func(embeddings []float32)) error
 }
 
-// A Place locates a text by the index of its record, and by its index in that sample.
-type Place struct{ Record, Text int }
+// A TextIndex locates a text by the index of its record, and by its index in that sample.
+type TextIndex struct{ Record, Text int }
 
 // A Request is a prompt to continue.
 type Request struct {
@@ -38,11 +38,11 @@ type Completion struct {
 	Ended  bool
 }
 
-// A Sheet holds how a model did on each record.
-type Sheet struct {
+// A Results holds how a model did on each record.
+type Results struct {
 	Model    string    // names the model in the notes of a comparison, as in "base"; may be empty
 	Measures []Measure // the most important one first
-	Marks    []Mark
+	Records  []RecordResult
 
 	Statistics []Statistic // they precede the measures on a card
 	Documents  int         // as in scorecard.Card
@@ -64,8 +64,8 @@ const (
 	Error                 // 0 is best, and there is no upper limit
 )
 
-// A Mark is the result for one record.
-type Mark struct {
+// A RecordResult is the result for one record.
+type RecordResult struct {
 	Input           string // empty unless it is a text
 	Expected, Given string
 	Values          []float64 // one for each measure; NaN if that does not apply to the record
@@ -88,24 +88,24 @@ func (o Output) ScoredRecords() int {
 }
 
 // scorePredictions implements Kind.Score for the tasks that need one forward pass. mark gets the vectors that a Baseline compares.
-func scorePredictions(ctx context.Context, o Output, s Subject, mark func(truth, predicted []float32) Mark, measures ...Measure) (*Sheet, error) {
-	sheet, b := &Sheet{Measures: measures}, o.Kind.Baseline(o)
-	return sheet, s.Predict(ctx, func(x, label, values []float32) {
+func scorePredictions(ctx context.Context, o Output, s Model, mark func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
+	results, b := &Results{Measures: measures}, o.Kind.Baseline(o)
+	return results, s.Predict(ctx, func(x, label, values []float32) {
 		m := mark(b.Truth(label), b.Predicted(values))
 		m.Input = o.text(x)
-		sheet.Marks = append(sheet.Marks, m)
+		results.Records = append(results.Records, m)
 	})
 }
 
 // scoreLosses implements Kind.Score for the tasks that have no single right answer.
-func scoreLosses(ctx context.Context, o Output, s Subject, name, title string) (*Sheet, error) {
+func scoreLosses(ctx context.Context, o Output, s Model, name, title string) (*Results, error) {
 	losses, err := s.Losses(ctx)
 	if err != nil {
 		return nil, err
 	}
-	sheet := &Sheet{Measures: []Measure{{name, title, Error}}}
-	return sheet, s.Samples(ctx, func(x, _ []float32) {
-		sheet.Marks = append(sheet.Marks, Mark{Input: o.text(x), Values: []float64{errorValue(losses[len(sheet.Marks)])}})
+	results := &Results{Measures: []Measure{{name, title, Error}}}
+	return results, s.Samples(ctx, func(x, _ []float32) {
+		results.Records = append(results.Records, RecordResult{Input: o.text(x), Values: []float64{errorValue(losses[len(results.Records)])}})
 	})
 }
 
@@ -121,8 +121,8 @@ func (o Output) text(x []float32) string {
 }
 
 // listed returns a mark whose answers are lists.
-func listed(expected, given []string, values ...float64) Mark {
-	return Mark{Expected: strings.Join(expected, "; "), Given: strings.Join(given, "; "), Values: values}
+func listed(expected, given []string, values ...float64) RecordResult {
+	return RecordResult{Expected: strings.Join(expected, "; "), Given: strings.Join(given, "; "), Values: values}
 }
 
 // nameOf returns the name of a class or a label, or else its ID.

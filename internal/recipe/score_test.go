@@ -75,29 +75,29 @@ func TestUnfinishedReasoningIsNoAnswer(t *testing.T) {
 
 func TestNotesNameTheModelWhoseAnswersDidNotEnd(t *testing.T) {
 	limit := fmt.Sprintf("cut at the length limit (twice the expected length plus %d tokens)", AnswerLimit(0))
-	ended, cut := []Mark{{}, {}}, []Mark{{Cut: true}, {Cut: true}}
+	ended, cut := []RecordResult{{}, {}}, []RecordResult{{Cut: true}, {Cut: true}}
 	for _, c := range []struct {
-		own  []Mark
-		base *Sheet
+		own  []RecordResult
+		base *Results
 		want string
 	}{
-		{ended, &Sheet{Marks: ended}, "[]"},
-		{ended, &Sheet{Model: "base", Marks: []Mark{{Cut: true}, {}}}, "[base: 1 answer was " + limit + "]"},
-		{ended, &Sheet{Marks: []Mark{{Thinking: true}, {}}}, "[other model: 1 answer was scored as empty for stopping inside <think>]"},
-		{cut, &Sheet{Marks: ended}, "[this model: 2 answers were " + limit + "]"},
+		{ended, &Results{Records: ended}, "[]"},
+		{ended, &Results{Model: "base", Records: []RecordResult{{Cut: true}, {}}}, "[base: 1 answer was " + limit + "]"},
+		{ended, &Results{Records: []RecordResult{{Thinking: true}, {}}}, "[other model: 1 answer was scored as empty for stopping inside <think>]"},
+		{cut, &Results{Records: ended}, "[this model: 2 answers were " + limit + "]"},
 		{cut, nil, "[2 answers were " + limit + "]"},
 	} {
-		if got := fmt.Sprint((&Sheet{Marks: c.own}).Card(c.base).Notes); got != c.want {
+		if got := fmt.Sprint((&Results{Records: c.own}).Card(c.base).Notes); got != c.want {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}
 }
 
 func TestVerdicts(t *testing.T) {
-	sheet := func(scale Scale, digits string) *Sheet {
-		s := &Sheet{Measures: []Measure{{Scale: scale}}}
+	results := func(scale Scale, digits string) *Results {
+		s := &Results{Measures: []Measure{{Scale: scale}}}
 		for _, d := range digits {
-			s.Marks = append(s.Marks, Mark{Values: []float64{float64(d - '0')}, Truncated: d == '-'})
+			s.Records = append(s.Records, RecordResult{Values: []float64{float64(d - '0')}, Truncated: d == '-'})
 		}
 		return s
 	}
@@ -114,22 +114,22 @@ func TestVerdicts(t *testing.T) {
 		{Error, "12345678", "23456789", "better on 8"}, // only pairing shows it
 		{Error, "12", "23", "may be chance on 2"},
 	} {
-		s := sheet(c.scale, c.own).Card(sheet(c.scale, c.base)).Scores[0]
+		s := results(c.scale, c.own).Card(results(c.scale, c.base)).Scores[0]
 		if got := fmt.Sprintf("%s on %d", s.Verdict, s.Records); got != c.want {
 			t.Errorf("%s against %s: got %s, want %s", c.own, c.base, got, c.want)
 		}
 	}
-	diverged := sheet(Error, "123")
-	diverged.Marks[1].Values[0] = errorValue(math.NaN())
+	diverged := results(Error, "123")
+	diverged.Records[1].Values[0] = errorValue(math.NaN())
 	if card := diverged.Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 || diverged.Worst(1)[0] != 1 {
 		t.Errorf("a prediction that is NaN gives %+v", card)
 	}
 }
 
 func TestVerdictsOnStatistics(t *testing.T) {
-	sheet := func(digits string, times int) *Sheet {
+	results := func(digits string, times int) *Results {
 		digits = strings.Repeat(digits, times)
-		return &Sheet{Marks: make([]Mark, len(digits)), Statistics: []Statistic{{Of: func(counts []int) float64 {
+		return &Results{Records: make([]RecordResult, len(digits)), Statistics: []Statistic{{Of: func(counts []int) float64 {
 			var sum, squares int
 			for i, d := range digits {
 				sum += counts[i] * int(d-'0')
@@ -149,11 +149,11 @@ func TestVerdictsOnStatistics(t *testing.T) {
 		{"12", "12", 10, scorecard.Same},
 		{"9", "1", 3, scorecard.Chance},
 	} {
-		if s := sheet(c.own, c.times).Card(sheet(c.base, c.times)).Scores[0]; s.Verdict != c.want {
+		if s := results(c.own, c.times).Card(results(c.base, c.times)).Scores[0]; s.Verdict != c.want {
 			t.Errorf("%s against %s: got %s with %v, want %s", c.own, c.base, s.Verdict, s.Difference, c.want)
 		}
 	}
-	if card := sheet("0", 20).Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 {
+	if card := results("0", 20).Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 {
 		t.Errorf("an undefined statistic gives %+v", card)
 	}
 }

@@ -31,20 +31,20 @@ func (k similarity) plan(d Data, b *Base) (Plan, error) {
 }
 
 // Score is Spearman's correlation of the cosines with the scores.
-func (similarity) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	sheet := &Sheet{Measures: []Measure{{"mean_absolute_error", "mean absolute error", Error}}}
+func (similarity) Score(ctx context.Context, o Output, s Model) (*Results, error) {
+	results := &Results{Measures: []Measure{{"mean_absolute_error", "mean absolute error", Error}}}
 	var scores, cosines []float64
 	err := s.Predict(ctx, func(x, label, values []float32) {
 		score, cosine := float64(label[0]), o.Cosine(values)
 		scores = append(scores, score)
 		cosines = append(cosines, cosine)
-		sheet.Marks = append(sheet.Marks, Mark{
+		results.Records = append(results.Records, RecordResult{
 			Input: o.excerpt(x, 0) + " | " + o.excerpt(x, 1), Expected: fmt.Sprintf("%.3f", score), Given: fmt.Sprintf("%.3f", cosine),
 			Values: []float64{errorValue(math.Abs(cosine - score))},
 		})
 	})
-	sheet.Statistics = []Statistic{{Name: "spearman", Title: "Spearman's correlation", Of: spearman(scores, cosines)}}
-	return sheet, err
+	results.Statistics = []Statistic{{Name: "spearman", Title: "Spearman's correlation", Of: spearman(scores, cosines)}}
+	return results, err
 }
 
 // spearman returns the Statistic.Of for the correlation of the ranks of a and b.

@@ -13,7 +13,7 @@ import (
 // verdict come from a paired bootstrap.
 type Statistic struct {
 	Name, Title string // as in scorecard.Score
-	// Of returns the score if record i of the sheet occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.
+	// Of returns the score if record i of the results occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.
 	Of func(counts []int) float64
 }
 
@@ -21,7 +21,7 @@ type Statistic struct {
 const enoughToResample = 20
 
 // addStatistics adds the statistics to a card. If base is not nil, it adds those that both sheets have.
-func (s *Sheet) addStatistics(card *scorecard.Card, base *Sheet) {
+func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
 	if s.Statistics == nil {
 		return
 	}
@@ -30,7 +30,7 @@ func (s *Sheet) addStatistics(card *scorecard.Card, base *Sheet) {
 	if base != nil {
 		theirs = base.bootstrap()
 	}
-	few := len(s.Marks) < enoughToResample
+	few := len(s.Records) < enoughToResample
 	if few {
 		card.Notes = append(card.Notes, fmt.Sprintf("with fewer than %d records, the intervals may be too narrow", enoughToResample))
 	}
@@ -45,7 +45,7 @@ func (s *Sheet) addStatistics(card *scorecard.Card, base *Sheet) {
 			card.Notes = append(card.Notes, statistic.Title+" is not shown: it is undefined on these records")
 			continue
 		}
-		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Marks), Tuned: scorecard.Estimate(a.Interval())}
+		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records), Tuned: scorecard.Estimate(a.Interval())}
 		if base != nil {
 			same := !slices.ContainsFunc(differences, func(v float64) bool { return math.Abs(v) > 0 })
 			score.Base, score.Difference = new(scorecard.Estimate(b.Interval())), new(scorecard.Estimate(d))
@@ -56,13 +56,13 @@ func (s *Sheet) addStatistics(card *scorecard.Card, base *Sheet) {
 }
 
 // bootstrap returns the replicates of the statistics by name.
-func (s *Sheet) bootstrap() map[string]confidence.Replicates {
+func (s *Results) bootstrap() map[string]confidence.Replicates {
 	var all []func([]int) float64
 	for _, statistic := range s.Statistics {
 		all = append(all, statistic.Of)
 	}
 	byName := map[string]confidence.Replicates{}
-	for k, r := range confidence.Bootstrap(len(s.Marks), all...) {
+	for k, r := range confidence.Bootstrap(len(s.Records), all...) {
 		byName[s.Statistics[k].Name] = r
 	}
 	return byName

@@ -17,6 +17,8 @@ func (steps) Objective() (string, []string) { return classLoss, []string{"accura
 
 func (steps) Usage() Usage { return predictUsage }
 
+func (steps) ShowsScores() bool { return false }
+
 func (steps) is(o Output) bool { return o.Label.Sequence && o.loss.Labels == nn.ClassLabels }
 
 func (steps) Check(Output) error { return nil }
@@ -37,8 +39,8 @@ func (steps) Head(o Output) Head {
 }
 
 // Score weighs all sequences equally, whatever their length.
-func (steps) Score(ctx context.Context, o Output, s Subject) (*Sheet, error) {
-	return scorePredictions(ctx, o, s, func(truth, predicted []float32) Mark {
+func (steps) Score(ctx context.Context, o Output, s Model) (*Results, error) {
+	return scorePredictions(ctx, o, s, func(truth, predicted []float32) RecordResult {
 		var expected, given []string
 		var right float64
 		for t, class := range truth {

@@ -17,6 +17,8 @@ type supervised struct{}
 
 func (supervised) Usage() Usage { return predictUsage }
 
+func (supervised) ShowsScores() bool { return false }
+
 // textLength is the number of tokens of a text in a first job, unless the model accepts fewer.
 const textLength = 256
 

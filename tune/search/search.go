@@ -19,7 +19,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/tune"
 )
 
@@ -59,7 +59,7 @@ func Run(ctx context.Context, file string, cfg Config) (Result, error) {
 		return Result{}, err
 	}
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	run := tuner.Config{Search: s, Dir: tuner.Dir(cfg.Dir), Data: startup.Loader{Env: cfg.Data}, Warn: func(err error) { log.Warn(err.Error()) }}
+	run := tuner.Config{Search: s, Dir: tuner.Dir(cfg.Dir), Data: run.Loader{Env: cfg.Data}, Warn: func(err error) { log.Warn(err.Error()) }}
 	run.Workers, run.Threads = tuner.Parallelism(s, cfg.Workers, cfg.Threads)
 	run.Ended = func(e tuner.Ended) {
 		if cfg.Ended != nil {

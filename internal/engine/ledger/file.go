@@ -14,26 +14,26 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Own, Held and
+// Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Train, HeldOut and
 // Inherited, and then the SHA-256 of all that.
 const Name = "ledger.bin"
 
 type header struct {
 	Version int `json:"version"`
 	*Ledger
-	OwnKeys  uint32 `json:"own"`
-	HeldKeys uint32 `json:"held"`
+	TrainKeys uint32 `json:"own"`
+	HeldKeys  uint32 `json:"held"`
 }
 
 const version = 1
 
 // Write replaces the ledger in a directory of checkpoints, which it creates if necessary.
 func (l *Ledger) Write(dir string) error {
-	content, err := json.Marshal(header{version, l, uint32(len(l.Own)), uint32(len(l.Held))})
+	content, err := json.Marshal(header{version, l, uint32(len(l.Train)), uint32(len(l.HeldOut))})
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o777)); err != nil {
 		return err
 	}
-	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Own, l.Held, l.Inherited))
+	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Train, l.HeldOut, l.Inherited))
 	sum := sha256.Sum256(content)
 	return files.Replace(filepath.Join(dir, Name), append(content, sum[:]...))
 }
@@ -57,11 +57,11 @@ func Read(dir string) (*Ledger, error) {
 	if err := json.Unmarshal(line, &h); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	keys, own := record.DecodeKeys(rest), int(h.OwnKeys)
+	keys, own := record.DecodeKeys(rest), int(h.TrainKeys)
 	held := own + int(h.HeldKeys)
 	if h.Version != version || held > len(keys) || len(h.Schemes) == 0 {
 		return nil, fmt.Errorf("%s is not a ledger of version %d", path, version)
 	}
-	h.Own, h.Held, h.Inherited = keys[:own:own], keys[own:held:held], keys[held:]
+	h.Train, h.HeldOut, h.Inherited = keys[:own:own], keys[own:held:held], keys[held:]
 	return h.Ledger, nil
 }

@@ -15,12 +15,12 @@ import (
 // A Ledger lists the records of a run.
 type Ledger struct {
 	Data    string          `json:"data,omitempty"`    // step.DataUse.Fingerprint of the run
-	Schemes []record.Scheme `json:"schemes"`           // of the keys; the first is that of Own
+	Schemes []record.Scheme `json:"schemes"`           // of the keys; the first is that of Train
 	Files   []string        `json:"files,omitempty"`   // of the run's table
 	Partial bool            `json:"partial,omitempty"` // the records of some earlier run are unknown
 
-	Own       []record.Key `json:"-"` // the training set
-	Held      []record.Key `json:"-"` // the validation and test sets
+	Train     []record.Key `json:"-"` // the training set
+	HeldOut   []record.Key `json:"-"` // the validation and test sets
 	Inherited []record.Key `json:"-"` // other records, on which earlier runs were trained
 }
 
@@ -31,7 +31,7 @@ func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
 		return nil, err
 	}
 	cut := t.Train.Len()
-	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{all.Scheme}, Files: all.Files, Own: all.Keys[:cut:cut], Held: all.Keys[cut:]}
+	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{all.Scheme}, Files: all.Files, Train: all.Keys[:cut:cut], HeldOut: all.Keys[cut:]}
 	if t.Test == nil {
 		return l, nil
 	}
@@ -39,7 +39,7 @@ func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.Held = append(l.Held, test.Keys...)
+	l.HeldOut = append(l.HeldOut, test.Keys...)
 	l.addScheme(test.Scheme)
 	return l, nil
 }
@@ -52,7 +52,7 @@ func (l *Ledger) addScheme(s record.Scheme) {
 
 // Inherit adds the trained records of the run that l's run starts from.
 func (l *Ledger) Inherit(earlier *Ledger) {
-	l.Inherited = without(slices.Concat(earlier.Own, earlier.Inherited), l.Own)
+	l.Inherited = without(slices.Concat(earlier.Train, earlier.Inherited), l.Train)
 	l.Partial = !earlier.Covers(l.Schemes[0])
 	for _, s := range earlier.Schemes {
 		l.addScheme(s)
@@ -61,7 +61,7 @@ func (l *Ledger) Inherit(earlier *Ledger) {
 
 // Trained returns the indices of those keys that the model was trained on.
 func (l *Ledger) Trained(keys []record.Key) (indices []int) {
-	trained := among(keys, l.Own, l.Inherited)
+	trained := among(keys, l.Train, l.Inherited)
 	for i, k := range keys {
 		if trained[k] {
 			indices = append(indices, i)
@@ -79,9 +79,9 @@ func (l *Ledger) Covers(s record.Scheme) bool {
 
 // Compare counts the records that the data of now has gained and lost, and those that remain.
 func (l *Ledger) Compare(now *Ledger) (added, removed, kept int) {
-	added = len(without(slices.Concat(now.Own, now.Held), l.Own, l.Held))
-	kept = len(now.Own) + len(now.Held) - added
-	return added, len(l.Own) + len(l.Held) - kept, kept
+	added = len(without(slices.Concat(now.Train, now.HeldOut), l.Train, l.HeldOut))
+	kept = len(now.Train) + len(now.HeldOut) - added
+	return added, len(l.Train) + len(l.HeldOut) - kept, kept
 }
 
 // Changes describes how the data of a task differs from that of the run in a directory of checkpoints. It returns nil if the records

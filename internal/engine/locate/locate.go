@@ -29,6 +29,9 @@ type Checkpoints struct {
 	Failed func() error
 }
 
+// IsRun reports whether c is more than a directory with a manifest.json that is not a checkpoint's, as a published model may have.
+func (c *Checkpoints) IsRun() bool { return !c.Single || c.Entries[0].Err == nil }
+
 // Within returns those entries of a store that are at path or below it. From then on, the store reads tensors in 16 bits where it can.
 func Within(store *checkpoint.Store, entries []checkpoint.Entry, path string) *Checkpoints {
 	store.Decoder.Narrow = true

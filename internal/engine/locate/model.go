@@ -48,7 +48,7 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(s.env.Dir, path)
 	}
-	if run, err := FindRun(path); err == nil && (!run.Single || run.Entries[0].Err == nil) { // a model may have a manifest.json of its own
+	if run, err := FindRun(path); err == nil && run.IsRun() {
 		return s.openRun(ctx, name, run)
 	} else if errors.As(err, new(AmbiguousError)) {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/job"
@@ -19,7 +19,7 @@ import (
 
 // searchData keeps the dataset of the trials open. It is usually the same for all.
 type searchData struct {
-	loader startup.Loader
+	loader run.Loader
 
 	mu          sync.Mutex
 	job         *job.Job // that they were opened for

@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/tune"
 )
@@ -32,12 +32,12 @@ import (
 type Config struct {
 	Search  *tune.Search
 	Dir     Dir
-	Data    startup.Loader // opens the dataset
-	Workers int            // trials that are trained at the same time
-	Threads int            // of each
-	Program string         // path of dlnode; "" trains the trials in this process, and requires a nil Gossip
-	Env     []string       // "key=value", for the processes, in addition to the environment of this one
-	Args    []string       // further arguments of their command, dlnode run
+	Data    run.Loader // opens the dataset
+	Workers int        // trials that are trained at the same time
+	Threads int        // of each
+	Program string     // path of dlnode; "" trains the trials in this process, and requires a nil Gossip
+	Env     []string   // "key=value", for the processes, in addition to the environment of this one
+	Args    []string   // further arguments of their command, dlnode run
 	// Gossip finds the workers of other machines; nil: there are none. It needs Name, Incarnation, Bind and Join.
 	Gossip *cluster.Config
 	// Ended is called with each trial that has ended, one at a time.

@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
@@ -81,12 +82,6 @@ func Brake(cfg *Config, f brake.File) (err error) {
 	return err
 }
 
-// ConfigError reports an invalid Config.
-type ConfigError struct{ Err error }
-
-func (e *ConfigError) Error() string { return e.Err.Error() }
-func (e *ConfigError) Unwrap() error { return e.Err }
-
 // withDefaults validates a Config and fills in the defaults.
 func (cfg Config) withDefaults() (Config, error) {
 	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
@@ -98,27 +93,27 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.Gossip.Log = cfg.Log
 	cfg.HTTP = cfg.pageOutside()
 	if n := len(cfg.Gossip.Name); n == 0 || n > 64 || strings.ContainsAny(cfg.Gossip.Name, "#/ ") {
-		return cfg, &ConfigError{fmt.Errorf("node name %q: must have 1 to 64 characters, and no '#', '/' or spaces", cfg.Gossip.Name)}
+		return cfg, &run.ConfigError{Err: fmt.Errorf("node name %q: must have 1 to 64 characters, and no '#', '/' or spaces", cfg.Gossip.Name)}
 	}
 	if a := cluster.Bracket(cfg.GRPC); a != "" {
 		cfg.GRPC = a
 		if _, _, err := net.SplitHostPort(a); err != nil {
-			return cfg, &ConfigError{fmt.Errorf("invalid gRPC address %q: expected host:port", a)}
+			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid gRPC address %q: expected host:port", a)}
 		}
 	}
 	if a := cfg.AdvertiseGRPC; a != "" {
 		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
-			return cfg, &ConfigError{fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
+			return cfg, &run.ConfigError{Err: fmt.Errorf("invalid advertised gRPC address %q: expected host:port", a)}
 		}
 	}
 	if (cfg.Task == nil) == (cfg.FromPeers == nil) {
-		return cfg, &ConfigError{errors.New("set exactly one of Job, Task and FromPeers")}
+		return cfg, &run.ConfigError{Err: errors.New("set exactly one of Job, Task and FromPeers")}
 	}
 	if cfg.Task != nil && cfg.Task.LacksWeights() {
-		return cfg, &ConfigError{step.ErrNoWeights}
+		return cfg, &run.ConfigError{Err: step.ErrNoWeights}
 	}
 	if err := cfg.Gossip.Validate(); err != nil {
-		return cfg, &ConfigError{err}
+		return cfg, &run.ConfigError{Err: err}
 	}
 	return cfg.withTLS()
 }
@@ -138,7 +133,7 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if !cfg.Locked {
 		lock, err := rundir.Acquire(cfg.Dir, "node "+cfg.Gossip.Name)
 		if errors.As(err, new(*rundir.InUseError)) {
-			return report.Result{}, &ConfigError{err}
+			return report.Result{}, &run.ConfigError{Err: err}
 		}
 		if err != nil {
 			return report.Result{}, err

@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
@@ -265,7 +266,7 @@ func TestPortsAndRunDirectoriesHaveOneProcess(t *testing.T) {
 	if _, err := Run(t.Context(), gossip); err == nil || !strings.Contains(err.Error(), taken) {
 		t.Errorf("gossip: %v", err)
 	}
-	if _, err := Run(t.Context(), f.config("a", "", 0)); !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*ConfigError)) {
+	if _, err := Run(t.Context(), f.config("a", "", 0)); !errors.As(err, new(*rundir.InUseError)) || !errors.As(err, new(*run.ConfigError)) {
 		t.Errorf("run directory: %v", err)
 	}
 }

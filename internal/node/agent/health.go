@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // StuckLimit is how long the event loop may stall before the node is no longer live. The loop runs twenty times a second; its longest
@@ -38,7 +39,7 @@ func NewHealth() *Health { return &Health{began: time.Now()} }
 func ServeHealth(addr string, log *slog.Logger) (*Health, error) {
 	at, err := anyAddr(cluster.Bracket(addr))
 	if err != nil {
-		return nil, &ConfigError{fmt.Errorf("invalid address for health checks %q: expected host:port", addr)}
+		return nil, &run.ConfigError{Err: fmt.Errorf("invalid address for health checks %q: expected host:port", addr)}
 	}
 	l, err := listenOn(at)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
@@ -71,7 +72,7 @@ func TestANodeWhoseLoopIsStuckIsNotLive(t *testing.T) {
 
 func TestAnAddressForHealthChecksNeedsAPort(t *testing.T) {
 	t.Parallel()
-	if _, err := ServeHealth("127.0.0.1", nil); !errors.As(err, new(*ConfigError)) {
+	if _, err := ServeHealth("127.0.0.1", nil); !errors.As(err, new(*run.ConfigError)) {
 		t.Errorf("%v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -20,7 +21,7 @@ func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(
 	}
 	addr, err := anyAddr(cluster.Bracket(cfg.GRPC))
 	if err != nil {
-		return nil, &ConfigError{fmt.Errorf("invalid gRPC address %q: expected host:port", cfg.GRPC)}
+		return nil, &run.ConfigError{Err: fmt.Errorf("invalid gRPC address %q: expected host:port", cfg.GRPC)}
 	}
 	l, err := listenOn(addr)
 	if err != nil {

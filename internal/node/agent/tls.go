@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // withTLS derives the TLS configuration from the secret, if there is one. Without either, the server must be on loopback.
@@ -15,11 +16,11 @@ func (cfg Config) withTLS() (Config, error) {
 	if secrets := cfg.Gossip.Secrets(); cfg.TLS == nil && len(secrets) > 0 {
 		var err error
 		if cfg.TLS, err = mutualtls.Config(secrets...); err != nil {
-			return cfg, &ConfigError{err}
+			return cfg, &run.ConfigError{Err: err}
 		}
 	}
 	if c := cfg.TLS; c != nil && c.GetConfigForClient == nil && c.ClientAuth < tls.RequireAnyClientCert {
-		return cfg, &ConfigError{errors.New("the TLS configuration accepts unauthenticated peers: set ClientAuth to tls.RequireAndVerifyClientCert")}
+		return cfg, &run.ConfigError{Err: errors.New("the TLS configuration accepts unauthenticated peers: set ClientAuth to tls.RequireAndVerifyClientCert")}
 	}
 	host, _, err := net.SplitHostPort(cfg.GRPC)
 	if err != nil {
@@ -37,5 +38,5 @@ func (cfg Config) mayExpose(addr string) error {
 	if cfg.TLS != nil || cfg.Gossip.Insecure {
 		return nil
 	}
-	return &ConfigError{fmt.Errorf("the gRPC server on %s needs a secret, since any program that reaches the port could change the model: give all nodes the same --secret-file, or accept the risk with --insecure", addr)}
+	return &run.ConfigError{Err: fmt.Errorf("the gRPC server on %s needs a secret, since any program that reaches the port could change the model: give all nodes the same --secret-file, or accept the risk with --insecure", addr)}
 }

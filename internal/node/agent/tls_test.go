@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
 	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -145,7 +146,7 @@ func TestWithoutASecretOtherMachinesCantReachTheServer(t *testing.T) {
 	for _, grpc := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
 		c := f.config("a", "", 1)
 		c.GRPC = grpc
-		if _, err := Run(t.Context(), c); !errors.As(err, new(*ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
+		if _, err := Run(t.Context(), c); !errors.As(err, new(*run.ConfigError)) || !strings.Contains(err.Error(), "needs a secret") {
 			t.Errorf("gRPC server on %q without a secret: %v", grpc, err)
 		}
 		c.Gossip.Insecure = true

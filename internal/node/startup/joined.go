@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -47,7 +48,7 @@ func (n *node) setJoinedTask() error {
 	if err != nil {
 		return err
 	}
-	start, err := ForkStart(store, n.Joined.Run)
+	start, err := run.ForkStart(store, n.Joined.Run)
 	if err != nil {
 		n.Log.Warn("cannot read the initial state of the run; copying it again", "dir", n.Checkpoints)
 	}
@@ -77,12 +78,12 @@ func (n *node) joinedTask(ctx context.Context, others dataset.Source, start *che
 	env := dataset.Env{Peers: others, KeepDir: n.Loader.Env.KeepDir, KeepBytes: n.Loader.Env.KeepBytes, Log: n.Log}
 	train, test, err := dataset.OpenPeers(ctx, n.Job.Data.(dataset.Spec), env)
 	if err != nil {
-		return nil, DataError{err}
+		return nil, run.DataError{Err: err}
 	}
 	n.opened = append(n.opened, train, test)
 	t, err := step.Fork(n.Job, train, test, start)
 	if err != nil {
-		return nil, &agent.ConfigError{Err: err}
+		return nil, &run.ConfigError{Err: err}
 	}
 	if t.Trajectory != n.Joined.Run {
 		err = fmt.Errorf("the job, data and initial state that the other nodes sent have the run fingerprint %x, expected %x; restart this node to retry",

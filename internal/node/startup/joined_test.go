@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -132,7 +133,7 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 	if r, err := Run(t.Context(), again); err != nil || r.ModelSHA256 != in.model {
 		t.Errorf("model %s, error %v; want %s", r.ModelSHA256, err, in.model)
 	}
-	if _, err := os.Stat(w.at("b/data")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(rundir.Dir(w.at("b")).Cache()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the copy of the data is still there after the run: %v", err)
 	}
 }

@@ -1,3 +1,5 @@
+// Package startup starts a node for a job, and restarts it if the other nodes require that. It gets the task from package run, or from
+// other nodes, and passes it to package agent.
 package startup
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -26,7 +29,7 @@ import (
 // Config is the internal form of train.Config, which documents the fields.
 type Config struct {
 	agent.Config
-	Loader        Loader
+	Loader        run.Loader
 	Job           *job.Job // modified by Run; nil if the caller provides Task or FromPeers
 	Fork          string
 	DataFromPeers bool
@@ -70,13 +73,13 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 		}
 	}()
 	if err := n.setDefaults(); err != nil {
-		return result, &agent.ConfigError{Err: err}
+		return result, &run.ConfigError{Err: err}
 	}
 	if err := n.setFirstTask(ctx); err != nil {
 		return result, err
 	}
 	if n.Task != nil && ctx.Err() != nil { // building the model and loading weights ignore ctx
-		return result, DataError{context.Cause(ctx)}
+		return result, run.DataError{Err: context.Cause(ctx)}
 	}
 	if err := n.setLabel(); err != nil {
 		return result, err
@@ -120,7 +123,7 @@ func (n *node) setDefaults() error {
 		return errors.New("a node with a Job needs a run directory: set Dir")
 	case n.Checkpoints == "":
 		var url string
-		if n.Checkpoints, url = CheckpointDir(n.Job, n.Dir); url != "" && n.Mirror == nil {
+		if n.Checkpoints, url = run.CheckpointDir(n.Job, n.Dir); url != "" && n.Mirror == nil {
 			return fmt.Errorf("checkpoint.dir is the bucket %s: set Mirror to upload checkpoints, or Checkpoints to keep them locally", url)
 		}
 	}
@@ -133,7 +136,7 @@ func (n *node) setDefaults() error {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}
 	n.Accepted = func(ctx context.Context, t *step.Task) {
-		if err := KeepLedger(ctx, n.Checkpoints, t, n.ledger); err != nil && ctx.Err() == nil {
+		if err := run.KeepLedger(ctx, n.Checkpoints, t, n.ledger); err != nil && ctx.Err() == nil {
 			n.Log.Warn("cannot store the list of the trained records; dlnode eval will need the unchanged data", "error", err)
 		}
 	}
@@ -151,7 +154,7 @@ func (n *node) setLabel() error {
 	switch {
 	case !n.LabelByRun:
 	case n.Task == nil:
-		return &agent.ConfigError{Err: errors.New("--listen needs the data and the weights on this machine: use 'dlnode join' instead, or set --label on all nodes")}
+		return &run.ConfigError{Err: errors.New("--listen needs the data and the weights on this machine: use 'dlnode join' instead, or set --label on all nodes")}
 	default:
 		n.Gossip.Label = fmt.Sprintf("run %x", n.Task.Trajectory)
 	}
@@ -182,7 +185,7 @@ func (n *node) setTask(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	awaits := awaitsWeights(n.Job, from, n.Gossip.Join)
+	awaits := from == nil && len(n.Gossip.Join) > 0 && run.LacksWeightsFile(n.Job)
 	open := func(ctx context.Context, others dataset.Source) (*step.Task, error) {
 		if !awaits {
 			return n.open(ctx, others, existing, from, n.Fork)
@@ -199,14 +202,14 @@ func (n *node) setTask(ctx context.Context) error {
 	n.Task, n.FromPeers = nil, nil
 	if !n.DataFromPeers && !awaits {
 		n.Task, err = open(ctx, nil)
-		if errors.As(err, new(*agent.ConfigError)) && len(n.Gossip.Join) > 0 && from == nil {
+		if errors.As(err, new(*run.ConfigError)) && len(n.Gossip.Join) > 0 && from == nil {
 			return fmt.Errorf("%w\nIf the other nodes train a fork, this node needs its preprocessing: add --fork with a copy of the checkpoint, or --data peers", err)
 		}
 		return err
 	}
 	spec, ok := n.Job.Data.(dataset.Spec)
 	if !ok {
-		return &agent.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset type from package dataset", n.Job.Data)}
+		return &run.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset type from package dataset", n.Job.Data)}
 	}
 	if awaits {
 		n.Log.Info("the weights are not on this machine; copying the initial state from another node")
@@ -219,7 +222,7 @@ func (n *node) setTask(ctx context.Context) error {
 }
 
 // open builds and announces the task of the node. others serves the dataset if the node has none.
-func (n *node) open(ctx context.Context, others dataset.Source, e Existing, from *checkpoint.Snapshot, fork string) (t *step.Task, err error) {
+func (n *node) open(ctx context.Context, others dataset.Source, e run.Existing, from *checkpoint.Snapshot, fork string) (t *step.Task, err error) {
 	l := n.Loader
 	if n.DataFromPeers {
 		l.Env.Peers = others
@@ -235,7 +238,7 @@ func (n *node) open(ctx context.Context, others dataset.Source, e Existing, from
 func (n *node) announce(ctx context.Context, t *step.Task) error {
 	notes, err := t.Notes()
 	if err != nil {
-		return DataError{err}
+		return run.DataError{Err: err}
 	}
 	if n.Built != nil {
 		n.Built(t)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -13,12 +15,13 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // node returns the configuration of one of three nodes, which has its own cache.
 func (w *workspace) node(name string, join []string, lines ...string) Config {
-	c := Config{Job: w.job(lines...), Loader: Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at(name + "/cache")}}}
+	c := Config{Job: w.job(lines...), Loader: run.Loader{Env: dataset.Env{Dir: w.dir, CacheDir: w.at(name + "/cache")}}}
 	c.Gossip = cluster.Config{Name: name, Label: w.Name(), Bind: "127.0.0.1:0", Join: join, UpdateEvery: 20 * time.Millisecond}
 	c.Dir, c.Threads, c.Expect, c.NoStandby = w.at(name), 1, 3, true
 	return c
@@ -86,4 +89,31 @@ func TestNodesWithoutTheSourceRunGetItsPreprocessing(t *testing.T) {
 			start(noData)
 		})
 	}
+}
+
+func TestSharedCheckpointsAreResumedAfterVersion0WasDeleted(t *testing.T) {
+	w := newWorkspace(t, nil)
+	lines := []string{
+		"data: {synthetic: {samples: 2, test_samples: 1, features: 1024, classes: 2}}", "loss: sparse_categorical_crossentropy", "epochs: 1",
+		"model: [{dense: {units: 1024, trainable: false}}, {dense: {units: 2, activation: softmax}}]",
+	}
+	w.trained(lines...)
+	lines = append(lines, "weights: $/first")
+	task, dir := w.task(nil, lines...), w.at("node/checkpoints")
+	w.save(dir, task.ForkStart())
+	w.save(dir, laterState(task))
+	shared, err := filepath.Glob(filepath.Join(dir, "*", "*", "trained.safetensors"))
+	if err != nil || len(shared) != 1 {
+		t.Fatalf("checkpoints that share tensors: %q, %v", shared, err)
+	}
+	w.must(os.RemoveAll(filepath.Join(shared[0], "../../000000000000")))
+
+	c := w.node("node", nil, lines...)
+	c.Expect, c.Line = 1, func(l report.Line) {
+		if l.Event != nil && l.Event.EventKind() == report.EventCorrupt {
+			t.Error(l.Event.Text)
+		}
+	}
+	_, err = Run(t.Context(), c)
+	w.must(err)
 }

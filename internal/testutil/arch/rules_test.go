@@ -12,7 +12,7 @@ const (
 	bottom      = "internal/sys internal/rundir internal/compute internal/format "
 	middleLayer = bottom + "cluster allreduce shard nn optim checkpoint dataset internal/net internal/data "
 	belowEngine = middleLayer + "job internal/recipe exchange internal/family tune train/report "
-	belowTrain  = belowEngine + "internal/engine internal/node "
+	belowTrain  = belowEngine + "internal/engine internal/run internal/node "
 )
 
 // layers lists the folders from the bottom up, each with the other folders that it may import; tests may import more. A folder
@@ -42,18 +42,19 @@ var layers = map[string]string{
 	"gonumblas":       bottom + "allreduce/packing",
 	"examples":        "",
 
-	"train/report":     bottom + "checkpoint",
-	"internal/engine":  belowEngine,
-	"internal/node":    belowEngine + "internal/engine internal/predict",
-	"internal/draft":   belowEngine + "internal/engine",
-	"internal/predict": belowEngine + "internal/engine",
+	"train/report":      bottom + "checkpoint",
+	"internal/engine":   belowEngine,
+	"internal/run":      belowEngine + "internal/engine",
+	"internal/node":     belowEngine + "internal/engine internal/run",
+	"internal/draft":    belowEngine + "internal/engine internal/run",
+	"internal/evaluate": belowEngine + "internal/engine internal/run",
 
-	"infer":           belowEngine + "internal/engine internal/predict",
+	"infer":           belowEngine + "internal/engine internal/run internal/evaluate",
 	"train":           belowTrain,
 	"observe":         belowTrain + "train infer",
 	"internal/launch": belowTrain + "train observe",
 	"tune/search":     belowTrain + "train internal/launch",
-	"cmd":             belowTrain + "train infer observe internal/launch internal/predict internal/draft tune/search examples",
+	"cmd":             belowTrain + "train infer observe internal/launch internal/evaluate internal/draft tune/search examples",
 
 	// What tests the product. No layer imports these, except the brake.
 	"internal/testutil": belowTrain + "train",

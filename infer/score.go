@@ -1,0 +1,125 @@
+package infer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/run"
+)
+
+// ScoreOptions selects the records of [Model.Score], and a model to compare with. The zero value scores the held-out records of the
+// model's own run.
+type ScoreOptions struct {
+	// Data is the path of other labeled data, as for [Model.Evaluate]. By default, the data is that of the run's job. It is required for a
+	// model that was not loaded from a run.
+	Data string
+	// Split is "train", "validation" or "test". The default is the test set or, if the run's job has none, its validation set.
+	Split string
+	// Against is a model to compare with, in any form that [Load] accepts, or a published text encoder. Both models are scored on the same
+	// records, and on none that either is known to have been trained on, unless Split is "train".
+	Against string
+	// Records is the number of records to score at most. Every model gets the same ones. The default is 200 for a language model or a
+	// custom loss, and otherwise all.
+	Records int
+	// Threshold is as in [Options], for both models.
+	Threshold float64
+}
+
+// A Scorecard holds the scores of a model on some records.
+type Scorecard struct {
+	// Split is the split of the run's data that has the records. It is empty for other data.
+	Split string
+	// Records is the number of records that were scored, and Of the number from which they were chosen.
+	Records, Of int
+	// Scores lists the most important score first.
+	Scores []Score
+	// Notes describes what limits the scores, such as generated answers that were cut.
+	Notes []string
+	// Warnings describes problems in the data and the models, such as records that a model was trained on.
+	Warnings []string
+}
+
+// A Score is one row of a [Scorecard].
+type Score struct {
+	// Name identifies the score, as in "exact_match". Title is its name for people.
+	Name, Title string
+	// Records is the number of records to which the score applies.
+	Records int
+	// Estimate is the score of the model.
+	Estimate
+	// Comparison is nil unless [ScoreOptions.Against] is set.
+	Comparison *Comparison
+}
+
+// An Estimate is a value with its 95 % confidence interval.
+type Estimate struct{ Value, Low, High float64 }
+
+// A Comparison relates a score to that of another model.
+type Comparison struct {
+	// Against is the score of the other model, and Difference that of the model minus Against.
+	Against, Difference Estimate
+	// Verdict says whether the model is better than the other one.
+	Verdict Verdict
+}
+
+// A Verdict interprets a difference between two models. Its text can be shown as it is.
+type Verdict string
+
+// The verdicts.
+const (
+	Better      = Verdict(scorecard.Better)
+	Worse       = Verdict(scorecard.Worse)
+	Same        = Verdict(scorecard.Same)   // both models have the same result for each record
+	MayBeChance = Verdict(scorecard.Chance) // the interval of the difference includes 0
+)
+
+// Score computes the scores of the model's task with their confidence intervals, as dlnode eval does: accuracy for a classifier, the
+// exact match of generated answers for a chat model, nDCG for retrieval, entity F1 for a tagger, and so on.
+//
+// The preprocessed data are cached as for [Model.Evaluate]. Calls on one model run one at a time, and each uses all cores.
+func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	m = cmp.Or(m.plain, m)
+	m.evaluating.Lock()
+	defer m.evaluating.Unlock()
+	card := &Scorecard{}
+	req := evaluate.Request{Model: m.run, Data: evaluate.Data{Path: o.Data, Split: o.Split}, Scores: evaluate.AllScores, Records: o.Records, Threshold: o.Threshold}
+	req.Loader.Notify = func(text string) { card.Warnings = append(card.Warnings, strings.TrimPrefix(text, "warning: ")) }
+	if o.Against != "" {
+		var err error
+		if req.Against, err = req.Loader.OpenToEvaluate(ctx, o.Against, m.run.Snapshot.Model); err != nil {
+			return nil, fmt.Errorf("ScoreOptions.Against: %w", err)
+		}
+	}
+	r, err := evaluate.Run(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	card.Split, card.Records, card.Of, card.Notes = r.Card.Split, r.Card.Records, r.Card.Of, r.Card.Notes
+	card.Warnings = append(card.Warnings, warningsOf(r)...)
+	for _, s := range r.Card.Scores {
+		score := Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: Estimate(s.Tuned)}
+		if s.Base != nil && s.Difference != nil {
+			score.Comparison = &Comparison{Estimate(*s.Base), Estimate(*s.Difference), Verdict(s.Verdict)}
+		}
+		card.Scores = append(card.Scores, score)
+	}
+	return card, nil
+}
+
+func (o ScoreOptions) check() error {
+	if _, err := os.Stat(o.Data); err != nil && o.Data != "" {
+		return err
+	}
+	return errors.Join(field.OneOf("ScoreOptions.Split", cmp.Or(o.Split, "test"), run.Splits...), field.AtLeast("ScoreOptions.Records", o.Records, 0),
+		field.Check(o.Threshold >= 0 && o.Threshold < 1, "ScoreOptions.Threshold", o.Threshold, "a number between 0 and 1"))
+}

@@ -1,0 +1,171 @@
+package evaluate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// A reference is the model with which the first one is compared.
+type reference struct {
+	name    string
+	set     *set
+	indices []int // in set, for each sample of the first model
+}
+
+// openReference opens the data for Against. It reduces the first model's set to the records that both models read and, unless the training
+// set was asked for, that neither was trained on.
+func (e *evaluation) openReference(ctx context.Context) (err error) {
+	r, sameRun := &reference{name: e.Against.Name}, e.Against.SameRun(e.Model)
+	e.reference = r
+	if sameRun && e.Against.Snapshot.Step == 0 {
+		r.name = "base"
+	} else {
+		e.warn(e.Against.Unfinished())
+	}
+	if r.set, err = e.openAgain(ctx); err != nil {
+		return err
+	}
+	known, err := e.Against.Ledger()
+	if err != nil {
+		return err
+	}
+	switch {
+	case e.set.source.Split == "train":
+		e.warn("the models are compared on training records, which favors a model that was trained on them")
+	case sameRun:
+	case known != nil:
+		if err := r.set.removeTrained(ctx, known); err != nil {
+			return err
+		}
+	case e.Against.Checkpoints != nil:
+		e.warn(r.name + withoutLedger)
+	}
+	for _, n := range r.set.notes {
+		if n.Warning && !slices.Contains(e.set.notes, n) {
+			e.warn(r.name + ": " + n.Text)
+		}
+	}
+	if own := e.set.systemPrompt(); own != r.set.systemPrompt() && (e.Data.isOther() || own == "") { // a run's own chats have its prompt
+		e.notef("the models have different default system prompts; in chats without a system message, each gets its own")
+	}
+	if r.indices, err = e.set.match(r.set); err != nil {
+		return err
+	}
+	e.noteUnknownRecords(ctx, e.Model, e.Against)
+	e.noteUnknownRecords(ctx, e.Against, e.Model)
+	return r.set.load(e.Against, e.Threshold, e.Progress)
+}
+
+// noteUnknownRecords says that a local model directory has no ledger, unless it is the base of the run with which it is compared.
+func (e *evaluation) noteUnknownRecords(ctx context.Context, model, other *run.Run) {
+	if model.Checkpoints != nil || !files.Exists(model.Name) {
+		return
+	}
+	if other.Checkpoints != nil {
+		if match, _ := locate.MatchBase(ctx, model.Name, other.Snapshot.Job, e.Loader.Env); match != locate.Other && match != locate.Replaced {
+			return
+		}
+	}
+	e.notef("%s is not a run, so the records that it was trained on are unknown, and may be among these", model.Name)
+}
+
+// openAgain opens the data of the first model with the preprocessing of Against. The result may have other records too, and may share the
+// first model's files.
+func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
+	first, a, b := e.set, e.Model.Snapshot, e.Against.Snapshot
+	sameJob := bytes.Equal(a.Job, b.Job) || e.Against.SameRun(e.Model)
+	if sameJob && bytes.Equal(a.Data, b.Data) {
+		return &set{task: first.task, data: first.data}, nil
+	}
+	info, err := e.Against.SampleInfo()
+	switch {
+	case err != nil:
+		return nil, err
+	case (info.Preprocess != nil && info.Preprocess.Windows != nil) != first.task.PredictsTokens():
+		return nil, inference.Incompatible(errors.New("only one of the models is a language model"))
+	case first.task.Outputs()[0].Kind == recipe.Corpus:
+		return onWindows(e.Against, info.Preprocess.Windows, first.data)
+	}
+	whole, err := first.source.uncut()
+	if err != nil {
+		return nil, err
+	}
+	env := e.Loader.Env
+	env.Dir = first.dir
+	second, err := whole.open(ctx, e.Against, env)
+	if err != nil {
+		return nil, err
+	}
+	x, y := first.data.Info().Preprocess.TargetNames(), second.data.Info().Preprocess.TargetNames()
+	if len(x) > 0 && len(y) > 0 && !slices.Equal(x, y) {
+		second.close()
+		return nil, inference.Incompatible(fmt.Errorf("the models predict different targets: %q and %q", x, y))
+	}
+	return second, nil
+}
+
+// onWindows is openAgain for a corpus, whose records are windows of tokens. own are those of the model.
+func onWindows(model *run.Run, own *dataset.Windows, data dataset.Dataset) (*set, error) {
+	mine, errMine := own.Tokenizer.MarshalJSON()
+	theirs, errTheirs := data.Info().Preprocess.Windows.Tokenizer.MarshalJSON()
+	if err := cmp.Or(errMine, errTheirs); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(mine, theirs) {
+		return nil, inference.Incompatible(errors.New("the models have different tokenizers, so their losses per token can't be compared (compare their answers to chats)"))
+	}
+	t, err := model.TaskFor(data)
+	if err != nil {
+		return nil, err
+	}
+	return &set{task: t, data: t.AllData}, nil
+}
+
+// match removes the records from data that other, which was read from the same files, lacks. For each that remains, it returns the index
+// in other. It compares sample IDs, which are positions in the files: the key of a record depends on a model's features, and on the equal
+// inputs that were read before it.
+func (s *set) match(other *set) (indices []int, err error) {
+	indexOf := make(map[uint64]int, other.data.Len())
+	for i := range other.data.Len() {
+		indexOf[other.data.ID(i)] = i
+	}
+	all, trained := s.data, 0
+	s.data = dataset.Filter(all, func(i int) bool {
+		at, found := indexOf[all.ID(i)]
+		if found {
+			indices = append(indices, at)
+		} else if other.removed[all.ID(i)] {
+			trained++
+		}
+		return found
+	})
+	if s.data == nil {
+		return nil, inference.Incompatible(errors.New("there is no record that both models can read and that neither was trained on (use --on with other data)"))
+	}
+	if trained > 0 {
+		s.warn("%d of %d records are left out, because the other model was trained on them", trained, all.Len())
+	}
+	if unread := all.Len() - len(indices) - trained; unread > 0 {
+		s.warn("%d of %d records are left out, because the other model cannot read them", unread, all.Len())
+	}
+	return indices, nil
+}
+
+// systemPrompt returns the system prompt that the model adds to chats without one, or "".
+func (s *set) systemPrompt() string {
+	if !s.task.PredictsTokens() {
+		return ""
+	}
+	return cmp.Or(s.data.Info().Preprocess.Windows.Model, &dataset.LanguageSettings{}).System
+}

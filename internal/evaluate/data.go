@@ -1,0 +1,193 @@
+package evaluate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/job"
+)
+
+// Data names labeled data. The zero value is the default split of the data of the model's own job.
+type Data struct {
+	Split   string // "train", "validation" or "test"; "" is the last of these that the job has, or "test" for other data
+	JobFile string // replaces the job file of the run, which has the paths of its data, and the directory of a table's images
+
+	// Path or Spec selects other data. It is preprocessed as in training, and its classes are matched by name.
+	Path       string          // a file or a directory; with Spec, only a name for messages
+	Spec       dataset.Spec    // a dataset as written in a job file
+	Validation *job.Validation // of the job file that has Spec; may be nil
+
+	required bool // it is an error if other data has no such split
+}
+
+func (d Data) isOther() bool { return d.Path != "" || d.Spec != nil }
+
+// isCut reports whether the split is a fraction of the data, and not a part that its files name.
+func (d Data) isCut() bool { return d.cutsTest() || d.Validation != nil && d.Split != "test" }
+
+func (d Data) cutsTest() bool {
+	var spec struct {
+		TestSplit float64 `json:"test_split"`
+	}
+	fields, err := json.Marshal(d.Spec)
+	return err == nil && json.Unmarshal(fields, &spec) == nil && spec.TestSplit > 0
+}
+
+// uncut returns the part of the data that includes the split, whatever features decide where it is cut.
+func (d Data) uncut() (Data, error) {
+	d.Validation, d.required = nil, false
+	if !d.cutsTest() {
+		return d, nil
+	}
+	if d.Split == "test" {
+		d.Split = "train"
+	}
+	spec := reflect.New(reflect.TypeOf(d.Spec).Elem())
+	spec.Elem().Set(reflect.ValueOf(d.Spec).Elem())
+	d.Spec = spec.Interface().(dataset.Spec)
+	return d, json.Unmarshal([]byte(`{"test_split": 0}`), d.Spec)
+}
+
+// openJobData opens a split of the data of the model's job, without the records that it was trained on unless that is the training set.
+func (e *evaluation) openJobData(ctx context.Context) error {
+	if e.Model.Checkpoints == nil {
+		return run.Invalid("%s is not a run, so it has no data of its own", cmp.Or(e.Model.Path, "the model"))
+	}
+	own, err := e.Loader.OpenJobData(ctx, e.Model, e.Data.JobFile)
+	if err != nil {
+		return err
+	}
+	t := own.Task
+	s := &set{task: t, opened: t, dir: own.Dir, notes: own.Notes}
+	e.set = s
+	split, err := e.chooseSplit(t)
+	if err != nil {
+		return err
+	}
+	s.data = run.SplitOf(t, split)
+	s.spec, _ = t.Job.Data.(dataset.Spec)
+	s.source = Data{Spec: s.spec, Split: split, Validation: t.Job.Validation}
+	switch split {
+	case "train":
+		return nil
+	case "validation":
+		s.leftOut = t.LeftOut()
+	}
+	return s.leaveOutTrained(ctx, own.Ledger)
+}
+
+// chooseSplit returns the requested split of a task, or its default.
+func (e *evaluation) chooseSplit(t *step.Task) (string, error) {
+	have := slices.DeleteFunc(slices.Clone(run.Splits), func(name string) bool { return run.SplitOf(t, name) == nil })
+	if split := cmp.Or(e.Data.Split, "test"); slices.Contains(have, split) {
+		return split, nil
+	}
+	if t.Validation == nil && t.LeftOut() > 0 {
+		e.notef("the run that this one started from was trained on all %d validation samples", t.LeftOut())
+	}
+	if e.Data.Split != "" {
+		return "", run.Invalid("the job has no %s data (use --split %s)", e.Data.Split, strings.Join(have, " or --split "))
+	}
+	split := have[len(have)-1]
+	if split == "train" {
+		e.warn("the job has no test or validation data; the results on its training data are too optimistic (use --on with other data)")
+	} else {
+		e.notef("the job has no test data; evaluating on the validation data")
+	}
+	return split, nil
+}
+
+// withoutLedger is the warning for a run that has no ledger, after its name.
+const withoutLedger = " does not list the records that it was trained on; if some are among these, its scores are too optimistic"
+
+// openOtherData opens data that is not that of the model's job. It counts the records that the model was trained on, or removes them if they
+// would favor it in a comparison.
+func (e *evaluation) openOtherData(ctx context.Context) (err error) {
+	d := e.Data
+	d.Split, d.required = cmp.Or(d.Split, "test"), d.Split != ""
+	e.set, err = d.open(ctx, e.Model, e.Loader.Env)
+	if errors.Is(err, dataset.ErrNoSplit) {
+		return run.Invalid("--split: %s has no %s split (remove --split, or name a job file that splits the data with --on)", d.Path, d.Split)
+	}
+	if err != nil {
+		return err
+	}
+	known, err := e.Model.Ledger()
+	if err != nil {
+		e.warn(err.Error())
+	}
+	switch {
+	case known == nil && e.Model.Checkpoints != nil:
+		e.warn(e.Model.Name + withoutLedger)
+	case known == nil:
+	case e.Against != nil && d.Split != "train":
+		return e.set.removeTrained(ctx, known)
+	default:
+		return e.set.countTrained(ctx, known)
+	}
+	return nil
+}
+
+// open opens other data for a model.
+func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, error) {
+	j, err := model.EvaluationJob()
+	if err != nil {
+		return nil, err
+	}
+	if d.isCut() {
+		return d.openCut(ctx, model, j, env)
+	}
+	spec := &dataset.Other{Spec: d.Spec, Part: d.Split, Required: d.required, Directory: locate.ImageDir(cmp.Or(d.JobFile, rundir.Of(model.Path).JobFile()))}
+	if spec.Like, err = model.SampleInfo(); err != nil {
+		return nil, err
+	}
+	if d.Spec == nil {
+		own, _ := j.Data.(dataset.Spec)
+		at, err := dataset.OtherAt(d.Path, d.Split, own, spec.Like)
+		if err != nil {
+			return nil, inference.Incompatible(err)
+		}
+		spec.Spec = at.Spec
+	}
+	data, _, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
+	if err != nil {
+		return nil, err
+	}
+	t, err := model.TaskFor(data)
+	if err != nil {
+		return nil, errors.Join(err, dataset.Close(data))
+	}
+	s := &set{task: t, opened: t, data: t.Train, spec: spec, source: d, notes: dataset.Notes(data)} // t.Train has the labels in the form that the loss requires
+	if skipped := dataset.SkippedText(data); skipped != "" {
+		s.warn("%s", skipped)
+	}
+	return s, nil
+}
+
+// openCut is open for a split that is a fraction of the data. It modifies j.
+func (d Data) openCut(ctx context.Context, model *run.Run, j *job.Job, env dataset.Env) (*set, error) {
+	j.Data, j.Validation = d.Spec, d.Validation
+	t, err := model.OpenSplits(ctx, j, env)
+	if err != nil {
+		return nil, err
+	}
+	s := &set{task: t, opened: t, data: run.SplitOf(t, d.Split), spec: d.Spec, source: d}
+	if s.data == nil {
+		s.close()
+		return nil, fmt.Errorf("%w: %s", dataset.ErrNoSplit, d.Split)
+	}
+	return s, nil
+}

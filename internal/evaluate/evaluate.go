@@ -1,0 +1,186 @@
+// Package evaluate computes the metrics, scores and comparisons of trained models, for dlnode eval, the end of dlnode train, and package
+// infer. It prints nothing.
+//
+//	Request ─► records that no model was trained on ─┬─► first pass: loss and metrics, in exact sums ─┬─► Result
+//	                                                 └─► second pass: scores, answers and mistakes ───┘
+//
+// An error about data that does not fit a model matches inference.ErrIncompatible, and one about the request is a *run.ConfigError.
+package evaluate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A Request says which model to evaluate on which data, and what to compute.
+type Request struct {
+	Model   *run.Run
+	Against *run.Run // the model to compare with; may be nil
+	Data    Data
+	Loader  run.Loader // opens the data
+
+	Metrics   bool    // compute the loss and the metrics of the job
+	Baseline  bool    // compare the model with a trivial predictor
+	Scores    Scoring // when to score each record
+	Records   int     // the number of records to score at most; 0 is the default of the task
+	Worst     int     // the number of wrong answers to list
+	Answers   bool    // list all scored records
+	Plots     bool    // collect what the plots of a classifier show
+	Threshold float64 // of the positive class or of a label; 0 is the default
+
+	// The functions are optional.
+	Notify   func(dataset.Note)                     // receives each of Result.Notes before the long computations
+	Progress func(dataset.Progress)                 // of each pass over the records
+	Answered func(model string, took time.Duration) // a chat model has generated its answers
+}
+
+// Scoring says whether records are scored, which takes a pass over them.
+type Scoring int
+
+// The values of Request.Scores.
+const (
+	NoScores         Scoring = iota
+	UsualScores              // if they tell more than the task's metrics do, or if the request needs them
+	AllScores                // for any task
+	AffordableScores         // on as many records as take a tenth of the work of training
+)
+
+// A Result holds what was requested. Its JSON is the output of dlnode eval.
+type Result struct {
+	Checkpoint string         `json:"checkpoint"`
+	Step       uint64         `json:"step"`
+	Epoch      int            `json:"epoch"`
+	Split      string         `json:"data"`
+	On         string         `json:"on,omitempty"` // Data.Path
+	Samples    int            `json:"samples"`
+	LeftOut    int            `json:"left_out,omitempty"`         // further samples of the split, on which the model was trained
+	Trained    int            `json:"trained_samples,omitempty"`  // those of Samples on which it was trained, for other data
+	Values     []report.Value `json:"values"`                     // the loss, and then the metrics
+	Confusion  [][]uint64     `json:"confusion_matrix,omitempty"` // [true class][predicted class]
+	Worst      []Mistake      `json:"worst,omitempty"`
+	PlotFiles  []string       `json:"pictures,omitempty"` // set by the caller that draws Plots
+	ClassNames []string       `json:"class_names,omitempty"`
+	PerClass   []ClassMetrics `json:"per_class,omitempty"` // if there is a confusion matrix
+
+	RestoredEpoch int             `json:"restored_epoch,omitempty"` // that of the weights, if it is not the last one
+	Positives     []task.Positive `json:"positive_classes,omitempty"`
+	Threshold     float64         `json:"threshold,omitempty"`
+	PerTarget     []TargetMetrics `json:"per_target,omitempty"` // for several numeric targets, or the labels of a multi-label model
+
+	Assessment *report.Assessment `json:"assessment"`
+
+	Scores       map[string]float64 `json:"scores,omitempty"` // the model's values in Card
+	Card         *scorecard.Card    `json:"scorecard,omitempty"`
+	WorstAnswers []ScoredRecord     `json:"worst_answers,omitempty"` // instead of Worst, unless the model is a classifier
+
+	Answers       iter.Seq[ScoredRecord] `json:"-"`
+	Plots         *Plots                 `json:"-"`
+	Notes         []dataset.Note         `json:"-"` // on the data and the models
+	PositiveClass string                 `json:"-"` // as a text for people; "" if no metric has one
+	Language      bool                   `json:"-"` // the model predicts tokens
+}
+
+// A ScoreError reports that the records could not be scored. [Run] returns it with a result that has no scores.
+type ScoreError struct {
+	Records int // that were to be scored; 0 if that is not known
+	Err     error
+}
+
+func (e *ScoreError) Error() string { return e.Err.Error() }
+func (e *ScoreError) Unwrap() error { return e.Err }
+
+// evaluation is a call of Run.
+type evaluation struct {
+	Request
+	set       *set
+	reference *reference // nil without Against
+	mistakes  *mistakes  // nil unless those of a classifier are wanted
+	result    Result
+}
+
+// Run evaluates a model.
+func Run(ctx context.Context, req Request) (*Result, error) {
+	e := &evaluation{Request: req}
+	defer e.close()
+	if err := e.open(ctx); err != nil {
+		return nil, err
+	}
+	if err := e.addMetrics(ctx); err != nil {
+		return nil, err
+	}
+	scoreErr := e.addScores(ctx)
+	if err := cmp.Or(ctx.Err(), e.addMistakes(ctx)); err != nil && scoreErr == nil {
+		return nil, err
+	}
+	return &e.result, scoreErr
+}
+
+// open opens the records on which the models are evaluated, and gives the first model its weights.
+func (e *evaluation) open(ctx context.Context) (err error) {
+	e.warn(e.Model.Unfinished())
+	open := e.openJobData
+	if e.Data.isOther() {
+		open = e.openOtherData
+	}
+	if err := open(ctx); err != nil {
+		return err
+	}
+	classifierErr := e.set.checkClassifier()
+	if e.Plots && classifierErr != nil {
+		return classifierErr
+	}
+	if e.Against != nil {
+		if err := e.openReference(ctx); err != nil {
+			return fmt.Errorf("--against %s: %w", e.Against.Name, err)
+		}
+	}
+	for _, n := range e.set.notes {
+		e.note(n)
+	}
+	if err := e.set.load(e.Model, e.Threshold, e.Progress); err != nil {
+		return err
+	}
+	if classifierErr == nil && (e.Plots || e.Worst > 0) {
+		e.mistakes = newMistakes(e.set, cmp.Or(e.Worst, plottedMistakes))
+	}
+	r, t := &e.result, e.set.task
+	r.Checkpoint, r.Step, r.Epoch = e.Model.Path, e.Model.Snapshot.Step, e.Model.Snapshot.Epoch
+	r.Split, r.On, r.Threshold = e.set.source.Split, e.Data.Path, e.Threshold
+	r.Samples, r.LeftOut, r.Trained = e.set.data.Len(), e.set.leftOut, e.set.trained
+	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()
+	return nil
+}
+
+func (e *evaluation) close() {
+	e.set.close()
+	if e.reference != nil {
+		e.reference.set.close()
+	}
+}
+
+func (e *evaluation) note(n dataset.Note) {
+	e.result.Notes = append(e.result.Notes, n)
+	if e.Notify != nil {
+		e.Notify(n)
+	}
+}
+
+func (e *evaluation) notef(format string, args ...any) {
+	e.note(dataset.Note{Text: fmt.Sprintf(format, args...)})
+}
+
+// warn adds a warning, unless it is empty.
+func (e *evaluation) warn(text string) {
+	if text != "" {
+		e.note(dataset.Note{Warning: true, Text: text})
+	}
+}

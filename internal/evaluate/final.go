@@ -1,0 +1,57 @@
+package evaluate
+
+import (
+	"context"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+)
+
+// Stored returns the scores that [Final] has stored for the model with a SHA-256, or nil if there are none.
+func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
+	card, err := scorecard.Read(string(saved.Dir))
+	if card == nil || card.Model != modelSHA256 {
+		return nil, err
+	}
+	return card, nil
+}
+
+// Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model with its base, or
+// else with a trivial predictor, and stores the card. req has only the Loader and the functions. With an error, the card is nil unless it
+// could only not be stored.
+func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Request) (_ *scorecard.Card, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	debug.FreeOSMemory() // of the training
+	initial := saved.InitialState()
+	if req.Model, err = req.Loader.OpenToEvaluate(ctx, filepath.Dir(initial), saved.Base); err != nil {
+		return nil, err
+	}
+	if saved.Base != nil {
+		if req.Against, err = req.Loader.OpenToEvaluate(ctx, initial, slices.Concat(saved.Base, req.Model.Snapshot.Model)); err != nil {
+			return nil, err
+		}
+	}
+	req.Data, req.Scores = Data{Split: saved.HeldOut}, AffordableScores
+	req.Baseline = saved.Base == nil && saved.HeldOut == "test" // the log has the one for the validation set
+	r, err := Run(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	card := r.Card
+	card.Model = modelSHA256
+	for _, n := range r.Notes {
+		card.Notes = append(card.Notes, run.NoteText(n))
+	}
+	if req.Baseline {
+		for _, c := range r.Assessment.Comparisons {
+			card.Notes = append(card.Notes, "baseline: "+c.BaselineText())
+		}
+	}
+	return card, jsonfile.WriteIndented(saved.Dir.Scores(), card, "  ")
+}

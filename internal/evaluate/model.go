@@ -1,0 +1,101 @@
+package evaluate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/recipe"
+)
+
+// model implements recipe.Model for one output of a set that is loaded.
+type model struct {
+	*set
+	samples []int // indices in data
+	output  recipe.Output
+	labelAt int // where the output's part begins in a label
+
+	mistakes *mistakes // sees each prediction; may be nil
+}
+
+// Samples replaces the labels of the time steps that the model masks by dataset.Padding.
+func (m model) Samples(ctx context.Context, visit func(x, label []float32)) error {
+	info, masked := m.data.Info(), m.task.Model.Paddings()
+	x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
+	label := y[m.labelAt:][:m.output.Label.Len]
+	for _, i := range m.samples {
+		if _, err := dataset.ReadContext(ctx, m.data, i, x, y); err != nil {
+			return fmt.Errorf("sample %d: %w", i, err)
+		}
+		if err := m.task.CheckSample(x, y); err != nil {
+			return fmt.Errorf("sample %d: %w", i, err)
+		}
+		if m.output.Label.Sequence && len(label) == len(x) {
+			for t, token := range x {
+				if slices.Contains(masked, int(token)) {
+					label[t] = dataset.Padding
+				}
+			}
+		}
+		visit(x, label)
+	}
+	return ctx.Err()
+}
+
+func (m model) Predict(ctx context.Context, visit func(x, label, values []float32)) error {
+	p := m.predictor()
+	nx, ny, width := p.Model.InputLen(), m.output.Label.Len, p.Model.OutputLen()
+	var xs, labels []float32
+	batch, done := m, 0
+	for batch.samples = range slices.Chunk(m.samples, p.BatchSize()) {
+		xs, labels = xs[:0], labels[:0]
+		err := batch.Samples(ctx, func(x, label []float32) {
+			xs = append(xs, x...)
+			labels = append(labels, label...)
+		})
+		if err != nil {
+			return err
+		}
+		out, err := p.Predict(ctx, xs)
+		if err != nil {
+			return err
+		}
+		for i, sample := range batch.samples {
+			x, label := xs[i*nx:][:nx], labels[i*ny:][:ny]
+			m.mistakes.add(sample, x, label, out[i*width:][:width])
+			visit(x, label, m.output.Of(out[i*width:]))
+		}
+		done += len(batch.samples)
+		m.report("scoring", "records", done, len(m.samples))
+	}
+	return nil
+}
+
+func (m model) Losses(ctx context.Context) (losses []float64, err error) {
+	penalty := m.task.Model.Penalty(m.params)
+	for _, i := range m.samples {
+		e, err := m.task.Evaluate(ctx, m.params, dataset.Slice(m.data, i, i+1))
+		if err != nil {
+			return nil, err
+		}
+		losses = append(losses, float64(e.Scalars[0])-penalty)
+		m.report("scoring", "records", len(losses), len(m.samples))
+	}
+	return losses, nil
+}
+
+func (m model) Generate(ctx context.Context, requests []recipe.Request) (answers []recipe.Completion, err error) {
+	var all []inference.Request
+	for _, r := range requests {
+		all = append(all, inference.Request{Prompt: r.Prompt, MaxTokens: r.MaxTokens})
+	}
+	progress := func(done int) { m.report("generating", "answers", done, len(all)) }
+	progress(0)
+	completions, err := inference.CompleteAll(ctx, m.predictor(), all, inference.Sampling{}, progress)
+	for _, c := range completions {
+		answers = append(answers, recipe.Completion{Tokens: c.Tokens, Ended: c.Ended})
+	}
+	return answers, err
+}

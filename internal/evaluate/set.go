@@ -1,0 +1,125 @@
+package evaluate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/diagnose"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/run"
+)
+
+// A set is labeled data, preprocessed for one model.
+type set struct {
+	task   *step.Task
+	params []float32       // of task.Model; nil until load is called
+	data   dataset.Dataset // one of the datasets of task, or a part of it
+	opened *step.Task      // whose datasets close closes; nil if they belong to another set
+
+	spec   dataset.Spec   // from which data was read; nil if a Go program supplied it
+	dir    string         // from which the relative paths of spec start
+	source Data           // names the same data for another model
+	notes  []dataset.Note // how the data was parsed, and what was skipped
+
+	trained int             // samples of data that the model is known to have been trained on
+	leftOut int             // samples of the split that are not in data for that reason
+	removed map[uint64]bool // the IDs of the samples that removeTrained has removed
+
+	progress func(dataset.Progress) // may be nil
+}
+
+// load prepares the set for passes with the weights of a model. threshold is 0 for the default.
+func (s *set) load(model *run.Run, threshold float64, progress func(dataset.Progress)) (err error) {
+	s.progress = progress
+	if threshold != 0 {
+		if s.task, err = s.task.WithThreshold(threshold); err != nil {
+			return run.Invalid("--threshold: %w", err)
+		}
+	}
+	if s.task, s.params, err = s.task.WithWeights(model.Snapshot); err != nil {
+		return inference.Incompatible(err)
+	}
+	return nil
+}
+
+func (s *set) predictor() *inference.Predictor { return inference.OfTask(&s.task.Task, s.params) }
+
+func (s *set) report(doing, what string, done, total int) {
+	if s.progress != nil {
+		s.progress(dataset.Progress{Doing: doing, File: what, Done: int64(done), Total: int64(total)})
+	}
+}
+
+// close closes the datasets. s may be nil.
+func (s *set) close() {
+	if s != nil && s.opened != nil {
+		_ = dataset.Close(s.opened.Train, s.opened.Test) // they were only read
+	}
+}
+
+// uncovered is the warning for a ledger that may lack trained records.
+const uncovered = "it is unknown whether the model was trained on some of these samples: its records, or those of a run that it started from, " +
+	"cannot be compared with them"
+
+// trainedIn returns the indices of the samples that a model was trained on. It warns if there may be more.
+func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error) {
+	own, err := dataset.KeysOf(ctx, s.data)
+	if err != nil {
+		return nil, err
+	}
+	if !known.Covers(own.Scheme) {
+		s.warn(uncovered)
+	}
+	return known.Trained(own.Keys), nil
+}
+
+// countTrained sets trained, and warns of these samples.
+func (s *set) countTrained(ctx context.Context, known *ledger.Ledger) error {
+	trained, err := s.trainedIn(ctx, known)
+	if s.trained = len(trained); s.trained > 0 {
+		s.warn("the model was trained on %d of these %d samples, so the scores are too optimistic", s.trained, s.data.Len())
+	}
+	return err
+}
+
+// removeTrained removes the samples that the model was trained on from data, and adds their number to leftOut. It fails if none remain.
+func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
+	trained, err := s.trainedIn(ctx, known)
+	if err != nil {
+		return err
+	}
+	s.leftOut += len(trained)
+	all := s.data
+	s.removed = make(map[uint64]bool, len(trained))
+	for _, i := range trained {
+		s.removed[all.ID(i)] = true
+	}
+	s.data = dataset.Filter(all, func(i int) bool { return !s.removed[all.ID(i)] })
+	if s.data == nil {
+		return inference.Incompatible(fmt.Errorf("the model was trained on all %d samples of this split (use --on with other data)", s.leftOut))
+	}
+	return nil
+}
+
+// leaveOutTrained is removeTrained for a held-out split of the model's own data. It also warns of duplicates of training samples.
+func (s *set) leaveOutTrained(ctx context.Context, known *ledger.Ledger) error {
+	isTest := s.data == s.task.Test
+	if err := s.removeTrained(ctx, known); err != nil {
+		return err
+	}
+	validation, test := s.data, dataset.Dataset(nil)
+	if isTest {
+		validation, test = test, validation
+	}
+	duplicates := diagnose.Overlap(ctx, s.task.Train, validation, test, diagnose.Quick) // they are other records
+	s.notes = append(s.notes, slices.DeleteFunc(duplicates, func(n dataset.Note) bool { return !n.Warning })...)
+	return nil
+}
+
+func (s *set) warn(format string, args ...any) {
+	s.notes = append(s.notes, dataset.Note{Warning: true, Text: fmt.Sprintf(format, args...)})
+}

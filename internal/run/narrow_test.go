@@ -1,0 +1,159 @@
+package run
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// convertModel rewrites the published weights in a dtype.
+func (w *workspace) convertModel(dtype string) {
+	path := w.at("model/model.safetensors")
+	f, err := weights.Open(path)
+	w.must(err)
+	s := safetensors.Stream{DType: dtype}
+	for _, t := range f.Tensors() {
+		x, err := f.Read(t)
+		s.Tensors = append(s.Tensors, safetensors.Lazy{Name: t.Name, Shape: t.Shape, Data: func() ([]float32, error) { return x, err }})
+	}
+	w.must(f.Close())
+	w.must(files.Write(path, s))
+}
+
+// exported returns the merged weights of a checkpoint, and its adapter.
+func (w *workspace) exported(snap *checkpoint.Snapshot) (content []byte) {
+	run, err := family.Restore(snap)
+	w.must(err)
+	_, err = run.ExportWeights(w.at("merged.safetensors"))
+	w.must(err)
+	_, err = run.ExportAdapter(w.at("adapter"))
+	w.must(err)
+	for _, name := range []string{"merged.safetensors", "adapter/adapter_model.safetensors"} {
+		b, err := os.ReadFile(w.at(name))
+		w.must(err)
+		content = append(content, b...)
+	}
+	return content
+}
+
+func TestTheEstimateKnowsTheDTypeBeforeTheWeightsAreLoaded(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	for _, c := range []struct {
+		dtype string
+		bytes int64
+	}{{"float32", 4}, {"bfloat16", 2}} {
+		w.convertModel(c.dtype)
+		task, err := w.loader.TaskWithoutWeights(t.Context(), w.job(labeled("known"), "lora: 2", pretrained, classLoss), nil)
+		w.must(err)
+		closeData(task)
+		var want int64
+		for _, x := range task.Trained.HeldTensors() {
+			want += c.bytes * int64(x.Len)
+		}
+		if got := task.HeldBytes(); got != want || want == 0 {
+			t.Errorf("%s: %d frozen bytes, want %d", c.dtype, got, want)
+		}
+	}
+}
+
+func TestInferenceSharesThePublishedWeightsIn16Bits(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	w.convertModel("bfloat16")
+	m, err := family.Open(w.at("model"), family.Options{})
+	w.must(err)
+	snap, err := m.Snapshot(w.at("model/model.safetensors"))
+	w.must(err)
+	for dtype, s := range map[string]*checkpoint.Snapshot{"BF16": snap, "F32": snap.Widened()} {
+		p, err := inference.NewPredictor(s, []int{4})
+		w.must(err)
+		got, want := floats.Values(p.Model.HeldValues(0)), s.Model[0].Values()
+		if p.Model.NumParams() > 0 || string(got.Type()) != dtype || &got.Bytes()[0] != &want.Bytes()[0] {
+			t.Errorf("%s: the model has %d parameters of its own, and embeddings in %s", dtype, p.Model.NumParams(), got.Type())
+		}
+	}
+	if _, err := family.Build([]nn.LayerSpec{nn.NewDense(1<<16, "linear")}, []int{1 << 16}); err != nil {
+		t.Errorf("2^32 parameters: %v", err)
+	}
+}
+
+func TestASharedBaseRunIsAWeightsFileWithItsPrintedDigest(t *testing.T) {
+	w := newFineTuning(t, "bert")
+	task := w.task(nil, labeled("known"), "lora: 2", pretrained, classLoss, "checkpoint: {shared_base: true}")
+	start := task.ForkStart()
+	saveIn(t, w.at("run"), start)
+	if err := os.Symlink(w.at("run/"+checkpoint.Name(start.Trajectory, 0)), w.at("link")); err != nil {
+		t.Skip(err)
+	}
+	task.Job.Pretrained, task.Job.Weights.SHA256 = nil, fmt.Sprintf("%x", checkpoint.ModelDigest(start))
+	for _, from := range []string{"run", "link"} {
+		path, err := WeightsFile(w.at(from))
+		w.must(err)
+		_, _, err = task.ReadWeights(path)
+		w.must(err)
+	}
+	bases, _ := filepath.Glob(w.at("run/base-*"))
+	w.must(os.RemoveAll(bases[0]))
+	if _, err := WeightsFile(w.at("run")); err == nil || !strings.Contains(err.Error(), "frozen.safetensors") {
+		t.Errorf("without its base: %v", err)
+	}
+}
+
+func TestA16BitBaseChangesNoBit(t *testing.T) {
+	const chats = "data: {chats: {path: chats.jsonl, sequence_length: 16}}"
+	for _, c := range []struct{ model, dtype, data, lora string }{
+		{"llama", "bfloat16", chats, "lora: {rank: 2, trainable_token_indices: [3]}"},
+		{"gpt2", "float16", chats, "lora: 2"},
+		{"bert", "bfloat16", labeled("known"), "lora: 2"},
+	} {
+		t.Run(c.model, func(t *testing.T) {
+			w, lines := newFineTuning(t, c.model), []string{c.data, c.lora, pretrained, classLoss, "checkpoint: {shared_base: true}"}
+			w.write("chats.jsonl", []byte(strings.Repeat(`{"prompt": "the", "completion": " soup"}`+"\n", 3)))
+			w.convertModel(c.dtype)
+			task := w.task(nil, lines...)
+			got, err := step.Fit(t.Context(), task, 1, nil)
+			w.must(err)
+
+			w.convertModel("float32")
+			start := w.task(nil, lines...).ForkStart().Widened()
+			start.Job = task.Job.Canonical() // which differs in the digest of the published file
+			wide := w.task(start, lines...)
+			want, err := step.Fit(t.Context(), wide, 1, nil)
+			w.must(err)
+			if got.State != want.State || task.HeldBytes() > wide.HeldBytes()*3/4 {
+				t.Errorf("the state is %x with %d frozen bytes, but in float32 %x with %d", got.State, task.HeldBytes(), want.State, wide.HeldBytes())
+			}
+
+			saveIn(t, w.at("run"), task.ForkStart())
+			saveIn(t, w.at("run"), got.Snapshot())
+			existing, err := w.loader.FindRun(t.Context(), w.job(lines...), w.at("run"))
+			w.must(err)
+			from, err := w.loader.InitialState(existing, "")
+			w.must(err)
+			last, err := w.loader.InitialState(Existing{}, w.at("run"))
+			w.must(err)
+			if resumed := w.task(from, lines...); resumed.Trajectory != wide.Trajectory || resumed.HeldBytes() != task.HeldBytes() {
+				t.Errorf("the resumed run differs, or has %d frozen bytes", resumed.HeldBytes())
+			}
+			if !bytes.Equal(w.exported(last), w.exported(want.Snapshot())) {
+				t.Error("the exports differ")
+			}
+			if c.data != chats && !slices.Equal(w.outputs(last, false), w.outputs(want.Snapshot(), false)) {
+				t.Error("the predictions differ")
+			}
+		})
+	}
+}

@@ -1,0 +1,159 @@
+// Package run opens a run with its job and its data, for the commands and for the packages train and infer, so that all choose the same
+// checkpoint and read the same samples. A [Loader] does so in two directions:
+//
+//	to use a model    path ─► OpenModel ─► Run ─► OpenJobData, Run.OpenSplits ─► step.Task
+//	to train a job    job, directory ─► FindRun ─► InitialState ─► Begin ─► step.Task, ledger
+//
+// An error about data or a job that does not fit a model matches inference.ErrIncompatible.
+package run
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/job"
+)
+
+// A Run is a trained model: a checkpoint of a run, or a published model in the form of a checkpoint.
+type Run struct {
+	Name        string // as the user gave it
+	Path        string // of the checkpoint, or the name of the published model with its commit; may be empty
+	Snapshot    *checkpoint.Snapshot
+	Checkpoints *locate.Checkpoints // all those of the run; nil unless the model was loaded from one of them
+}
+
+// Maths returns the part of the run's job that determines the result.
+func (r *Run) Maths() (*job.Maths, error) {
+	maths, err := job.Restore(r.Snapshot.Job)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", cmp.Or(r.Path, "checkpoint"), err)
+	}
+	return maths, nil
+}
+
+// Preprocessing returns the preprocessing of the training data, or nil if the checkpoint stores none.
+func (r *Run) Preprocessing() (*dataset.Preprocessing, error) {
+	pre, err := dataset.DecodePreprocessing(r.Snapshot.Data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: data.json: %w", cmp.Or(r.Path, "checkpoint"), err)
+	}
+	return pre, nil
+}
+
+// Ledger returns the records that the model was trained on, or nil if its run does not store them.
+func (r *Run) Ledger() (*ledger.Ledger, error) {
+	if r.Path == "" {
+		return nil, nil
+	}
+	l, err := ledger.Read(rundir.StoreOf(r.Path))
+	if l == nil || l.Data != step.DataUseOf(r.Snapshot).Fingerprint { // the checkpoint was copied to another run
+		return nil, err
+	}
+	return l, nil
+}
+
+// SameRun reports whether both models are checkpoints of one run.
+func (r *Run) SameRun(other *Run) bool {
+	return r.Checkpoints != nil && other.Checkpoints != nil && r.Snapshot.Trajectory == other.Snapshot.Trajectory
+}
+
+// Unfinished returns a warning if the model is not the final one of its run, and otherwise "".
+func (r *Run) Unfinished() string {
+	var state step.Meta
+	if r.Checkpoints == nil || json.Unmarshal(r.Snapshot.Meta, &state) != nil {
+		return ""
+	}
+	maths, err := r.Maths()
+	if err != nil || state.Next == step.Finish || state.Next == step.Done {
+		return ""
+	}
+	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
+}
+
+// OpenRun opens the checkpoint at a path, or the newest intact one below it.
+func (l Loader) OpenRun(path string) (*Run, error) { return l.openRun(path, nil) }
+
+func (l Loader) openRun(path string, known []checkpoint.Tensor) (*Run, error) {
+	found, err := l.find(path)
+	if err != nil {
+		return nil, err
+	}
+	found.Store.Decoder.Known = known
+	snap, at, err := found.LoadNewest(l.ReportCorrupt)
+	return &Run{path, at, snap, found}, err
+}
+
+// ReportCorrupt reports that a corrupt checkpoint is not used.
+func (l Loader) ReportCorrupt(path string, err error) {
+	l.notify("skipped a corrupt checkpoint: %s", locate.Corruption(path, err))
+	if l.Skipped != nil {
+		l.Skipped(err)
+	}
+}
+
+// OpenModel is like OpenRun, but also opens a published model that has a head.
+func (l Loader) OpenModel(ctx context.Context, path string) (*Run, error) {
+	return l.openModel(ctx, path, nil, false)
+}
+
+// OpenToEvaluate is like OpenModel, but opens a text encoder without a head as an embedding model, and drops the optimizer state. The
+// tensors of a checkpoint that equal known ones take no memory.
+func (l Loader) OpenToEvaluate(ctx context.Context, path string, known []checkpoint.Tensor) (*Run, error) {
+	r, err := l.openModel(ctx, path, known, true)
+	if err == nil && r.Snapshot.State != nil {
+		r.Snapshot.State = nil
+		debug.FreeOSMemory()
+	}
+	return r, err
+}
+
+func (l Loader) openModel(ctx context.Context, path string, known []checkpoint.Tensor, embeddings bool) (*Run, error) {
+	if info, err := os.Stat(path); err == nil && !info.IsDir() && strings.EqualFold(filepath.Ext(path), ".gguf") {
+		return nil, inference.Incompatible(fmt.Errorf("%s: dlnode does not read GGUF files (use the run or the model directory that it was made from)", path))
+	}
+	if IsPublished(path) {
+		return l.published(ctx, path, embeddings)
+	}
+	return l.openRun(path, known)
+}
+
+// Saved describes where a node saves its model. It refers to neither the node nor its task, whose memory an evaluation needs.
+type Saved struct {
+	Dir         rundir.Dir
+	Checkpoints string
+	Fingerprint [32]byte
+	HeldOut     string              // the split on which to score the model; "" if there is none
+	Base        []checkpoint.Tensor // the initial weights, if they are trained ones
+}
+
+// SavedBy describes the model of a task.
+func SavedBy(t *step.Task, dir rundir.Dir, checkpoints string) *Saved {
+	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory}
+	if t.Test != nil {
+		s.HeldOut = "test"
+	} else if t.Validation != nil {
+		s.HeldOut = "validation"
+	}
+	if t.StartsTrained() {
+		s.Base = t.ForkStart().Model
+	}
+	return s
+}
+
+// InitialState returns the path of the checkpoint from before the first step, which only a run with a Base has.
+func (s *Saved) InitialState() string {
+	return filepath.Join(s.Checkpoints, checkpoint.Name(s.Fingerprint, 0))
+}
