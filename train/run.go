@@ -23,11 +23,9 @@ import (
 // detect a [*ConfigError], [*OtherTrajectoryError], [*StrangerError], [*NameTakenError], [*ExpelledError] or [*FatalError]: retrying
 // doesn't fix those.
 func Run(ctx context.Context, cfg Config) (Result, error) {
-	node := cfg.internal()
-	for _, option := range *bridge.Of(&cfg) {
-		if err := option(&node); err != nil {
-			return Result{}, err
-		}
+	node, err := cfg.internal().With(*bridge.Of(&cfg))
+	if err != nil {
+		return Result{}, err
 	}
 	r, err := startup.Run(ctx, node)
 	return r, publicError(err)

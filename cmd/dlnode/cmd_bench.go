@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cmd/dlnode/internal/bench"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 )
@@ -69,7 +70,7 @@ func (cmd *conductCommand) conduct(ctx context.Context, n int, do func(context.C
 		threads := cmp.Or(cmd.threads, max(1, cores.Among(supervise.Processors())/n))
 		return bench.Local(ctx, bench.LocalConfig{Program: program, Env: append(slices.Clip(cmd.env), "DLNODE_SECRET="), Workers: n, Threads: threads}, do)
 	}
-	config, err := cmd.clientConfig(accessFlags{secretFile: cmd.secretFile})
+	config, err := cmd.credentials(cmd.secretFile).ClientConfig()
 	if err != nil {
 		return err
 	}
@@ -282,7 +283,7 @@ func (cmd *benchWorkerCommand) run(ctx context.Context, _ []string) error {
 	if err := invalid(checkCount("--threads", cmd.threads, "the number of CPUs")); err != nil {
 		return err
 	}
-	config, err := cmd.clientConfig(accessFlags{secretFile: cmd.secretFile})
+	config, err := cmd.credentials(cmd.secretFile).ClientConfig()
 	if err != nil {
 		return err
 	}
@@ -309,7 +310,7 @@ func (cmd *benchWorkerCommand) run(ctx context.Context, _ []string) error {
 		cmd.stdout.printf("listening at %s\n", l.Addr())
 	}
 	err = bench.Work(ctx, bench.WorkerConfig{
-		Listener: l, TLS: config.TLS, Threads: cmp.Or(cmd.threads, supervise.Processors()), Program: release() + ", " + runtime.Version(), Kernels: kernels(),
+		Listener: l, TLS: config.TLS, Threads: cmp.Or(cmd.threads, supervise.Processors()), Program: release() + ", " + runtime.Version(), Kernels: runner.Kernels(),
 		Log: slog.New(slog.NewTextHandler(cmd.stderr, nil)),
 	})
 	return errors.Join(err, endProfile())

@@ -119,7 +119,7 @@ const tailBytes = 2000
 
 // turn measures n nodes once.
 func (cmd *benchStepCommand) turn(ctx context.Context, j *job.Job, path string, n int, dir string) (row bench.StepRow, err error) {
-	client, err := cmd.nodeClient(accessFlags{})
+	client, err := cmd.credentials("").Client()
 	if err != nil {
 		return row, err
 	}
@@ -129,7 +129,7 @@ func (cmd *benchStepCommand) turn(ctx context.Context, j *job.Job, path string, 
 	launch := &launchCommand{Main: cmd.Main, nodes: n, threads: cmd.threads, pin: cmd.pin, noStandby: true, minNodes: n, dir: dir, logLevel: "warn", leaveGrace: 30 * time.Second}
 	cfg, err := launch.fleetConfig(j, path, d)
 	if err == nil {
-		row, err = bench.Steps(ctx, bench.StepConfig{Fleet: cfg, Warm: cmd.warm, Time: cmd.time, Ask: client.status})
+		row, err = bench.Steps(ctx, bench.StepConfig{Fleet: cfg, Warm: cmd.warm, Time: cmd.time, Ask: client.NodeStatus})
 	}
 	if err := errors.Join(err, d.Close()); err != nil {
 		return row, fmt.Errorf("%s: %w\n%s", ui.Plural(n, "node"), err, output.Bytes()[max(0, output.Len()-tailBytes):])

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
@@ -148,7 +149,7 @@ func verifyCheckpoints(out *printer, dir string) error {
 type pullCommand struct {
 	*Main
 	from   string
-	access accessFlags
+	access access.Credentials
 }
 
 func newCheckpointPullCommand(m *Main) *cobra.Command {
@@ -163,7 +164,7 @@ func newCheckpointPullCommand(m *Main) *cobra.Command {
 		RunE: untilCtrlC(cmd.run),
 	}
 	c.Flags().StringVar(&cmd.from, "from", "", "`host:port` of a node's gRPC server, which it logs at startup")
-	cmd.access.add(c)
+	m.addAccessFlags(c, &cmd.access)
 	return c
 }
 
@@ -171,12 +172,12 @@ func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 	if cmd.from == "" {
 		return usage("checkpoint pull: --from is required: the host:port of a node's gRPC server, which it logs at startup")
 	}
-	client, err := cmd.nodeClient(cmd.access)
+	client, err := cmd.access.Client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	s, err := client.status(ctx, cmd.from)
+	s, err := client.NodeStatus(ctx, cmd.from)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
@@ -158,7 +159,7 @@ type specArg struct {
 
 func parseSpec(text string) (arg specArg, err error) {
 	var section job.Section
-	if isJobFile(text) {
+	if draft.IsJobFile(text) {
 		if arg.job, err = loadJob(text); err != nil {
 			return arg, err
 		}
@@ -189,10 +190,4 @@ func pathError(arg string) error {
 		return fmt.Errorf("%s is neither a file nor the name of a dataset", arg)
 	}
 	return nil
-}
-
-// isJobFile reports whether a SPEC argument is the path of a job file.
-func isJobFile(spec string) bool {
-	ext := filepath.Ext(spec)
-	return ext == ".yaml" || ext == ".yml"
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
@@ -281,7 +282,7 @@ func printChat(out *printer, text *dataset.Windows, x, y []float32) {
 
 // drawImages saves the contact sheet of a dataset in a PNG file.
 func drawImages(path string, d dataset.Dataset, augmenting *job.Job, n int) error {
-	img, err := sheetOf(d, augmenting, n)
+	img, err := chart.ContactSheet(d, augmenting, n)
 	if err != nil {
 		return err
 	}

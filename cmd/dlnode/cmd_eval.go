@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/run"
@@ -193,7 +194,7 @@ func (cmd *evalCommand) data() (evaluate.Data, error) {
 
 // specOn returns the dataset that --on names, which is empty if it is a path.
 func specOn(on string) (specArg, error) {
-	if _, err := os.Stat(on); err == nil && !isJobFile(on) {
+	if _, err := os.Stat(on); err == nil && !draft.IsJobFile(on) {
 		return specArg{}, nil
 	}
 	if files, err := source.FindFiles(on); err == nil && !slices.Equal(files.All(), []string{on}) { // a pattern, or a path inside a zip file
@@ -203,7 +204,7 @@ func specOn(on string) (specArg, error) {
 	if err == nil {
 		return arg, nil
 	}
-	likePath := !isJobFile(on) && !strings.Contains(on, ":") // and not like an invalid spec
+	likePath := !draft.IsJobFile(on) && !strings.Contains(on, ":") // and not like an invalid spec
 	if e, ok := errors.AsType[*job.Error](err); ok && e.Field == "data" && likePath {
 		return specArg{}, usage("--on: %s is neither a file nor the name of a dataset", on)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -43,7 +42,7 @@ type initCommand struct {
 	prompt   string
 	machines int
 	link     draft.Link     // 0 if it is not given
-	settings draft.Settings // those of settingFlags that are given
+	settings draft.Settings // those of draft.SettingNames that are given
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
@@ -105,10 +104,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")
 }
 
-// settingFlags are the flags that set a number in the job.
-var settingFlags = []string{draft.Epochs, draft.LearningRate, draft.BatchSize, draft.MaxLength}
-
-// addSetting adds one of settingFlags. kind is int or float.
+// addSetting adds one of draft.SettingNames. kind is int or float.
 func (cmd *initCommand) addSetting(c *cobra.Command, name, kind, help string) {
 	set := func(text string) error {
 		x, err := strconv.ParseFloat(text, 64)
@@ -125,14 +121,6 @@ func (cmd *initCommand) addSetting(c *cobra.Command, name, kind, help string) {
 	c.Flags().Var(funcFlag{kind, set}, name, help+" (default chosen for the data)")
 }
 
-// settingArgs returns the flags that give some settings.
-func settingArgs(s draft.Settings) (args []string) {
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		args = append(args, "--"+name, s[name])
-	}
-	return args
-}
-
 // flags returns the flags that identify the job, in a fixed order and without those that have their defaults.
 func (cmd *initCommand) flags() (args []string) {
 	add := func(name, value, usual string) {
@@ -147,14 +135,6 @@ func (cmd *initCommand) flags() (args []string) {
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
 	return args
-}
-
-// fieldFlags returns the flags that only set a field of the job, and that a later command may omit.
-func (cmd *initCommand) fieldFlags() []string {
-	if cmd.prompt == "" {
-		return settingArgs(cmd.settings)
-	}
-	return append(settingArgs(cmd.settings), "--prompt", cmd.prompt)
 }
 
 // listExamples prints the names that the command accepts in place of a path.
@@ -251,7 +231,7 @@ func (cmd *initCommand) findSource(data string) (jobSource, error) {
 	} else if errors.Is(err, fs.ErrNotExist) && cmd.from == "" {
 		return cmd.sourceNamed(data)
 	}
-	if err == nil && isJobFile(data) {
+	if err == nil && draft.IsJobFile(data) {
 		return nil, usage("init: %s looks like a job file, not a dataset; to train it: dlnode train %[1]s", data)
 	}
 	return func(ctx context.Context) (string, error) {

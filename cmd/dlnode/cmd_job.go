@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
@@ -81,9 +82,6 @@ func dataComments(ctx context.Context, m *Main, j *job.Job) (lines []string, err
 	return lines, errors.Join(exit(codeData, err), dataset.Close(t.Train, t.Test))
 }
 
-// manyNodes stands for a large cluster in the estimate of memory.
-const manyNodes = 128
-
 // printSummary prints the layers of the model.
 func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	t, err := m.shapesTask(ctx, j)
@@ -92,7 +90,7 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	}
 	t.WeightBytes = cmp.Or(t.WeightBytes, 4) // the estimate must be safe
 	m.stdout.printf("%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s per additional thread with a microbatch; excludes the data\n",
-		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, manyNodes)), byteCount(t.Memory().Worker))
+		t.Model.Table(), byteCount(t.Resident(1, 1)), byteCount(t.Resident(1, 2)), byteCount(t.Resident(1, step.ManyNodes)), byteCount(t.Memory().Worker))
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
 		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/remote"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/run"
@@ -36,10 +38,10 @@ type launchCommand struct {
 	dir, fork, logLevel, http             string
 	leaveGrace                            time.Duration
 	pin, tensorboard, noStandby           bool
-	data                                  dataFlags
-	checkpoints                           checkpointPlace
-	uploads                               uploads  // of the checkpoints, while the data is prepared
-	others                                []string // the flags given besides those that resumeCommand writes itself, as arguments
+	data                                  runner.DataSource
+	checkpoints                           remote.Place
+	uploads                               remote.Uploads // of the checkpoints, while the data is prepared
+	others                                []string       // the flags given besides those that resumeCommand writes itself, as arguments
 }
 
 func newLaunchCommand(m *Main) *cobra.Command {
@@ -68,8 +70,8 @@ func newLaunchCommand(m *Main) *cobra.Command {
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.BoolVar(&cmd.noStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&cmd.fork, "fork", "", forkUsage)
-	cmd.data.add(c, "the first node, which reads the job's dataset")
-	fl.Var(&cmd.checkpoints, "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
+	addDataFlags(c, &cmd.data, "the first node, which reads the job's dataset")
+	fl.Var((*checkpointPlace)(&cmd.checkpoints), "checkpoints", "bucket `URL`, s3://BUCKET/PREFIX, to upload checkpoints to; a launch with an empty --dir resumes from there")
 	fl.StringVar(&cmd.http, "http", "127.0.0.1:0", "`host:port` of the first node's live page; the others use the following ports. Port 0 selects free ones, 'off' disables the pages")
 	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
 	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level` of the nodes: debug, info, warn or error")
@@ -102,15 +104,15 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	}
 	defer lock.Release() // also released when the process exits
 	dir := rundir.Dir(cmd.dir).Checkpoints()
-	_, cmd.checkpoints.bucket = cmd.checkpoints.of(j, cmd.dir)
-	cmd.uploads, err = openUploads(ctx, cmd.checkpoints.bucket, dir, j.Checkpoint.Keep, nil)
+	cmd.checkpoints.Bucket = cmd.checkpoints.Of(j, cmd.dir).Bucket
+	cmd.uploads, err = remote.Open(ctx, cmd.checkpoints.Bucket, dir, j.Checkpoint.Keep, nil)
 	if err != nil {
 		return err
 	}
 	cmd.loaded = cmd.meter.loading()
 	defer cmd.loaded()
 	data, err := cmd.prepareData(ctx, j)
-	if err = errors.Join(err, cmd.uploads.close(ctx, false, nil)); err != nil { // the nodes open it again
+	if err = errors.Join(err, cmd.uploads.Close(ctx, false, nil)); err != nil { // the nodes open it again
 		return err
 	}
 	if !data.foreign {
@@ -136,8 +138,8 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	if data.skipped != "" {
 		cmd.stdout.messagef("warning: %s\n", data.skipped)
 	}
-	bucket, resume := cmd.checkpoints.bucket, cmd.resumeCommand(path)
-	outcome{o, j, data.train, cmd.dir, cmd.dir, bucket, resume, o.Result.Assessment, false}.print(cmd.stdout)
+	bucket, resume := cmd.checkpoints.Bucket, cmd.resumeCommand(path)
+	outcome{Outcome: o, job: j, data: data.info, model: cmd.dir, dir: cmd.dir, bucket: bucket, resume: resume, assessment: o.Result.Assessment}.print(cmd.stdout)
 	if o.Finished && bucket != "" && o.Unconfirmed != nil {
 		return fmt.Errorf("the run is finished, but the upload to %s did not complete: %w\nTo try again:\n  %s", bucket, o.Unconfirmed, resume)
 	}
@@ -152,7 +154,7 @@ func (cmd *launchCommand) check(j *job.Job) error {
 		field.AtLeast("--max-restarts", cmd.maxRestarts, 0),
 		checkCount("--threads", cmd.threads, "a share of the CPUs"),
 		field.Check(isPage(cmd.http), "--http", cmd.http, "host:port, or off"),
-		field.Check(cmd.checkpoints.dir == "", "--checkpoints", cmd.checkpoints.dir, "s3://BUCKET/PREFIX; the local checkpoints are in the directory of --dir"),
+		field.Check(cmd.checkpoints.Dir == "", "--checkpoints", cmd.checkpoints.Dir, "s3://BUCKET/PREFIX; the local checkpoints are in the directory of --dir"),
 		field.Check(cmd.nodes >= need, "--nodes", cmd.nodes, "at least min_nodes, which is %d: training waits for that many nodes", need),
 	)
 }
@@ -177,13 +179,13 @@ func (cmd *launchCommand) checkUnused(ctx context.Context, dir string) error {
 	if err != nil {
 		return nil // no launch is running, or its file is corrupt
 	}
-	client, err := cmd.nodeClient(accessFlags{})
+	client, err := cmd.credentials("").Client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	for _, n := range r.Nodes {
-		if s, err := client.status(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation && n.PID != r.PID { // a single node has locked it
+		if s, err := client.NodeStatus(ctx, n.GRPC); err == nil && s.Incarnation == n.Incarnation && n.PID != r.PID { // a single node has locked it
 			return usage("--dir: %s is in use by the launch with process id %d: stop it, or choose another directory", dir, r.PID)
 		}
 	}
@@ -193,7 +195,7 @@ func (cmd *launchCommand) checkUnused(ctx context.Context, dir string) error {
 // printStart prints what is started, and warns of idle nodes and slow kernels.
 func (cmd *launchCommand) printStart(d *ui.Display, j *job.Job) {
 	d.Event(fmt.Sprintf("%s: %s on this machine, run directory %s", j.Name, ui.Plural(cmd.nodes, "node"), cmd.dir))
-	if at := cmd.checkpoints.bucket; at != "" {
+	if at := cmd.checkpoints.Bucket; at != "" {
 		d.Event("checkpoints are uploaded to " + at)
 	}
 	if v := j.Units(); v < cmd.nodes && j.Sync != nil && (j.Sync.LocalSteps > 1 || v < j.Batch.Microbatches()) {
@@ -202,7 +204,7 @@ func (cmd *launchCommand) printStart(d *ui.Display, j *job.Job) {
 		d.Event(fmt.Sprintf("%d of %d nodes will be idle: a step has only %s (batch.global / batch.microbatch)", cmd.nodes-v, cmd.nodes, ui.Plural(v, "microbatch")))
 	}
 	if kernel.Lacks() != "" {
-		d.Event("kernels: " + kernels())
+		d.Event("kernels: " + runner.Kernels())
 	}
 }
 
@@ -246,7 +248,7 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	if cmd.tensorboard {
 		args = append(args, "--tensorboard")
 	}
-	args = append(args, cmd.checkpoints.args()...)
+	args = append(args, checkpointPlace(cmd.checkpoints).args()...)
 	http := cmd.http
 	if http == "off" {
 		http = ""
@@ -254,11 +256,25 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	return fleet.Config{
 		HTTP: http, Ready: printPage(d),
 		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: rundir.Dir(cmd.dir),
-		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.data.argsOf, Display: d,
+		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.dataArgs, Display: d,
 		Policy: supervise.Policy{
 			MaxRestarts: cmd.maxRestarts, LeaveGrace: cmd.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
 		},
 	}, nil
+}
+
+// dataArgs returns the flags of a node for its data. With --data peers, the first node reads the data that the others get from it.
+func (cmd *launchCommand) dataArgs(node string) (args []string) {
+	if cmd.data.From == runner.Peers && node == rundir.NodeName(1) {
+		return nil
+	}
+	if cmd.data.From != "" {
+		args = append(args, "--data", cmd.data.From)
+	}
+	if cmd.data.CacheBytes != 0 {
+		args = append(args, "--data-cache", new(size(cmd.data.CacheBytes)).String())
+	}
+	return args
 }
 
 // printPage returns a function that prints the address of the first node's live page, which has the port of --http.
@@ -275,12 +291,12 @@ func printPage(d *ui.Display) func(train.Ready) {
 // resumeCommand returns the shell command that resumes a launch. It omits --fork, since the run has started.
 func (cmd *launchCommand) resumeCommand(path string) string {
 	words := []string{"dlnode", "launch", "-n", strconv.Itoa(cmd.nodes), "--dir", cmd.dir}
-	return shellText(slices.Concat(words, cmd.checkpoints.args(), cmd.others, []string{path}))
+	return shellText(slices.Concat(words, checkpointPlace(cmd.checkpoints).args(), cmd.others, []string{path}))
 }
 
 // preparedData is what launch reports about the data, before the first step and at the end.
 type preparedData struct {
-	train   dataset.Dataset // closed; nil if the data was not opened
+	info    *dataset.Info // nil if the data was not opened
 	notes   []dataset.Note
 	skipped string // files or rows that were skipped, "" if none
 	foreign bool   // the directory holds another run, which the nodes report
@@ -291,10 +307,11 @@ type preparedData struct {
 // it, builds the model and checks that all nodes fit into memory, so that an error appears once.
 // With --data-cache each node has a cache of its own.
 func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data preparedData, err error) {
-	if cmd.data.source != fromPeers && cmd.data.cache != 0 {
+	if cmd.data.From != runner.Peers && cmd.data.CacheBytes != 0 {
 		return data, nil
 	}
-	l := cmd.loaderWith(cmd.data.env(cmd.dataEnv(), cmd.dir), cmd.uploads)
+	l := cmd.uploads.Resuming(cmd.loader())
+	l.Env = cmd.data.Env(l.Env, cmd.dir)
 	if cmd.nodes > 0 {
 		l.Fits = func(j *job.Job) error { return step.CheckJobMemory(j, cmd.nodeThreads(), cmd.nodes, cmd.nodes) }
 	}
@@ -316,7 +333,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if data.notes, err = t.Notes(); err == nil && !data.foreign {
 		err = run.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
 	}
-	data.train, data.skipped = t.Train, dataset.SkippedText(t.Train)
+	data.info, data.skipped = new(t.Train.Info()), dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
 		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
 	}
@@ -324,4 +341,11 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 		data.forked, err = existing.KeepStart(t)
 	}
 	return data, err
+}
+
+// withForkCommand adds a command to the error about a directory that has another run: it trains the job from that run's last checkpoint,
+// which is in from, in a directory next to dir. words are the subcommand and its other flags.
+func withForkCommand(err error, words []string, from, dir, jobFile string) error {
+	fork := []string{"--fork", from, "--dir", rundir.Dir(dir).Beside("-fork"), jobFile}
+	return fmt.Errorf("%w\nTo fork the run:\n  %s", err, shellText(slices.Concat([]string{"dlnode"}, words, fork)))
 }

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/observe"
 )
 
 func newPlotCommand(m *Main) *cobra.Command {
@@ -55,7 +53,7 @@ func plot(m *Main, dirs []string, out string) error {
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
-	paths, err := drawCurves(runs, cmp.Or(out, rundir.CurvesName))
+	paths, err := chart.SaveCurves(runs, cmp.Or(out, rundir.CurvesName))
 	if err != nil {
 		return fmt.Errorf("plot: %w", err)
 	}
@@ -63,52 +61,19 @@ func plot(m *Main, dirs []string, out string) error {
 	return nil
 }
 
-// drawCurves draws the learning curves of runs, and saves them as saveFigure does.
-func drawCurves(runs []*observe.Run, path string) ([]string, error) {
-	figure, err := chart.Curves(runs)
-	if err != nil {
-		return nil, err
+// drawOptional is chart.Optional, and prints its error.
+func (m *Main) drawOptional(what string, draw func() error) {
+	if err := chart.Optional(what, draw); err != nil {
+		m.Remark(err.Error())
 	}
-	return saveFigure(figure, path)
 }
 
-// saveFigure saves a figure in the format of the path's extension, or else in all formats. It returns the paths of the files.
-func saveFigure(figure *chart.Figure, path string) (paths []string, err error) {
-	if err := makeFolderOf(path); err != nil {
-		return nil, err
-	}
-	if slices.Contains(chart.Formats, filepath.Ext(path)) {
-		return []string{path}, figure.Save(path)
-	}
-	for _, ext := range chart.Formats {
-		paths, err = append(paths, path+ext), errors.Join(err, figure.Save(path+ext))
-	}
-	return paths, err
-}
-
-// drawOwnCurves draws the curves of a finished run into its directory.
+// drawOwnCurves is chart.SaveRun, and prints its error.
 func (m *Main) drawOwnCurves(dir string) {
 	if m.noCurves {
 		return
 	}
-	m.drawOptional("the learning curves", func() error {
-		h, err := observe.Open(dir)
-		if err == nil {
-			_, err = drawCurves([]*observe.Run{new(h.Run())}, rundir.Dir(dir).Curves())
-		}
-		return err
-	})
-}
-
-// drawOptional draws a chart that accompanies a result. It prints an error or a panic of draw and returns: a missing
-// chart must not cost the result.
-func (m *Main) drawOptional(what string, draw func() error) {
-	defer func() {
-		if p := recover(); p != nil {
-			m.stderr.printf("dlnode: %s could not be drawn: internal error: %v\n%s", what, p, debug.Stack())
-		}
-	}()
-	if err := draw(); err != nil {
-		m.notef("%s could not be drawn: %v", what, err)
+	if err := chart.SaveRun(rundir.Dir(dir)); err != nil {
+		m.Remark(err.Error())
 	}
 }

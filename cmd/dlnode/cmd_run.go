@@ -4,53 +4,38 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
-	"time"
+	"runtime"
+	"runtime/debug"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
-	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/train"
 )
 
-// runCommand is dlnode run.
-type runCommand struct {
+// nodeFlags are the flags of dlnode run, of which train and join have some. Most set an option of the node.
+type nodeFlags struct {
 	*Main
-	name, bind, grpc, advertise, advertiseGRPC, secretFile, label, zone string
-	join                                                                []string
-	emptyJoin                                                           bool // --join is given, but empty
-	listen, insecure, events, supervised, tensorboard, noStandby        bool
-	named, logFormatSet                                                 bool // --name, --log-format is given
-	dir, fork, logFormat, logLevel                                      string
-	checkpoints                                                         checkpointPlace
-	threads, minNodes, expect                                           int
-	expectFor                                                           time.Duration
-	data                                                                dataFlags
-	end                                                                 endFlags
-	health                                                              string
-	http                                                                httpFlags
-	certs                                                               certFlags
+	runner.Options
+	shared, supervised bool
+	end                endFlags
 
-	shared, sharedSet bool       // --shared, and whether it is given
-	slurm             slurm.Task // zero for a node that another dlnode process supervises
-	group             *sharedRun // set by share
-
-	solo    bool          // set by dlnode train: the output is for people, and mentions no cluster while the node is alone
-	jobFile string        // "" for a joined node
-	parent  string        // of the default run directory; "" is runs/JOB
-	joined  *agent.Joined // set by dlnode join
-
-	started func(*step.Task) // with solo, it is called when the run has been started or resumed
+	events, logFormatSet bool
+	logFormat, logLevel  string
+	level                slog.Level // of logLevel
 }
 
 func newRunCommand(m *Main) *cobra.Command {
-	cmd := &runCommand{Main: m}
+	cmd := &nodeFlags{Main: m}
 	c := &cobra.Command{
 		Use:   "run job.yaml",
 		Short: "Train as one node of a cluster",
@@ -64,10 +49,10 @@ func newRunCommand(m *Main) *cobra.Command {
 			"copies the final state from the others, if one is still running: see --after-end.",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.resolve(c.Flags())
-			err := cmd.run(c.Context(), args[0])
+			err := runNode(c.Context(), cmd, args[0])
 			if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok && !cmd.supervised {
 				words := append([]string{"run"}, givenFlags(c, "dir", "checkpoints", "fork")...)
-				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.dir, filepath.Dir(other.Dir)), args[0])
+				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.Dir, filepath.Dir(other.Dir)), args[0])
 			}
 			return cmd.end.exit(err)
 		},
@@ -76,96 +61,163 @@ func newRunCommand(m *Main) *cobra.Command {
 	return c
 }
 
-func (cmd *runCommand) add(c *cobra.Command) {
+func (f *nodeFlags) add(c *cobra.Command) {
 	host, _ := os.Hostname() // without one, train asks for --name
 	fl := c.Flags()
-	fl.StringVar(&cmd.name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
-	fl.BoolVar(&cmd.listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
-	fl.BoolVar(&cmd.shared, "shared", false, sharedUsage)
-	fl.StringVar(&cmd.bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
-	fl.StringVar(&cmd.grpc, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
-	fl.StringVar(&cmd.advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
-	fl.StringVar(&cmd.advertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
-	fl.StringSliceVar(&cmd.join, "join", nil, "gossip addresses of other nodes as `host:port`, comma-separated; a DNS name expands to all its addresses")
-	fl.StringVar(&cmd.secretFile, "secret-file", "", secretFileUsage)
-	fl.BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.StringVar(&cmd.label, "label", "", "`name` of the cluster, if several clusters share a network")
-	fl.StringVar(&cmd.zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
-	fl.StringVar(&cmd.dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
-	fl.Var(&cmd.checkpoints, "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
-	fl.IntVar(&cmd.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
-	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
-	fl.IntVar(&cmd.expect, "expect", 0, "`number` of nodes to wait for before the first step")
-	fl.DurationVar(&cmd.expectFor, "expect-for", expectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
-	fl.BoolVar(&cmd.noStandby, "no-standby", false, noStandbyUsage)
-	fl.StringVar(&cmd.fork, "fork", "", forkUsage)
-	cmd.data.add(c, "the other nodes")
-	cmd.end.add(c)
-	cmd.certs.add(c)
-	fl.StringVar(&cmd.health, "health", "", "`host:port` for health checks (grpc.health.v1), which need no secret: \"live\" if the node works, \"ready\" if it trains with the others")
-	cmd.http.add(c)
-	fl.StringVar(&cmd.logFormat, "log-format", "text", "log `format`: text or json; without this flag, a terminal shows plain messages and a progress bar")
-	fl.StringVar(&cmd.logLevel, "log-level", "info", "minimum log `level`: debug, info, warn or error")
-	fl.BoolVar(&cmd.events, "events", false, "print events, progress and the result as JSON lines to standard output")
-	fl.BoolVar(&cmd.tensorboard, "tensorboard", false, tensorboardUsage)
-	fl.BoolVar(&cmd.supervised, "supervised", false, "leave the cluster and exit when standard input is closed")
+	fl.StringVar(&f.Name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
+	fl.BoolVar(&f.Listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
+	fl.BoolVar(&f.shared, "shared", false, sharedUsage)
+	fl.StringVar(&f.Bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
+	fl.StringVar(&f.GRPC, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
+	fl.StringVar(&f.Advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
+	fl.StringVar(&f.AdvertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
+	fl.StringSliceVar(&f.Join, "join", nil, "gossip addresses of other nodes as `host:port`, comma-separated; a DNS name expands to all its addresses")
+	f.addAccessFlags(c, &f.Access)
+	fl.BoolVar(&f.Access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	fl.StringVar(&f.Label, "label", "", "`name` of the cluster, if several clusters share a network")
+	fl.StringVar(&f.Zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
+	fl.StringVar(&f.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
+	fl.Var((*checkpointPlace)(&f.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
+	fl.IntVar(&f.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
+	fl.IntVar(&f.MinNodes, "min-nodes", 0, minNodesUsage)
+	fl.IntVar(&f.Expect, "expect", 0, "`number` of nodes to wait for before the first step")
+	fl.DurationVar(&f.ExpectFor, "expect-for", runner.DefaultExpectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
+	fl.BoolVar(&f.NoStandby, "no-standby", false, noStandbyUsage)
+	fl.StringVar(&f.Fork, "fork", "", forkUsage)
+	addDataFlags(c, &f.Data, "the other nodes")
+	f.end.add(c)
+	fl.StringVar(&f.Health, "health", "", "`host:port` for health checks (grpc.health.v1), which need no secret: \"live\" if the node works, \"ready\" if it trains with the others")
+	fl.StringVar(&f.Page.Addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001, or off; other machines need the token that 'dlnode secret --http-token' prints")
+	fl.StringVar(&f.Page.Advertise, "advertise-http", "", advertiseHTTPUsage)
+	fl.StringVar(&f.logFormat, "log-format", "text", "log `format`: text or json; without this flag, a terminal shows plain messages and a progress bar")
+	fl.StringVar(&f.logLevel, "log-level", "info", "minimum log `level`: debug, info, warn or error")
+	fl.BoolVar(&f.events, "events", false, "print events, progress and the result as JSON lines to standard output")
+	fl.BoolVar(&f.TensorBoard, "tensorboard", false, tensorboardUsage)
+	fl.BoolVar(&f.supervised, "supervised", false, "leave the cluster and exit when standard input is closed")
 }
 
 // resolve sets the fields that depend on which flags are given.
-func (cmd *runCommand) resolve(fl *pflag.FlagSet) {
+func (f *nodeFlags) resolve(fl *pflag.FlagSet) {
 	if !fl.Changed("bind") {
-		cmd.bind = "" // the loopback address of this machine, which may be IPv6-only
+		f.Bind = "" // the loopback address of this machine, which may be IPv6-only
 	}
 	if fl.Changed("expect-for") {
-		cmd.expectFor = cmp.Or(cmd.expectFor, expectFor)
+		f.ExpectFor = cmp.Or(f.ExpectFor, runner.DefaultExpectFor)
 	} else {
-		cmd.expectFor = 0 // wait for --join without a limit
+		f.ExpectFor = 0 // wait for --join without a limit
 	}
-	cmd.emptyJoin = fl.Changed("join") && len(cmd.join) == 0
-	cmd.named, cmd.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
-	cmd.sharedSet = fl.Changed("shared")
-	if !cmd.supervised {
-		cmd.slurm = slurm.Read(cmd.getenv)
+	f.EmptyJoin = fl.Changed("join") && len(f.Join) == 0
+	f.Named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
+	if fl.Changed("shared") {
+		f.Shared = new(f.shared)
+	}
+	if f.supervised {
+		f.Mode = runner.Supervised
+	} else {
+		f.Slurm = slurm.Read(f.getenv)
 	}
 }
 
-// expectFor is the default of --expect-for.
-const expectFor = 10 * time.Second
-
 const (
-	minNodesUsage  = "minimum `number` of nodes; training pauses with fewer (default the job's min_nodes)"
-	noStandbyUsage = "train on all nodes even if fewer would be faster; by default, stragglers go on standby"
-	forkUsage      = "start a new run from the weights and optimizer state of a checkpoint, or of the latest one in a run `directory`"
+	minNodesUsage    = "minimum `number` of nodes; training pauses with fewer (default the job's min_nodes)"
+	noStandbyUsage   = "train on all nodes even if fewer would be faster; by default, stragglers go on standby"
+	sharedUsage      = "form one cluster with all nodes that have this flag and the same run directory, on a shared file system (default true for the tasks of srun)"
+	tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logdir runs' shows all runs"
+	forkUsage        = "start a new run from the weights and optimizer state of a checkpoint, or of the latest one in a run `directory`"
 )
 
 // check checks the flags that need no job.
-func (cmd *runCommand) check() error {
-	if cmd.shared && (cmd.listen || len(cmd.join) > 0) {
+func (f *nodeFlags) check() error {
+	if f.shared && (f.Listen || len(f.Join) > 0) {
 		return usage("--shared cannot be combined with --listen or --join: the nodes find each other in the run directory")
 	}
-	return invalid(checkCount("--threads", cmd.threads, "the default"), checkCount("--min-nodes", cmd.minNodes, "the default"),
-		checkCount("--expect", cmd.expect, "the default"), cmd.end.check())
+	return invalid(checkCount("--threads", f.Threads, "the default"), checkCount("--min-nodes", f.MinNodes, "the default"),
+		checkCount("--expect", f.Expect, "the default"), f.end.check(), f.checkLogging())
 }
 
-func (cmd *runCommand) run(ctx context.Context, path string) (err error) {
-	if err := cmd.check(); err != nil {
+// options returns the options of the flags, with those of the process.
+func (f *nodeFlags) options() (o runner.Options, err error) {
+	o = f.Options
+	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader(), f.end.after == afterStay, f.background, release(), f.noCurves
+	o.ReserveProc = f.getenv("GOMAXPROCS") == "" // launch sets it for nodes that share a machine
+	o.Faults, err = f.faults()
+	return o, err
+}
+
+func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
+	if err := f.check(); err != nil {
 		return err
 	}
-	j, err := loadJob(path)
-	if err != nil {
+	if f.Job, err = loadJob(jobFile); err != nil {
 		return err
 	}
-	cmd.jobFile = path
-	ctx, stop := cmd.untilStopped(ctx, cmd.supervised)
+	f.JobFile = jobFile
+	ctx, stop := f.untilStopped(ctx, f.supervised)
 	defer stop()
-	cmd.followAllocation()
-	if usual := string(rundir.ForJob(j.Name)); cmd.shares(usual) {
-		defer func() { cmd.group.leave(err) }()
-		if err := cmd.share(ctx, usual, path); err != nil {
+	f.followAllocation()
+	if usual := rundir.ForJob(f.Job.Name); f.shares(usual) {
+		defer func() { f.leave(err) }()
+		if err := f.enter(ctx, usual); err != nil {
 			return err
 		}
 	}
-	return (&node{runCommand: *cmd, job: j}).train(ctx)
+	result, err := f.train(ctx)
+	result.Close()
+	return err
+}
+
+// train runs the node. The caller closes the result.
+func (f *nodeFlags) train(ctx context.Context) (runner.Result, error) {
+	o, err := f.options()
+	if err != nil {
+		return runner.Result{}, err
+	}
+	result, err := runner.Run(ctx, o, f.newReporter())
+	return result, loadError(ctx, err)
+}
+
+// followAllocation limits the process to its share of a Slurm allocation, which not every site enforces.
+func (f *nodeFlags) followAllocation() {
+	t := f.Slurm
+	if t.CPUs > 0 && f.getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), max(t.CPUs, f.Threads)))
+	}
+	if t.InJob && f.getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(min(memlimit.Soft(), cmp.Or(t.Memory, memlimit.Bytes()/int64(t.OnHost))/10*9))
+	}
+}
+
+// shares is Options.Shares, and prints its warning.
+func (f *nodeFlags) shares(usual rundir.Dir) bool {
+	shares, warning := f.Shares(usual)
+	if warning != "" {
+		f.notef("warning: %s", warning)
+	}
+	return shares
+}
+
+// enter enters a shared run directory. From then on, the command prints only while its node leads.
+func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
+	f.Options, err = f.Enter(ctx, usual, f.Remark)
+	if f.Group != nil {
+		f.Main = f.whileLeading(f.Group, f.events)
+	}
+	if errors.Is(err, context.Canceled) {
+		return errInterrupted
+	}
+	return err
+}
+
+// leave leaves a shared run directory. err is the result of the command.
+func (f *nodeFlags) leave(err error) { f.Group.Leave(err, codeOf(err) > codeFailed) }
+
+// resumeCommand returns the command that resumes the run.
+func (f *nodeFlags) resumeCommand() string {
+	words := append([]string{"dlnode"}, f.args...)
+	if tasks := f.Slurm.Tasks; f.Group != nil && tasks > 0 {
+		words = append([]string{"srun", "-n", strconv.Itoa(tasks)}, words...)
+	}
+	return shellText(words)
 }
 
 // endFlags control how a node exits.
@@ -199,9 +251,9 @@ func (f *endFlags) check() error {
 // none.
 func (f *endFlags) exit(err error) error {
 	switch {
-	case f.leftCode != codeDone && (errors.Is(err, errLeft) || errors.Is(err, errInterrupted)):
+	case f.leftCode != codeDone && (errors.Is(err, runner.ErrLeft) || errors.Is(err, errInterrupted)):
 		return exit(f.leftCode, err)
-	case errors.Is(err, errLeft):
+	case errors.Is(err, runner.ErrLeft):
 		return nil
 	}
 	return err

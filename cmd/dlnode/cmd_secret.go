@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/observe/web"
 )
 
@@ -21,7 +22,7 @@ func newSecretCommand(m *Main) *cobra.Command {
 			if token || authority {
 				return printMonitoringAccess(m, file, authority)
 			}
-			m.stdout.printf("%s", newSecret())
+			m.stdout.printf("%s", access.NewSecret())
 			return nil
 		},
 	}
@@ -35,7 +36,7 @@ func newSecretCommand(m *Main) *cobra.Command {
 
 // printMonitoringAccess prints the token of the pages of a cluster, or the certificate of their issuer.
 func printMonitoringAccess(m *Main, file string, authority bool) error {
-	secrets, err := m.secrets(file)
+	secrets, err := m.credentials(file).Secrets()
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
@@ -140,13 +142,20 @@ func writeService(m *Main, dir, name, job string, flags *pflag.FlagSet) error {
 	if err := writeServiceFile(filepath.Join(dir, name+".yaml"), b); err != nil {
 		return err
 	}
-	secretFile := flags.Lookup("secret-file").Value.String()
+	secret := m.serviceCredentials(flags)
 	if flags.Lookup("listen").Value.String() == "true" && !hasServiceSecret(dir, name) { // all jobs of this machine share the secret
-		if secretFile, err = m.secretToListen(secretFile, flags.Changed("insecure")); err != nil {
+		if secret, err = secret.ToListen(); err != nil {
 			return err
 		}
 	}
-	return writeServiceFlags(m, dir, name, secretFile, flags)
+	return writeServiceFlags(dir, name, secret, flags)
+}
+
+// serviceCredentials returns the secret that the flags of a service name.
+func (m *Main) serviceCredentials(flags *pflag.FlagSet) access.Credentials {
+	c := m.credentials(flags.Lookup("secret-file").Value.String())
+	c.Insecure = flags.Changed("insecure")
+	return c
 }
 
 // writeServiceFile ignores the umask: the user of the service must be able to read the file, and only root may change it.
@@ -156,10 +165,10 @@ func writeServiceFile(path string, text []byte) error { return files.ReplaceAs(p
 func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join(dir, name+".secret")) }
 
 // writeServiceFlags writes the secret of a unit, which is in secretFile or the environment, and its flags and arguments.
-func writeServiceFlags(m *Main, dir, name, secretFile string, flags *pflag.FlagSet, arguments ...string) (err error) {
-	secret := []byte(m.getenv("DLNODE_SECRET"))
-	if secretFile != "" {
-		if secret, err = os.ReadFile(secretFile); err != nil {
+func writeServiceFlags(dir, name string, c access.Credentials, flags *pflag.FlagSet, arguments ...string) (err error) {
+	secret := []byte(c.Secret)
+	if c.SecretFile != "" {
+		if secret, err = os.ReadFile(c.SecretFile); err != nil {
 			return usage("--secret-file: %w", err)
 		}
 	}
@@ -196,7 +205,7 @@ func serviceFlags(flags *pflag.FlagSet) (args []string) {
 	flags.Visit(func(f *pflag.Flag) {
 		values := []string{flagText(f)}
 		if place, ok := f.Value.(*checkpointPlace); ok { // a directory, a bucket, or both
-			values = slices.DeleteFunc([]string{place.dir, place.bucket}, func(v string) bool { return v == "" })
+			values = slices.DeleteFunc([]string{place.Dir, place.Bucket}, func(v string) bool { return v == "" })
 		}
 		if f.Name != "secret-file" {
 			for _, v := range values {
@@ -211,7 +220,7 @@ func serviceFlags(flags *pflag.FlagSet) (args []string) {
 func fullPath(f *pflag.Flag, value string) string {
 	kind, _ := pflag.UnquoteUsage(f)
 	isPath := kind == "file" || kind == "directory" || f.Name == "data"
-	if !isPath || value == "" || value == fromPeers {
+	if !isPath || value == "" || value == runner.Peers {
 		return value
 	}
 	if u, err := url.Parse(value); err == nil && u.Scheme != "" {
@@ -283,10 +292,10 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 
 // The unit dlnode@join runs 'dlnode join --stay'. A drop-in file replaces the command of the template, and keeps all else.
 const (
-	joinService  = "join"
-	joinOverride = "/etc/systemd/system/dlnode@join.service.d/join.conf"
-	joinRuns     = "/var/lib/dlnode/join"
-	joinCommand  = "[Service]\nExecStart=\nExecStart=/usr/bin/dlnode join --stay --dir=" + joinRuns + " --left-code=75 $DLNODE_FLAGS\n"
+	joinService   = "join"
+	joinOverride  = "/etc/systemd/system/dlnode@join.service.d/join.conf"
+	joinRuns      = "/var/lib/dlnode/join"
+	joinExecStart = "[Service]\nExecStart=\nExecStart=/usr/bin/dlnode join --stay --dir=" + joinRuns + " --left-code=75 $DLNODE_FLAGS\n"
 )
 
 func newServiceJoinCommand(m *Main) *cobra.Command {
@@ -298,7 +307,7 @@ func newServiceJoinCommand(m *Main) *cobra.Command {
 			"copies it to " + serviceDir + ". The run directories are in " + joinRuns + ".\n\n" +
 			"  systemctl disable --now dlnode@join  # stop it; keeps the run directories",
 		RunE: func(c *cobra.Command, args []string) error {
-			addr, err := nodeAddress(args[0])
+			addr, err := access.NodeAddress(args[0])
 			if err != nil {
 				return err
 			}
@@ -316,12 +325,12 @@ func writeJoinService(m *Main, dir, override, addr string, flags *pflag.FlagSet)
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(filepath.Dir(override), 0o755)); err != nil {
 		return err
 	}
-	secret, err := m.secretToJoin(flags.Lookup("secret-file").Value.String(), flags.Changed("insecure"), addr)
+	secret, _, err := m.secretToJoin(m.serviceCredentials(flags), addr)
 	if err != nil {
 		return err
 	}
-	if err := writeServiceFlags(m, dir, joinService, secret.file, flags, addr); err != nil {
+	if err := writeServiceFlags(dir, joinService, secret, flags, addr); err != nil {
 		return err
 	}
-	return writeServiceFile(override, []byte(joinCommand))
+	return writeServiceFile(override, []byte(joinExecStart))
 }

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -28,7 +28,7 @@ import (
 type statusCommand struct {
 	*Main
 	addr   string
-	access accessFlags
+	access access.Credentials
 	json   bool
 	schema bool
 	events int
@@ -55,7 +55,7 @@ func newStatusCommand(m *Main) *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.StringVar(&cmd.addr, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
-	cmd.access.add(c)
+	m.addAccessFlags(c, &cmd.access)
 	fl.BoolVar(&cmd.json, "json", false, "print everything that the node reports, as JSON")
 	fl.BoolVar(&cmd.schema, "schema", false, "print the JSON Schema of the output of --json, without querying a node")
 	fl.IntVar(&cmd.events, "events", 10, "`number` of events to print")
@@ -73,11 +73,11 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 	run := strings.Join(args, "")
 	if addr, ok := asNodeAddress(ctx, run); ok {
 		cmd.addr = addr
-		cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // on its own machine, a node needs none
-	} else if file, err := rendezvous.SecretFile(cmp.Or(run, string(rundir.NewestRunning()))); err == nil && cmd.addr == "" && cmd.getenv("DLNODE_SECRET") == "" {
-		cmd.access.secretFile = cmp.Or(cmd.access.secretFile, file)
+		cmd.access, _ = cmd.access.OrUsers() // on its own machine, a node needs none
+	} else if cmd.addr == "" {
+		cmd.access, _ = cmd.access.OrShared(cmp.Or(run, string(rundir.NewestRunning()))) // most directories are not shared
 	}
-	client, err := cmd.nodeClient(cmd.access)
+	client, err := cmd.access.Client()
 	if err != nil {
 		return err
 	}
@@ -96,18 +96,18 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 
 // asNodeAddress returns the host:port that an argument stands for, unless it is a path or an unknown host name.
 func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
-	addr, err := nodeAddress(arg)
+	addr, err := access.NodeAddress(arg)
 	if _, missing := os.Stat(arg); err != nil || missing == nil {
 		return "", false
 	}
-	_, err = net.DefaultResolver.LookupHost(ctx, hostOf(addr))
+	_, err = net.DefaultResolver.LookupHost(ctx, access.HostOf(addr))
 	return addr, err == nil || strings.Contains(arg, ":")
 }
 
 // findStatus asks the node at an address, or else a node that uses a run directory; "" stands for the newest run.
-func findStatus(ctx context.Context, run, addr string, client nodeClient) (*train.Status, error) {
+func findStatus(ctx context.Context, run, addr string, client access.Client) (*train.Status, error) {
 	if addr != "" {
-		return client.status(ctx, addr)
+		return client.NodeStatus(ctx, addr)
 	}
 	dir := cmp.Or(run, string(rundir.NewestRunning()))
 	if dir == "" {
@@ -122,7 +122,7 @@ func findStatus(ctx context.Context, run, addr string, client nodeClient) (*trai
 	}
 	failed := fmt.Errorf("the nodes of the run in %s are still starting: try again", dir)
 	for _, n := range r.Nodes {
-		s, err := client.status(ctx, n.GRPC)
+		s, err := client.NodeStatus(ctx, n.GRPC)
 		if err == nil {
 			return s, nil
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -20,7 +21,7 @@ import (
 // stopCommand is dlnode stop.
 type stopCommand struct {
 	*Main
-	access accessFlags
+	access access.Credentials
 }
 
 func newStopCommand(m *Main) *cobra.Command {
@@ -36,24 +37,24 @@ func newStopCommand(m *Main) *cobra.Command {
 			"with them. One that is cut off until they have exited continues the run, and has to be stopped separately.",
 		RunE: does(cmd.run),
 	}
-	cmd.access.add(c)
+	m.addAccessFlags(c, &cmd.access)
 	return c
 }
 
 func (cmd *stopCommand) run(ctx context.Context, args []string) error {
-	addr, err := nodeAddress(args[0])
+	addr, err := access.NodeAddress(args[0])
 	if err != nil {
 		return err
 	}
-	cmd.access.secretFile, _ = cmd.findSecret(cmd.access.secretFile) // a cluster may have none
-	config, err := cmd.clientConfig(cmd.access)
+	cmd.access, _ = cmd.access.OrUsers() // a cluster may have none
+	config, err := cmd.access.ClientConfig()
 	if err != nil {
 		return err
 	}
 	config.TrustUser = false // owning one node doesn't entitle a user to stop the others
-	client := nodeClient{rpc.NewClient(config)}
+	client := access.Client{Client: rpc.NewClient(config)}
 	defer client.Close()
-	s, err := client.status(ctx, addr)
+	s, err := client.NodeStatus(ctx, addr)
 	if err != nil {
 		return err
 	}

@@ -1,39 +1,33 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"errors"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train"
 )
 
 // trainCommand is dlnode train: dlnode init, followed by dlnode run.
 type trainCommand struct {
-	*Main
+	nodeFlags
 	init initCommand
-	node runCommand
-
-	command   *cobra.Command
-	data      string // the argument, unless it is a job file
-	jobText   string // of the job that is trained
-	jobBefore []byte // the job file before this command changed its settings; nil if it has not
 }
 
 // The flags that train shares with init and with run.
 var (
-	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, settingFlags)
+	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
 	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
-	cmd := &trainCommand{Main: m, init: initCommand{Main: m}, node: runCommand{Main: m, solo: true}}
+	cmd := &trainCommand{nodeFlags: nodeFlags{Main: m, Options: runner.Options{Mode: runner.Solo}}}
 	c := &cobra.Command{
 		Use:        "train DATA|job.yaml",
 		SuggestFor: []string{"fit", "start", "finetune"},
@@ -50,10 +44,9 @@ func newTrainCommand(m *Main) *cobra.Command {
 		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --listen",
 		RunE:    func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
 	}
-	cmd.command = c
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
 	cmd.init.add(all)
-	cmd.node.add(all)
+	cmd.add(all)
 	for _, name := range slices.Concat(trainInitFlags, trainNodeFlags) {
 		fl.AddFlag(all.Flags().Lookup(name))
 	}
@@ -66,109 +59,103 @@ func newTrainCommand(m *Main) *cobra.Command {
 }
 
 func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
-	if !isJobFile(arg) {
-		cmd.data = arg
-	}
-	flags := &cmd.node
-	flags.resolve(c.Flags())
-	if err := flags.check(); err != nil {
+	ctx := c.Context()
+	cmd.resolve(c.Flags())
+	if err := cmd.check(); err != nil {
 		return err
 	}
-	flags.followAllocation()
-	if dir, file := cmd.places(arg); flags.shares(dir) {
-		ctx, stop := cmd.untilStopped(c.Context(), false)
+	cmd.followAllocation()
+	var usual rundir.Dir
+	if cmd.JobFile, usual = cmd.jobCommand(c, arg).Places(); cmd.shares(usual) {
+		var stop func()
+		ctx, stop = cmd.untilStopped(ctx, false)
 		defer stop()
-		defer func() { flags.group.leave(err) }()
-		if err := flags.share(ctx, dir, file); err != nil {
+		defer func() { cmd.leave(err) }()
+		if err := cmd.enter(ctx, usual); err != nil {
 			return err
 		}
-		c.SetContext(ctx)
-		cmd.Main, cmd.init.Main = flags.Main, flags.Main
 	}
-	return cmd.train(c, arg)
-}
 
-func (cmd *trainCommand) train(c *cobra.Command, arg string) error {
-	n, err := cmd.newNode()
+	file, err := cmd.openJob(ctx, c, arg)
 	if err != nil {
 		return err
 	}
-	if n.jobFile, err = cmd.jobFileFor(c, arg); err != nil {
-		return err
-	}
-	if n.job, err = loadJob(n.jobFile); err != nil {
-		return err
-	}
-	n.dir = cmp.Or(n.dir, defaultRunDir(n.job, n.jobFile))
-	text, err := os.ReadFile(n.jobFile)
-	if err != nil {
-		return err
-	}
-	cmd.jobText = string(text)
-	cmd.init.prompt = promptOf(n.job) // a successor to the job may not be able to infer it
-	if by := comment(cmd.jobText, writtenBy); by != "" {
-		n.successor = cmd.newJobCommand(by, n.jobFile)
-	}
-
-	defer n.keepPage()()
-	ctx, stop := cmd.untilStopped(c.Context(), false)
+	ctx, stop := cmd.untilStopped(ctx, false)
 	defer stop()
-	var saved *run.Saved
-	n.started = func(t *step.Task) {
-		saved = run.SavedBy(t, rundir.Dir(n.runDir), n.cfg.Checkpoints)
-		if grown := cmd.outgrown(n.jobFile, t.AllData.Len()); grown != "" {
-			n.out.log.Warn(grown)
-		}
+	result, err := cmd.trainJob(ctx, file)
+	defer result.Close()
+	if err == nil && result.Finished && cmd.Group.Leads() {
+		cmd.printFinalScores(ctx, result.Saved, result.ModelSHA256, cmd.Threads)
 	}
-	if p := n.job.Pretrained; p != nil && cmd.matchBase(ctx, n.job, n.jobFile, p.From) == locate.Replaced {
-		err = errBaseReplaced
-	} else {
-		err = n.train(ctx)
-	}
-	if err != nil && saved == nil {
-		err = cmd.explain(ctx, n, err)
-		if cmd.jobBefore != nil { // so that the earlier command still resumes
-			cmd.stderr.messagef("restoring %s\n", n.jobFile)
-			err = errors.Join(err, rewriteJob(n.jobFile, cmd.jobText, string(cmd.jobBefore)))
-		}
-	}
-	if err != nil || !n.result.Finished || !n.group.leads() {
-		return err
-	}
-	n.Main.printFinalScores(ctx, saved, n.result.ModelSHA256, n.threads) // n is no longer used, so its memory can be freed
-	return nil
+	return err
 }
 
-// newNode returns the node that the flags describe, without its job.
-func (cmd *trainCommand) newNode() (*node, error) {
-	n := &node{runCommand: cmd.node}
-	if n.http.addr == "" && n.group == nil { // the hosts of a cluster have other users
-		n.http.addr = loopbackPage()
+// jobCommand returns what the command says about its job.
+func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command {
+	in := &cmd.init
+	job := draft.Command{
+		Data: arg, JobFile: in.output, Dir: cmd.Dir, From: in.from, Prompt: in.prompt, Flags: in.flags(), Settings: in.settings,
+		RunFlags: givenFlags(c, trainInitFlags...), Loader: cmd.loader(), Say: func(text string) { cmd.stderr.messagef("%s\n", text) },
 	}
-	reachable := n.listen || n.bind != ""
-	if n.expect > 1 && !reachable {
+	if draft.IsJobFile(arg) {
+		job.Data, job.JobFile = "", arg
+	}
+	return job
+}
+
+// openJob returns the job for the command's argument. For data, it writes that job if necessary.
+func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg string) (*draft.File, error) {
+	if reachable := cmd.Listen || cmd.Bind != ""; cmd.Expect > 1 && !reachable {
 		return nil, usage("--expect needs --listen, so that the other machines can join")
 	}
-	return n, nil
+	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 && draft.IsJobFile(arg) {
+		return nil, usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
+	}
+	return cmd.jobCommand(c, arg).Open(ctx, func(name, file, override string) (string, error) {
+		ctx, stop := interruptible(ctx)
+		defer stop()
+		var read dataset.Dataset // the run logs its notes, so they are printed here only if there is no run
+		in := cmd.init
+		in.Main, in.name, in.output, in.override, in.opened = cmd.Main, name, file, override, func(train dataset.Dataset) { read = train }
+		text, err := in.job(ctx, arg)
+		if ctx.Err() != nil {
+			return "", errInterrupted
+		}
+		if err != nil && read != nil {
+			printReading(cmd.stdout, read)
+		}
+		return text, err
+	}, cmd.Group.Leads)
 }
 
-// jobFileFor returns the job file for the command's argument. For data, it writes that file if necessary.
-func (cmd *trainCommand) jobFileFor(c *cobra.Command, arg string) (string, error) {
-	if !isJobFile(arg) {
-		err := cmd.writeJob(c.Context())
-		return cmd.init.output, err
+// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
+func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result runner.Result, err error) {
+	cmd.Draft, cmd.Job, cmd.JobFile, cmd.Dir = file, file.Job, file.JobFile, file.Dir
+	if cmd.Page.Addr == "" && cmd.Group == nil { // the hosts of a cluster have other users
+		cmd.Page.Addr = loopbackPage()
 	}
-	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 {
-		return "", usage("--%s applies only to data, but %s is a job file (edit the file instead)", trainInitFlags[i], arg)
+	why := draft.Failure{Forked: cmd.Fork != "", BaseReplaced: file.BaseReplaced(ctx)}
+	if why.BaseReplaced {
+		err = &train.OtherTrajectoryError{Differences: []string{"the base"}}
+	} else if result, err = cmd.train(ctx); err == nil || result.Saved != nil {
+		return result, err
 	}
-	return arg, nil
+	why.Err, why.Misfit = err, is[*train.ConfigError](err)
+	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {
+		why.Rejected, why.OtherEnd, why.Differences = true, other.Reason, other.Differences
+	}
+	unbuilt := !result.Built && !why.Forked && (why.Misfit || codeOf(err) == codeData)
+	if (why.Rejected || unbuilt) && ctx.Err() == nil {
+		err = file.Explain(ctx, why)
+	}
+	return result, errors.Join(err, file.Restore())
 }
 
 // exit gives a request to stop the code of --left-code. During startup it is no failure, as it is none during training.
 func (cmd *trainCommand) exit(err error) error {
 	if errors.Is(err, errInterrupted) {
-		cmd.node.stderr.messagef("interrupted during startup; to resume:\n  %s\n", cmd.node.resumeCommand())
-		err = errLeft
+		cmd.stderr.messagef("interrupted during startup; to resume:\n  %s\n", cmd.resumeCommand())
+		err = runner.ErrLeft
 	}
-	return cmd.node.end.exit(err)
+	return cmd.end.exit(err)
 }

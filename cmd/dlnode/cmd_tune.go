@@ -14,7 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -136,7 +137,7 @@ func (cmd *tuneCommand) gossip() (*cluster.Config, error) {
 	if !cmd.networked {
 		return nil, nil
 	}
-	secrets, err := cmd.secrets(cmd.secretFile)
+	secrets, err := cmd.credentials(cmd.secretFile).Secrets()
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +155,7 @@ func (cmd *tuneCommand) gossip() (*cluster.Config, error) {
 
 // isLoopback reports whether an address is one of this machine alone.
 func isLoopback(addr string) bool {
-	host := hostOf(addr)
+	host := access.HostOf(addr)
 	ip := net.ParseIP(strings.Trim(host, "[]"))
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

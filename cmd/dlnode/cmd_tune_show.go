@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,32 +29,15 @@ type searchResult struct {
 
 // trialResult is a trial in the output of tune show --json.
 type trialResult struct {
-	Trial  int              `json:"trial"`
-	State  string           `json:"state"`
-	Reason string           `json:"reason,omitempty"`
-	Score  *float64         `json:"score,omitempty"`
-	Epochs int              `json:"epochs"`
-	Saved  int              `json:"saved_epoch,omitempty"`
-	Curve  []float64        `json:"curve,omitempty"`
-	Values map[string]value `json:"values"`
-	Model  string           `json:"model_sha256,omitempty"`
-}
-
-// value is the text of a parameter's value. In JSON, numbers are numbers.
-type value string
-
-// MarshalJSON implements json.Marshaler.
-func (v value) MarshalJSON() ([]byte, error) { return json.Marshal(v.cell()) }
-
-// cell returns the value for a table. Numbers keep all digits.
-func (v value) cell() any {
-	switch {
-	case v == "":
-		return nil
-	case json.Valid([]byte(v)) && v != "null" && v[0] != '[' && v[0] != '{':
-		return json.RawMessage(v)
-	}
-	return string(v)
+	Trial  int                    `json:"trial"`
+	State  string                 `json:"state"`
+	Reason string                 `json:"reason,omitempty"`
+	Score  *float64               `json:"score,omitempty"`
+	Epochs int                    `json:"epochs"`
+	Saved  int                    `json:"saved_epoch,omitempty"`
+	Curve  []float64              `json:"curve,omitempty"`
+	Values map[string]tuner.Value `json:"values"`
+	Model  string                 `json:"model_sha256,omitempty"`
 }
 
 func newTuneShowCommand(m *Main) *cobra.Command {
@@ -93,14 +75,14 @@ func trialRows(s *tune.Search, results []tune.Result) []trialResult {
 	}
 	for _, r := range slices.Concat(ranking, slices.DeleteFunc(slices.Clone(results), func(r tune.Result) bool { return ranked[r.Trial] })) {
 		row := trialResult{
-			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Saved: r.Saved, Curve: r.Curve, Model: r.Model, Values: map[string]value{},
+			Trial: r.Trial, State: r.State.String(), Reason: r.Reason, Epochs: r.Epochs, Saved: r.Saved, Curve: r.Curve, Model: r.Model, Values: map[string]tuner.Value{},
 		}
 		if ranked[r.Trial] {
 			row.Score = &r.Score
 		}
 		for i := range s.Params {
 			if x, ok := r.Values[s.Params[i].Name]; ok {
-				row.Values[s.Params[i].Name] = value(s.Params[i].Text(x))
+				row.Values[s.Params[i].Name] = tuner.Value(s.Params[i].Text(x))
 			}
 		}
 		rows = append(rows, row)
@@ -114,7 +96,7 @@ func (r trialResult) cells(s *tune.Search) (score any, values []any) {
 		score = *r.Score
 	}
 	for _, p := range s.Params {
-		values = append(values, r.Values[p.Name].cell())
+		values = append(values, r.Values[p.Name].Cell())
 	}
 	return score, values
 }

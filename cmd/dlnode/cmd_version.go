@@ -1,15 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"runtime"
 	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -22,7 +20,7 @@ func newVersionCommand(m *Main) *cobra.Command {
 			"in speed, not in their results.",
 		RunE: func(*cobra.Command, []string) error {
 			m.stdout.printf("dlnode %s, %s for %s/%s\nnumerics %d\nkernels: %s\nint8 products: %s\n",
-				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, kernels(), kernel.Int8Name())
+				release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, train.Numerics, runner.Kernels(), kernel.Int8Name())
 			return nil
 		},
 	}
@@ -42,16 +40,4 @@ func release() string {
 		return "(devel)"
 	}
 	return info.Main.Version
-}
-
-// kernels returns the name of the kernels in use, and why they are not the fastest if they aren't.
-func kernels() string {
-	using, all := kernel.Name(), kernel.Variants()
-	switch {
-	case kernel.Lacks() != "":
-		return fmt.Sprintf("%s: %s, which makes training about 50 times slower (the results are the same)", using, kernel.Lacks())
-	case using != all[0]:
-		return fmt.Sprintf("%s, set by DLNODE_CPU (this processor also supports %s)", using, strings.Join(slices.DeleteFunc(all, func(name string) bool { return name == using }), ", "))
-	}
-	return using + ", the fastest for this processor"
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 	"github.com/dlnode/dlnode/observe/web"
@@ -22,9 +25,8 @@ import (
 // viewCommand is dlnode view.
 type viewCommand struct {
 	*Main
-	http     httpFlags
-	access   accessFlags
-	insecure bool
+	http   access.Page
+	access access.Credentials
 }
 
 func newViewCommand(m *Main) *cobra.Command {
@@ -37,10 +39,10 @@ func newViewCommand(m *Main) *cobra.Command {
 			runHelp,
 		RunE: untilCtrlC(cmd.run),
 	}
-	c.Flags().StringVar(&cmd.http.addr, "http", "", "`host:port` of the page (default a free port on loopback)")
-	c.Flags().StringVar(&cmd.http.advertise, "advertise-http", "", advertiseHTTPUsage)
-	c.Flags().BoolVar(&cmd.insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	cmd.access.add(c)
+	m.addAccessFlags(c, &cmd.access)
+	c.Flags().StringVar(&cmd.http.Addr, "http", "", "`host:port` of the page (default a free port on loopback)")
+	c.Flags().StringVar(&cmd.http.Advertise, "advertise-http", "", advertiseHTTPUsage)
+	c.Flags().BoolVar(&cmd.access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
 	return c
 }
 
@@ -50,12 +52,12 @@ func (cmd *viewCommand) run(ctx context.Context, dirs []string) error {
 	if err != nil {
 		return err
 	}
-	cmd.http.addr = cmp.Or(cmd.http.addr, loopbackPage())
-	s, err := cmd.servePage(cmd.http, cmd.access, cmd.insecure, web.Config{Source: source, Log: log})
+	cmd.http.Addr = cmp.Or(cmd.http.Addr, loopbackPage())
+	s, err := cmd.access.ServePage(cmd.http, web.Config{Source: source, Log: log})
 	if err != nil {
 		return err
 	}
-	link := s.URL(cmp.Or(cmd.http.advertise, reachable(s.Addr())))
+	link := s.URL(cmp.Or(cmd.http.Advertise, reachable(s.Addr())))
 	if token := s.Token(); token != "" {
 		link += "/#token=" + token
 	}
@@ -85,12 +87,12 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 		names[filepath.Base(filepath.Clean(dir))]++
 	}
 	for _, dir := range dirs {
-		search, err := openSearchView(tuner.Dir(dir))
+		search, err := tuner.OpenView(tuner.Dir(dir))
 		switch {
 		case err == nil && source.Search != nil:
 			return nil, usage("view: cannot show %s: only one search can be shown at a time", dir)
 		case err == nil:
-			source.Search = search.read
+			source.Search = search.Read
 			continue
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
@@ -113,7 +115,7 @@ func openRunView(dir string, log *slog.Logger) (*web.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("view: %w", err)
 	}
-	about, err := readAbout(dir)
+	about, err := runner.ReadAbout(rundir.Dir(dir))
 	if err != nil {
 		log.Warn("cannot show the settings and layers of the run", "error", err)
 	}

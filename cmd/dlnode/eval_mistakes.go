@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 )
 
 // plotMistakes plots the confusion matrix and, for images, the worst mistakes. It returns the paths of the files.
@@ -15,7 +15,7 @@ func plotMistakes(dir, title string, p *evaluate.Plots) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	paths, err := saveFigure(figure, filepath.Join(dir, "confusion"))
+	paths, err := chart.SaveFigure(figure, filepath.Join(dir, "confusion"))
 	hasImages := info.Preprocess != nil && info.Preprocess.Image != nil
 	if err != nil || !hasImages || len(p.Worst) == 0 {
 		return paths, err
@@ -30,7 +30,7 @@ func plotMistakes(dir, title string, p *evaluate.Plots) ([]string, error) {
 	if figure, err = chart.Sheet(title+", worst mistakes", info.Input, photos); err != nil {
 		return nil, err
 	}
-	more, err := saveFigure(figure, filepath.Join(dir, "worst"))
+	more, err := chart.SaveFigure(figure, filepath.Join(dir, "worst"))
 	return append(paths, more...), err
 }
 

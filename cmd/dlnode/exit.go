@@ -9,8 +9,12 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/remote"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -45,9 +49,11 @@ func codeOf(err error) int {
 		return e.code
 	}
 	switch {
+	case is[*draft.ChangedError](err), is[access.RejectedError](err):
+		return codeForeign
 	case is[*memlimit.Error](err): // the job is valid, and may fit on the machine of the next start
 		return codeFailed
-	case is[hub.TransientError](err):
+	case is[hub.TransientError](err), is[remote.TransientError](err):
 		return codeFailed
 	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err):
 		return codeUsage
@@ -85,10 +91,7 @@ func usage(format string, args ...any) error {
 // invalid returns the first error of checking flags, as a usage error.
 func invalid(checks ...error) error { return exit(codeUsage, cmp.Or(checks...)) }
 
-var (
-	errInterrupted = errors.New("interrupted")                    // by the user
-	errLeft        = errors.New("left before the end of the run") // of a node that was asked to stop; nothing is printed for it
-)
+var errInterrupted = errors.New("interrupted") // by the user
 
 // dataError gives an error in reading data its exit code, unless the user has interrupted it.
 func dataError(ctx context.Context, err error) error {
@@ -115,7 +118,7 @@ func (m *Main) fail(err error) int {
 	} else if is[*job.Error](err) {
 		prefix = ""
 	}
-	if !errors.Is(err, errLeft) {
+	if !errors.Is(err, runner.ErrLeft) {
 		m.stderr.messagef("%s%v\n", prefix, err)
 	}
 	return cmp.Or(codeOf(err), codeFailed)

@@ -14,52 +14,18 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
-// dataFlags say where a node reads its data. They don't change the result.
-type dataFlags struct {
-	source string // "": as the job says; fromPeers; or the directory or URL of a packed dataset
-	cache  size   // cache limit for remote data, in bytes; 0 is 16 GiB from peers, and unlimited from a URL
-}
-
-const fromPeers = "peers"
-
-// add adds --data and --data-cache to a command. With peers, --data peers is possible, and peers
-// says what it does.
-func (f *dataFlags) add(c *cobra.Command, peers string) {
+// addDataFlags adds --data and --data-cache to a command. With peers, --data peers is possible, and peers says what it does.
+func addDataFlags(c *cobra.Command, to *runner.DataSource, peers string) {
 	if peers != "" {
 		peers = ", or \"peers\": " + peers
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.source, "data", "", "data `source` that overrides the job's: a directory, URL or s3:// URL written by 'dlnode data pack'"+peers)
-	fl.Var(&f.cache, "data-cache", "size limit of the run directory's cache of remote data, such as 2GiB (default 16GiB from peers, unlimited from a URL)")
-}
-
-// env returns what is needed to open the data of a node with the run directory dir.
-func (f *dataFlags) env(env dataset.Env, dir string) dataset.Env {
-	env.KeepBytes = int64(f.cache)
-	if f.source != fromPeers {
-		env.Packed = f.source
-	}
-	return startup.DataEnv(env, dir, f.source == fromPeers)
-}
-
-// argsOf returns the flags for a node that launch starts. With --data peers the first node reads
-// the data that the others get from it.
-func (f *dataFlags) argsOf(id string) (all []string) {
-	if f.source == fromPeers && id == rundir.NodeName(1) {
-		return nil
-	}
-	if f.source != "" {
-		all = append(all, "--data", f.source)
-	}
-	if f.cache != 0 {
-		all = append(all, "--data-cache", f.cache.String())
-	}
-	return all
+	fl.StringVar(&to.From, "data", "", "data `source` that overrides the job's: a directory, URL or s3:// URL written by 'dlnode data pack'"+peers)
+	fl.Var((*size)(&to.CacheBytes), "data-cache", "size limit of the run directory's cache of remote data, such as 2GiB (default 16GiB from peers, unlimited from a URL)")
 }
 
 // size is a number of bytes as a flag: "500MB", "2GiB".

@@ -2,7 +2,7 @@
 
 package main
 
-import "github.com/dlnode/dlnode/internal/node/agent"
+import "github.com/dlnode/dlnode/internal/launch/runner"
 
-// configureFlips does nothing in a program that is not built for tests, see flips_on.go.
-func (m *Main) configureFlips(*agent.Config) error { return nil }
+// faults returns only the brake in a program that is not built for tests, see flips_on.go.
+func (m *Main) faults() (runner.Faults, error) { return runner.Faults{Brake: m.brake}, nil }

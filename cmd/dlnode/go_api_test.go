@@ -18,6 +18,8 @@ import (
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
@@ -52,7 +54,7 @@ func TestPackageTrainResumesARunOfTheCommand(t *testing.T) {
 	if err != nil || !got.Finished || !strings.Contains(want, "model_sha256="+got.ModelSHA256) {
 		t.Errorf("model %s (%v), but the command prints\n%s", got.ModelSHA256, err, want)
 	}
-	if about, err := readAbout(dir); err != nil || !slices.Contains(about.Given, "epochs") || slices.Contains(about.Given, "seed") {
+	if about, err := runner.ReadAbout(rundir.Dir(dir)); err != nil || !slices.Contains(about.Given, "epochs") || slices.Contains(about.Given, "seed") {
 		t.Errorf("the page gets %q as the fields of the job file (%v)", about.Given, err)
 	}
 }

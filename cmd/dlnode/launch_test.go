@@ -64,11 +64,11 @@ func joined(ts *testscript.TestScript, args []string) {
 // awaitStatus waits until a condition holds for a node of the launch in a run directory.
 func awaitStatus(ts *testscript.TestScript, dir, what string, holds func(*train.Status) bool) {
 	poll(ts, what, func() bool {
-		client, err := quietMain().nodeClient(accessFlags{})
+		client, err := quietMain().credentials("").Client()
 		ts.Check(err)
 		defer client.Close()
 		return slices.ContainsFunc(rosterOf(ts, dir).Nodes, func(n train.Ready) bool {
-			s, err := client.status(context.Background(), n.GRPC)
+			s, err := client.NodeStatus(context.Background(), n.GRPC)
 			return err == nil && holds(s)
 		})
 	})

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/run"
@@ -22,7 +22,7 @@ func loadJob(path string) (*job.Job, error) {
 			err = fmt.Errorf("%s: checkpoint.dir: %w", path, wrong)
 		}
 	}
-	if err != nil && !isJobFile(path) {
+	if err != nil && !draft.IsJobFile(path) {
 		if _, missing := os.Stat(path); missing == nil {
 			err = fmt.Errorf("%w\nIf this is a dataset, create a job file for it with: dlnode init %s", err, path)
 		}
@@ -32,22 +32,14 @@ func loadJob(path string) (*job.Job, error) {
 
 // loader returns a loader that prints its progress and remarks, and also finds checkpoints in buckets.
 func (m *Main) loader() run.Loader {
-	return run.Loader{Env: m.dataEnv(), Opened: m.meter.end, Find: findRun, ReadJob: loadJob, Notify: func(text string) { m.notef("%s", text) }}
-}
-
-// loaderWith returns the loader with other settings of the data, and with the bucket of a run.
-func (m *Main) loaderWith(env dataset.Env, c uploads) run.Loader {
-	l := m.loader()
-	l.Env = env
-	if c.objects != nil {
-		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return bucketStore(ctx, c.objects) }
-	}
-	return l
+	return run.Loader{Env: m.dataEnv(), Opened: m.meter.end, Find: findRun, ReadJob: loadJob, Notify: m.Remark}
 }
 
 // openTask opens the data of a job and builds its model, for commands that don't train.
 func (m *Main) openTask(ctx context.Context, j *job.Job, env dataset.Env) (*step.Task, error) {
-	t, err := m.loaderWith(env, uploads{}).TaskWithoutWeights(ctx, new(*j), nil) // j stays as in its file
+	l := m.loader()
+	l.Env = env
+	t, err := l.TaskWithoutWeights(ctx, new(*j), nil) // j stays as in its file
 	return t, loadError(ctx, err)
 }
 

@@ -2,13 +2,7 @@ package main
 
 import (
 	"encoding/json"
-	"log/slog"
-	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/node/startup"
-	"github.com/dlnode/dlnode/internal/run"
 )
 
 // largeFrozenLayer is a job with 4 MB of frozen weights, which are not in a backbone.
@@ -26,22 +20,5 @@ func TestTheListedSizeExcludesASharedBase(t *testing.T) {
 	check(t, json.Unmarshal([]byte(s.run("checkpoint", "ls", dir, "--json")), &rows))
 	if n := rows[len(rows)-1].Bytes; n < 20e3 || n > 1e6 {
 		t.Errorf("the checkpoint has %d bytes", n)
-	}
-}
-
-func TestTrainEstimatesTheMemoryForAClusterIfItListens(t *testing.T) {
-	t.Parallel()
-	j, err := loadJob(writeFile(t, t.TempDir(), "job.yaml", largeFrozenLayer))
-	check(t, err)
-	task, err := run.Loader{}.Task(t.Context(), j, nil)
-	check(t, err)
-	for _, listen := range []bool{false, true} {
-		var log strings.Builder
-		c := startup.Config{Built: func(*step.Task) {}}
-		n := &node{runCommand: runCommand{listen: listen}, out: &console{log: slog.New(slog.NewTextHandler(&log, nil))}}
-		n.announceNeeds(&c)
-		if c.Built(task); strings.Contains(log.String(), "GB in a cluster") != listen {
-			t.Errorf("listen is %t: %s", listen, &log)
-		}
 	}
 }

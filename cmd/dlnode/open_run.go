@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
-	"strings"
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/run"
@@ -29,40 +28,20 @@ const (
 // jobUsage describes the flag --job of commands that read a checkpoint.
 const jobUsage = "job `file` with the paths of local data files (default: the one that started the run)"
 
-// runSuffix matches the end of a bucket URL that names one run or one checkpoint within a store.
-var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
-
 // findCheckpoints finds the checkpoints at a local path or a bucket URL.
 func findCheckpoints(path string) (*locate.Checkpoints, error) {
-	if !bucketurl.Is(path) {
-		if err := bucket.CheckPath(path); err != nil {
-			return nil, exit(codeUsage, err)
-		}
-		found, err := locate.Find(path)
-		if is[locate.SearchError](err) {
-			return nil, exit(codeFailed, err)
-		}
-		return found, exit(codeData, suggestRun(err))
+	if bucketurl.Is(path) {
+		found, err := remote.Find(path)
+		return found, exit(codeData, err)
 	}
-	path = bucketurl.Scheme + strings.TrimRight(path[len(bucketurl.Scheme):], "/")
-	objects, err := bucket.Open(runSuffix.ReplaceAllString(path, ""))
-	if err != nil {
+	if err := bucket.CheckPath(path); err != nil {
 		return nil, exit(codeUsage, err)
 	}
-	store, failed, err := bucketStore(context.Background(), objects)
-	if err != nil {
-		return nil, bucketError(err)
+	found, err := locate.Find(path)
+	if is[locate.SearchError](err) {
+		return nil, exit(codeFailed, err)
 	}
-	entries, err := store.List()
-	if err = errors.Join(failed(), err); err != nil {
-		return nil, bucketError(err)
-	}
-	found := locate.Within(store, entries, path)
-	found.Failed = failed
-	if len(found.Entries) == 0 {
-		return nil, exit(codeData, fmt.Errorf("no checkpoints in %s", path))
-	}
-	return found, nil
+	return found, exit(codeData, suggestRun(err))
 }
 
 // findRun is like findCheckpoints for a path that must refer to a single run.

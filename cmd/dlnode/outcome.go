@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
-	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -22,11 +20,11 @@ import (
 type outcome struct {
 	fleet.Outcome
 	job    *job.Job
-	data   dataset.Dataset // the training set; nil if this process did not open it
-	model  string          // run directory or checkpoint with the final model
-	dir    string          // the run directory
-	bucket string          // URL to which checkpoints are uploaded, if any
-	resume string          // shell command that resumes the run
+	data   *dataset.Info // of the training set; nil if this process did not open it
+	model  string        // run directory or checkpoint with the final model
+	dir    string        // the run directory
+	bucket string        // URL to which checkpoints are uploaded, if any
+	resume string        // shell command that resumes the run
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
 	solo       bool              // of dlnode train
@@ -40,9 +38,9 @@ func (o outcome) print(w *printer) {
 		}
 	}
 	r := o.Result
-	row("best epoch", bestEpoch(o.job, r))
+	row("best epoch", ui.BestEpoch(o.job, r))
 	row("positive class", r.PositiveClass)
-	row("stopped early", stoppedEarly(o.job, r))
+	row("stopped early", ui.StoppedEarly(o.job, r))
 	if !o.Finished && r.Standby {
 		w.messagef("left on standby after %s; to resume:\n  %s\n", took(o.Took), o.resume)
 		return
@@ -99,7 +97,7 @@ func (o outcome) printUses(w *printer) {
 	maths := &o.job.Named().Maths
 	use := recipe.OfJob(maths).Usage()
 	if o.data != nil {
-		use = recipe.Of(maths, o.data.Info()).Usage()
+		use = recipe.Of(maths, *o.data).Usage()
 	}
 	model := shellText([]string{o.model})
 	w.messagef("\nThe model is saved in %s. To %s:\n  dlnode "+use.Command+"\n", o.model, use.Purpose, model)
@@ -124,66 +122,4 @@ func took(t time.Duration) string {
 		return fmt.Sprintf("%.1fs", t.Seconds())
 	}
 	return ui.Span(t)
-}
-
-// bestEpoch describes the best epoch of a run by the metric that early stopping monitors, or else by the validation loss, or
-// else by the training loss. The log may have skipped that epoch's line. It returns "" if there is none.
-func bestEpoch(j *job.Job, r train.Result) string {
-	monitor, maximize, warmup := "loss", false, 0
-	if len(r.History) > 0 && r.History[0].Validation != nil { // the job need not say so: data may name their validation samples
-		monitor = "val_loss"
-	}
-	if e := j.EarlyStopping; e != nil {
-		monitor, maximize, warmup = e.Monitor, e.Maximizes(), e.StartFromEpoch
-	}
-	best, least := -1, 0.0
-	for i, e := range r.History {
-		values := journal.EpochValues(r.Scalars, e)
-		column := slices.IndexFunc(values, func(v train.Value) bool { return v.Name == monitor })
-		if column < 0 || e.Epoch <= warmup || e.WithinRound { // within a round, it has the figures of a later epoch
-			continue
-		}
-		x := float64(values[column].Value)
-		if maximize {
-			x = -x
-		}
-		if x == x && (best < 0 || x < least) {
-			best, least = i, x
-		}
-	}
-	restored := r.Finished && j.EarlyStopping != nil && j.EarlyStopping.RestoreBest
-	if restored && r.SavedEpoch > 0 { // early stopping ignores improvements below min_delta
-		best = r.SavedEpoch - 1
-	}
-	if best < 0 {
-		return ""
-	}
-	e := r.History[best]
-	if e.Validation != nil {
-		e.Train = nil
-	}
-	kind := recipe.OfJob(&j.Named().Maths)
-	values := journal.Labeled(journal.EpochValues(r.Scalars, e), kind == recipe.Chat || kind == recipe.Corpus)
-	text := fmt.Sprintf("%d of %d (%s)", e.Epoch, len(r.History), joinFunc(values, ", ", valueText))
-	switch {
-	case !r.Finished:
-	case restored:
-		text += "; its weights were restored"
-	case best < len(r.History)-1:
-		text += "; the saved model is from the last epoch"
-	}
-	return text
-}
-
-// stoppedEarly returns why a run finished before its last epoch, or "" if it did not.
-func stoppedEarly(j *job.Job, r train.Result) string {
-	e := j.EarlyStopping
-	if e == nil || !r.Finished || len(r.History) >= j.Epochs {
-		return ""
-	}
-	text := fmt.Sprintf("after epoch %d of %d: %s did not improve in %d epochs (early_stopping.patience)", len(r.History), j.Epochs, e.Monitor, max(1, e.Patience))
-	if within := len(step.EpochsWithin(r.History)); within > 0 {
-		text += fmt.Sprintf("; the last %d epochs were one round of local steps, with one validation", within+1)
-	}
-	return text
 }

@@ -15,7 +15,7 @@ import (
 // printFinalScores prints the stored scores of a finished run that has held-out records, or computes them. The training has succeeded, so no
 // failure is more than a warning.
 func (m *Main) printFinalScores(ctx context.Context, saved *run.Saved, modelSHA256 string, threads int) {
-	if saved.HeldOut == "" {
+	if saved == nil || saved.HeldOut == "" {
 		return
 	}
 	card, err := evaluate.Stored(saved, modelSHA256)

@@ -3,11 +3,8 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,11 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/dlnode/dlnode/internal/launch/tuner"
-	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
-	"github.com/dlnode/dlnode/tune"
 )
 
 // stream DIR NODE PATTERN... waits until what a new reader of a node's live page gets matches all patterns.
@@ -81,18 +74,6 @@ func TestViewShowsARunUntilItIsStopped(t *testing.T) {
 	}
 }
 
-func TestATakenPortOfAPageIsNoWrongFlag(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer taken.Close()
-	for addr, wrong := range map[string]bool{taken.Addr().String(): false, "127.0.0.1": true, "127.0.0.1:x": true} {
-		_, err := quietMain().servePage(httpFlags{addr: addr}, accessFlags{}, false, web.Config{})
-		if e := (*exitError)(nil); err == nil || errors.As(err, &e) != wrong {
-			t.Errorf("%s: %v", addr, err)
-		}
-	}
-}
-
 func TestAPageShowsOneSearch(t *testing.T) {
 	search := "data: {synthetic: {samples: 100, test_samples: 10, features: 6, classes: 3}}\nmodel: [{dense: {units: 3, activation: softmax}}]\n" +
 		"loss: sparse_categorical_crossentropy\noptimizer: {adam: {learning_rate: {choice: [0.1, 0.01]}}}\nepochs: 2\nvalidation: {split: 0.1}\n" +
@@ -111,50 +92,6 @@ func TestAPageShowsOneSearch(t *testing.T) {
 	}
 	if _, err = openViews([]string{t.TempDir()}, nil); codeOf(err) != codeData {
 		t.Errorf("an empty directory: %v", err)
-	}
-}
-
-func TestAPageShowsTrialsThatHaveEndedAndThoseInProgress(t *testing.T) {
-	text := "data: {synthetic: {samples: 100, test_samples: 10, features: 6, classes: 3}}\nmodel: [{dense: {units: {min: 4, max: 64}}}, {dense: {units: 3, activation: softmax}}]\n" +
-		"loss: sparse_categorical_crossentropy\noptimizer: {adam: {learning_rate: {choice: [0.1, 0.01]}}}\nepochs: 2\nvalidation: {split: 0.1}\n" +
-		"tune: {objective: val_loss, trials: 3}\n"
-	s, err := tune.Parse("search.yaml", []byte(text))
-	check(t, err)
-	dir := tuner.Dir(t.TempDir())
-	write := func(path string, text []byte) { check(t, writeInPlace(path, text)) }
-	write(dir.Search(), []byte(text))
-	values := s.Suggest(0, nil)
-	job, err := s.JobFile(values)
-	check(t, err)
-	ended := s.Outcome(0, values, []float64{3, 1}, tune.Finished, strings.Repeat("ab", 32))
-	write(filepath.Join(string(dir.Trial(0)), "result.json"), ended.Canonical())
-	write(dir.Job(1), job)
-
-	v, err := openSearchView(dir)
-	check(t, err)
-	if len(v.shown.Trials) != 2 {
-		t.Fatalf("the trials are %+v, want two", v.shown.Trials)
-	}
-	first, second := v.shown.Trials[0], v.shown.Trials[1]
-	if first.State != "complete" || *first.Score != 1 || len(first.Curve) != 2 || second.State != "training" || second.Score != nil {
-		t.Errorf("the trials are %+v and %+v", first, second)
-	}
-	for _, name := range v.shown.Parameters {
-		if one, two := fmt.Sprint(first.Values[name]), fmt.Sprint(second.Values[name]); one != two || one == "<nil>" {
-			t.Errorf("%s is %s by the result and %s by the job file", name, one, two)
-		}
-	}
-}
-
-func TestANodeTrainsWithoutItsPageIfThePortIsTaken(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer taken.Close()
-	var log strings.Builder
-	cfg := train.Config{Dir: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))}
-	n := &node{runCommand: runCommand{Main: quietMain(), http: httpFlags{addr: taken.Addr().String()}}, cfg: cfg}
-	if err := n.openPage(t.Context(), agent.NewPast()); n.page != nil || err != nil || !strings.Contains(log.String(), "training continues without it") {
-		t.Errorf("page %v, error %v, log:\n%s", n.page, err, &log)
 	}
 }
 

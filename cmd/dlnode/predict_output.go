@@ -104,7 +104,7 @@ func choicesOf(classes []infer.Class) []cell.Choice {
 	}
 	all := make([]cell.Choice, len(classes))
 	for i, c := range classes {
-		all[i] = cell.Choice{c.ID, c.Name, cell.Real(c.Probability)}
+		all[i] = cell.Choice{Class: c.ID, Name: c.Name, Probability: cell.Real(c.Probability)}
 	}
 	return all
 }

@@ -114,6 +114,9 @@ func (m *Main) notef(format string, args ...any) {
 	m.stderr.messagef("dlnode: %s\n", fmt.Sprintf(format, args...))
 }
 
+// Remark is notef for a text.
+func (m *Main) Remark(text string) { m.notef("%s", text) }
+
 // json prints a value as indented JSON.
 func (p *printer) json(v any) {
 	enc := json.NewEncoder(p)

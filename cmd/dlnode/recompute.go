@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
+	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
@@ -24,7 +25,7 @@ type recompute struct {
 	checkpoints, dir, jobFile, fork string
 	threads                         int
 	json                            bool
-	data                            dataFlags
+	data                            runner.DataSource
 
 	found *locate.Checkpoints
 	log   *runlog.Log
@@ -37,7 +38,7 @@ func (r *recompute) add(c *cobra.Command) {
 	fl.StringVar(&r.fork, "fork", "", "checkpoint `directory` that the run was started from with --fork")
 	fl.IntVar(&r.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
 	fl.BoolVar(&r.json, "json", false, "print a JSON object")
-	r.data.add(c, "")
+	addDataFlags(c, &r.data, "")
 }
 
 // runDir returns the run directory with the journals: --run, or that around the checkpoints.
@@ -55,7 +56,7 @@ func (r *recompute) runDir() string {
 
 // open opens the checkpoints, journals, job and data of the run, and checks that they belong together.
 func (r *recompute) open(ctx context.Context) error {
-	if r.data.source == fromPeers {
+	if r.data.From == runner.Peers {
 		return usage("--data: peers is not allowed for this command (want a directory or URL)")
 	}
 	if err := invalid(checkCount("--threads", r.threads, "the number of physical cores")); err != nil {
@@ -71,7 +72,7 @@ func (r *recompute) open(ctx context.Context) error {
 		return err
 	}
 	l := r.loader()
-	l.Env = r.data.env(l.Env, r.log.Dir)
+	l.Env = r.data.Env(l.Env, r.log.Dir)
 	if r.task, err = l.ExactTask(ctx, opened, r.jobFile, r.fork); err != nil {
 		return exit(codeData, loadError(ctx, err))
 	}

@@ -161,13 +161,24 @@ func scalars(text, name string) (found []*yaml.Node) {
 
 var samplesInHeader = regexp.MustCompile(`^# .* (\d+) training samples\.`)
 
-// Outgrown returns the number of samples that a job was written for, and reports whether the data now has at least twice as many. The
+// outgrown returns the number of samples that a job was written for, and reports whether the data now has at least twice as many. The
 // epochs, the batch and the validation set of a first job all depend on that number.
-func Outgrown(text string, samples int) (writtenFor int, outgrown bool) {
+func outgrown(text string, samples int) (writtenFor int, outgrown bool) {
 	header := samplesInHeader.FindStringSubmatch(text)
 	if header == nil {
 		return 0, false
 	}
 	writtenFor, err := strconv.Atoi(header[1])
 	return writtenFor, err == nil && samples >= 2*writtenFor
+}
+
+// SettingNames are the names of the flags that set a number in the job.
+var SettingNames = []string{Epochs, LearningRate, BatchSize, MaxLength}
+
+// Args returns the flags that give the settings.
+func (s Settings) Args() (args []string) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		args = append(args, "--"+name, s[name])
+	}
+	return args
 }

@@ -21,8 +21,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/journal"
-	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -92,10 +92,10 @@ func New(cfg Config) *Writer {
 func (w *Writer) Attach(cfg *train.Config) {
 	cfg.AllLosses = true
 	cfg.Observers = append(slices.Clip(cfg.Observers), train.Observer{Line: w.Line, Epoch: w.Epoch, Gradients: true})
-	bridge.Of(cfg).Add(func(c *startup.Config) error {
-		w.cfg.Ask = c.Past.Ask
-		c.Past.Tell(PastName, w.Past)
-		return nil
+	hidden := bridge.Of(cfg)
+	hidden.SharePast = append(slices.Clip(hidden.SharePast), func(past *agent.Past) {
+		w.cfg.Ask = past.Ask
+		past.Tell(PastName, w.Past)
 	})
 }
 

@@ -223,3 +223,6 @@ func (t *Task) checkStartFits() error {
 	}
 	return nil
 }
+
+// ManyNodes stands for a large cluster in the estimate of memory.
+const ManyNodes = 128

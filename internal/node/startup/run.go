@@ -10,10 +10,10 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
-	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -40,11 +41,51 @@ type Config struct {
 	Built         func(*step.Task) // called with each task that is built from Job
 }
 
-// Options are the hidden part of a train.Config (see package bridge): changes that this module's packages make to its internal form.
-type Options []func(*Config) error
+// Options are the hidden part of a train.Config (see package bridge): the settings that only this module's packages use. Those without a
+// comment are as in [Config].
+type Options struct {
+	Loader     *run.Loader // replaces the default one
+	Joined     *agent.Joined
+	LabelByRun bool
+	BaseName   string
+	Built      func(*step.Task)
+	Locked     bool
+	Sweeps     func() bool
+	Busy       func() bool
+	Past       *agent.Past         // replaces the default one
+	SharePast  []func(*agent.Past) // each registers a payload that nodes exchange
+	Faults     Faults
+}
 
-// Add appends an option, without affecting copies of the train.Config.
-func (o *Options) Add(f func(*Config) error) { *o = append(slices.Clip(*o), f) }
+// Faults are what tests do to a node.
+type Faults struct {
+	Flip  *fault.Flip
+	Even  bool // slow nodes get as many microbatches as fast ones
+	Brake brake.File
+}
+
+// With returns c with the options.
+func (c Config) With(o Options) (Config, error) {
+	if o.Loader != nil {
+		c.Loader = *o.Loader
+	}
+	c.Joined, c.LabelByRun, c.BaseName, c.Sweeps, c.Busy = o.Joined, o.LabelByRun, o.BaseName, o.Sweeps, o.Busy
+	c.Locked, c.Past = c.Locked || o.Locked, cmp.Or(o.Past, c.Past)
+	for _, share := range o.SharePast {
+		share(c.Past)
+	}
+	if observe := c.Built; o.Built != nil {
+		c.Built = func(t *step.Task) {
+			if observe != nil {
+				observe(t)
+			}
+			o.Built(t)
+		}
+	}
+	c.Flip, c.Even = cmp.Or(o.Faults.Flip, c.Flip), c.Even || o.Faults.Even
+	err := agent.Brake(&c.Config, o.Faults.Brake)
+	return c, err
+}
 
 // node is a call of Run.
 type node struct {

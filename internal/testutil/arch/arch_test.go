@@ -90,6 +90,7 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 		{"optim/x.go", `var c chan int`, "uses a channel"},
 		{"train/x.go", `import "os"; func f() { os.Exit(1) }`, "only the command uses os.Exit"},
 		{"dataset/x.go", `import "os"; var home = os.Getenv("HOME")`, "only the command uses os.Getenv"},
+		{"cmd/dlnode/x.go", `import _ "github.com/dlnode/dlnode/internal/node/startup"`, "the command may not import"},
 		{"observe/x.go", `const name = "scores.json"`, "only package rundir names scores.json"},
 		{"observe/x.go", `var dir = filepath.Join("a", "checkpoints")`, "only package rundir builds paths"},
 		{"observe/x.go", `var file = filepath.Join("a", rundir.JournalName)`, "only package rundir builds paths"},

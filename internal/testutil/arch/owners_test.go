@@ -65,7 +65,7 @@ func isSelector(e ast.Expr, pkg, name string) bool {
 }
 
 // notInTheCommand lists the packages that cmd/dlnode reaches only through those that own a run.
-var notInTheCommand = []string{"internal/engine/ledger"}
+var notInTheCommand = []string{"internal/sys/bridge", "internal/node/rendezvous", "internal/node/startup", "internal/engine/ledger"}
 
 func commandProblems(s source) (bad []string) {
 	s.imports(func(pos token.Pos, path string) {

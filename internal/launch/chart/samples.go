@@ -1,18 +1,17 @@
-package main
+package chart
 
 import (
 	"fmt"
 	"image"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 )
 
-// sheetOf returns a contact sheet of the first n images of a dataset, augmented if a job says how. j may be nil.
-func sheetOf(d dataset.Dataset, j *job.Job, n int) (image.Image, error) {
+// ContactSheet returns a contact sheet of the first n images of a dataset, augmented if a job says how. j may be nil.
+func ContactSheet(d dataset.Dataset, j *job.Job, n int) (image.Image, error) {
 	images, err := firstImages(d, n)
 	if err == nil && j != nil && j.Augment != nil {
 		images, err = augmentedImages(d, j, images)
@@ -21,7 +20,7 @@ func sheetOf(d dataset.Dataset, j *job.Job, n int) (image.Image, error) {
 		return nil, err
 	}
 	shape, _ := d.Info().Images()
-	return chart.Grid(shape, images)
+	return Grid(shape, images)
 }
 
 // firstImages returns the first n samples of d, or the image input of each.
@@ -50,7 +49,7 @@ func augmentedImages(d dataset.Dataset, j *job.Job, originals [][]float32) (all 
 	}
 	for i, x := range originals {
 		all = append(all, x)
-		for epoch := range uint64(chart.GridColumns - 1) {
+		for epoch := range uint64(GridColumns - 1) {
 			augmented := make([]float32, len(x))
 			a.Image(augmented, x, augment.Key{Seed: j.Seed, Epoch: epoch, ID: d.ID(i)})
 			all = append(all, augmented)

@@ -1,4 +1,4 @@
-package main
+package runner
 
 import (
 	"errors"
@@ -38,9 +38,9 @@ func describeRun(j *job.Job, dir string, log *slog.Logger, show func(observe.Run
 	}
 }
 
-// readAbout reads what a node of a run has written. The directory is that of a launch or of a node. Runs of earlier releases have nothing.
-func readAbout(dir string) (observe.Run, error) {
-	dirs, err := rundir.Dir(dir).WithNodes()
+// ReadAbout reads what a node of a run has written. The directory is that of a launch or of a node. Runs of earlier releases have nothing.
+func ReadAbout(dir rundir.Dir) (observe.Run, error) {
+	dirs, err := dir.WithNodes()
 	for _, d := range append(dirs[1:], dirs[0]) {
 		about, readErr := jsonfile.ReadOptional[*observe.Run](d.About())
 		if about != nil {

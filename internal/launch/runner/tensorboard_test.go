@@ -1,4 +1,4 @@
-package main
+package runner
 
 import (
 	"image"
@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )

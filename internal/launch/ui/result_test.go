@@ -1,4 +1,4 @@
-package main
+package ui
 
 import (
 	"math"
@@ -39,11 +39,11 @@ func TestTheBestEpochIsThatOfTheMonitor(t *testing.T) {
 		},
 	} {
 		r := train.Result{Finished: true, Scalars: []string{"loss", "accuracy"}, History: c.history}
-		if got := bestEpoch(&job.Job{Maths: c.job}, r); got != c.want {
+		if got := BestEpoch(&job.Job{Maths: c.job}, r); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
-	if got := bestEpoch(&job.Job{}, train.Result{}); got != "" {
+	if got := BestEpoch(&job.Job{}, train.Result{}); got != "" {
 		t.Errorf("without an epoch: %q", got)
 	}
 }
@@ -54,14 +54,14 @@ func TestARunThatStoppedEarlySaysWhy(t *testing.T) {
 	rounds := r
 	rounds.History = slices.Clone(r.History)
 	rounds.History[2].WithinRound = true
-	if got, want := stoppedEarly(j, rounds), "the last 2 epochs were one round of local steps, with one validation"; !strings.HasSuffix(got, want) {
+	if got, want := StoppedEarly(j, rounds), "the last 2 epochs were one round of local steps, with one validation"; !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want %q at its end", got, want)
 	}
-	if got, want := stoppedEarly(j, r), "after epoch 4 of 9: val_loss did not improve in 2 epochs (early_stopping.patience)"; got != want {
+	if got, want := StoppedEarly(j, r), "after epoch 4 of 9: val_loss did not improve in 2 epochs (early_stopping.patience)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	r.History = make([]train.Epoch, 9)
-	if got := stoppedEarly(j, r); got != "" {
+	if got := StoppedEarly(j, r); got != "" {
 		t.Errorf("after all epochs: %q", got)
 	}
 }

@@ -1,9 +1,10 @@
-package main
+package runner
 
 import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/draft"
@@ -11,39 +12,37 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
-	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/train"
 )
 
 // warmUp is the time of training after which the estimate of a long run is reliable.
 const warmUp = 5 * time.Second
 
-// announceNeeds makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
-// steps left, and the time that it needs when the first steps are done.
-func (n *node) announceNeeds(c *startup.Config) {
-	a := &announcer{node: n, threads: cmp.Or(c.Threads, cores.Threads())}
-	built, line := c.Built, c.Line
-	c.Built = func(t *step.Task) {
-		built(t)
+// narrate makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
+// steps left, and the time that it needs when the first steps are done. It is called when the node has all other observers.
+func (n *node) narrate() {
+	a := &narrator{node: n, threads: cmp.Or(n.Threads, cores.Threads())}
+	n.hidden.Built = func(t *step.Task) {
 		a.built = t
-		a.logMemory(t, c)
+		a.logMemory(t)
 	}
-	c.Line = func(l train.Line) {
-		if l.Ready != nil && n.listen {
+	n.cfg.Line = func(l train.Line) { // it precedes the observers
+		if l.Ready != nil && n.Listen {
 			a.joinAt = l.Ready.GRPC
 		}
 		if l.Progress != nil {
 			a.progress(l.Progress)
 		}
-		line(l)
 	}
 }
 
-// announcer holds what announceNeeds has yet to log.
-type announcer struct {
+// narrator holds what narrate has yet to log.
+type narrator struct {
 	*node
 	built     *step.Task
 	threads   int
@@ -54,10 +53,11 @@ type announcer struct {
 }
 
 // logMemory logs the peak of the whole command: that of decoding the data, which is over, of training, or of assessing the final model.
-func (a *announcer) logMemory(t *step.Task, c *startup.Config) {
+func (a *narrator) logMemory(t *step.Task) {
 	beside := agent.DataBytes(t)
-	if c.Epoch != nil {
-		beside += t.EpochCopyBytes(!c.WithoutGradient) + t.EpochPredictorBytes(a.threads)
+	if slices.ContainsFunc(a.cfg.Observers, func(o train.Observer) bool { return o.Epoch != nil }) {
+		gradients := slices.ContainsFunc(a.cfg.Observers, func(o train.Observer) bool { return o.Gradients })
+		beside += t.EpochCopyBytes(gradients) + t.EpochPredictorBytes(a.threads)
 	}
 	gigabytes := func(nodes int) float64 {
 		training := t.Resident(a.threads, nodes)
@@ -65,47 +65,50 @@ func (a *announcer) logMemory(t *step.Task, c *startup.Config) {
 		return math.Ceil(float64(max(memlimit.Peak(), beside+max(training, assessing)))/1e8) / 10
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
-	if a.listen {
-		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(manyNodes))
+	if a.Listen {
+		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(step.ManyNodes))
 	}
-	a.out.log.Info(text)
+	a.log.Info(text)
 }
 
-func (a *announcer) progress(p *train.Progress) {
+func (a *narrator) progress(p *train.Progress) {
 	if a.joinAt != "" && p.Step < p.Steps {
-		a.logHowToJoin(a.out.log, a.joinAt)
+		a.logHowToJoin(a.joinAt)
 		a.joinAt = ""
 	}
 	trainsAlone := p.Step > a.first+1 && p.Left > 0 && p.World == 1 // the first step is slower
 	if a.began.IsZero() {
 		a.began, a.first = time.Now(), p.Step
 		a.logStart(p)
-		a.started(a.built)
+		a.result.Saved = run.SavedBy(a.built, rundir.Dir(a.Dir), a.Checkpoints.Dir)
+		if grown := a.Draft.Outgrown(a.built.AllData.Len()); grown != "" {
+			a.log.Warn(grown)
+		}
 	} else if trainsAlone && !a.estimated {
 		a.logTime(time.Duration(p.Left * float64(time.Second)))
 	}
 }
 
-func (a *announcer) logStart(p *train.Progress) {
+func (a *narrator) logStart(p *train.Progress) {
 	switch p.Step {
 	case 0:
 	case p.Steps:
-		a.out.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs in %s, or early_stopping.patience if it stopped early; "+
-			"to train again, use --dir %s", p.Steps, a.jobFile, shellText([]string{rundir.Dir(a.dir).Beside("")})))
+		a.log.Info(fmt.Sprintf("the run has already finished its %d steps; to train further, increase epochs in %s, or early_stopping.patience if it stopped early; "+
+			"to train again, use --dir %s", p.Steps, a.JobFile, shell.Local().Join([]string{rundir.Dir(a.Dir).Beside("")})))
 	default:
-		a.out.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
+		a.log.Info(fmt.Sprintf("resuming at step %d of %d", p.Step, p.Steps))
 	}
 }
 
 // logTime logs the time that is left, unless the run is long and has only just begun.
-func (a *announcer) logTime(left time.Duration) {
+func (a *narrator) logTime(left time.Duration) {
 	if time.Since(a.began) < warmUp && left >= 4*warmUp {
 		return
 	}
 	a.estimated = true
 	text := fmt.Sprintf("estimated time: about %s on this machine", draft.RoundedUp(left))
-	if a.job.EarlyStopping != nil {
+	if a.Job.EarlyStopping != nil {
 		text += ", or less with early stopping"
 	}
-	a.out.log.Info(text)
+	a.log.Info(text)
 }

@@ -1,18 +1,16 @@
-package main
+package runner
 
 import (
 	"encoding/json"
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/cmd/dlnode/internal/chart"
+	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/observe/web"
 	"github.com/dlnode/dlnode/train"
 )
-
-const tensorboardUsage = "write event files for TensorBoard: 'tensorboard --logdir runs' shows all runs"
 
 // writeEventFiles makes a node write event files for TensorBoard. The caller closes the writer after train.Run.
 func writeEventFiles(cfg *train.Config, j *job.Job) *tensorboard.Writer {
@@ -76,7 +74,7 @@ func addLayerSettings(all map[string]any, i int, layer map[string]any) {
 // and after each the confusion matrix.
 func epochImages(e train.EpochState) (all []tensorboard.Picture, err error) {
 	if shape, _ := e.Task.Train.Info().Images(); e.Epoch.Epoch == 1 && isImage(shape) {
-		sheet, err := sheetOf(e.Task.Train, e.Task.Job, sheetSamples)
+		sheet, err := chart.ContactSheet(e.Task.Train, e.Task.Job, sheetSamples)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,8 @@
-package main
+package runner
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/node/agent"
@@ -42,7 +44,7 @@ type joinRecord string
 func (r joinRecord) read() (*joinedRun, error) { return jsonfile.ReadOptional[*joinedRun](string(r)) }
 
 func (r joinRecord) write(run *joinedRun) error {
-	if err := makeFolderOf(string(r)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(string(r)), 0o777); err != nil {
 		return err
 	}
 	return jsonfile.Write(string(r), run)

@@ -1,4 +1,4 @@
-package main
+package tuner
 
 import (
 	"cmp"
@@ -13,16 +13,15 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/locate"
-	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/tune"
 )
 
-// searchView is a search as a page shows it. It follows the trials that are trained on this machine.
-type searchView struct {
-	dir    tuner.Dir
+// View is a search as a page shows it. It follows the trials that are trained on this machine.
+type View struct {
+	dir    Dir
 	values map[int]map[string]any   // of the trials that have no result yet
 	runs   map[int]*observe.History // likewise, once they have a journal
 	at     time.Time                // when shown was made
@@ -32,18 +31,18 @@ type searchView struct {
 // searchEvery is the least time between two looks at the directory.
 const searchEvery = 2 * time.Second
 
-// openSearchView returns the search in a directory. The error is fs.ErrNotExist if there is none.
-func openSearchView(dir tuner.Dir) (*searchView, error) {
-	v := &searchView{dir: dir, values: map[int]map[string]any{}, runs: map[int]*observe.History{}}
-	_, err := v.read()
+// OpenView returns the search in a directory. The error is fs.ErrNotExist if there is none.
+func OpenView(dir Dir) (*View, error) {
+	v := &View{dir: dir, values: map[int]map[string]any{}, runs: map[int]*observe.History{}}
+	_, err := v.Read()
 	if errors.Is(err, syscall.ENOTDIR) {
 		err = fs.ErrNotExist
 	}
 	return v, err
 }
 
-// read returns the search as of now.
-func (v *searchView) read() (*observe.Search, error) {
+// Read returns the search as of now.
+func (v *View) Read() (*observe.Search, error) {
 	if time.Since(v.at) < searchEvery {
 		return v.shown, nil
 	}
@@ -61,11 +60,11 @@ func (v *searchView) read() (*observe.Search, error) {
 			delete(v.runs, r.Trial)
 		}
 	}
-	running, wrong := v.running(s, results)
+	running, runningErr := v.running(s, results)
 	shown.Trials = append(shown.Trials, running...)
 	slices.SortFunc(shown.Trials, func(a, b observe.Trial) int { return cmp.Compare(a.Number, b.Number) })
 	v.shown = shown
-	return shown, errors.Join(err, wrong)
+	return shown, errors.Join(err, runningErr)
 }
 
 // trialOf returns a trial that has a result.
@@ -76,7 +75,7 @@ func trialOf(s *tune.Search, r tune.Result) observe.Trial {
 	}
 	for i, name := range s.ShortNames() {
 		if x, ok := r.Values[s.Params[i].Name]; ok {
-			t.Values[name] = value(s.Params[i].Text(x))
+			t.Values[name] = Value(s.Params[i].Text(x))
 		}
 	}
 	for _, score := range r.Curve {
@@ -100,7 +99,7 @@ func addScore(t *observe.Trial, o tune.Objective, score train.Number) {
 }
 
 // running returns the trials that have started on this machine and have not ended.
-func (v *searchView) running(s *tune.Search, results []tune.Result) (all []observe.Trial, bad error) {
+func (v *View) running(s *tune.Search, results []tune.Result) (all []observe.Trial, readErrs error) {
 	ended := map[int]bool{}
 	for _, r := range results {
 		ended[r.Trial] = r.State != tune.Paused
@@ -113,14 +112,14 @@ func (v *searchView) running(s *tune.Search, results []tune.Result) (all []obser
 		if err == nil {
 			all = append(all, t)
 		} else if !errors.Is(err, fs.ErrNotExist) {
-			bad = errors.Join(bad, err)
+			readErrs = errors.Join(readErrs, err)
 		}
 	}
-	return all, bad
+	return all, readErrs
 }
 
 // trial returns a trial without a result. The error is fs.ErrNotExist if it has not started.
-func (v *searchView) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
+func (v *View) trial(s *tune.Search, trial int) (t observe.Trial, err error) {
 	if v.values[trial] == nil {
 		j, err := job.Load(v.dir.Job(trial))
 		if err != nil {
@@ -186,4 +185,21 @@ func fieldAt(fields any, name string) any {
 		}
 	}
 	return fields
+}
+
+// Value is the text of a parameter's value. In JSON, numbers are numbers.
+type Value string
+
+// MarshalJSON implements json.Marshaler.
+func (v Value) MarshalJSON() ([]byte, error) { return json.Marshal(v.Cell()) }
+
+// Cell returns the value for a table. Numbers keep all digits.
+func (v Value) Cell() any {
+	switch {
+	case v == "":
+		return nil
+	case json.Valid([]byte(v)) && v != "null" && v[0] != '[' && v[0] != '{':
+		return json.RawMessage(v)
+	}
+	return string(v)
 }

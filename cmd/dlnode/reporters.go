@@ -1,0 +1,181 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// checkLogging checks the flags that choose the reporter.
+func (f *nodeFlags) checkLogging() error {
+	if err := f.level.UnmarshalText([]byte(f.logLevel)); err != nil {
+		return usage("--log-level: %q is not allowed (want debug, info, warn or error)", f.logLevel)
+	}
+	if f.logFormat != "text" && f.logFormat != "json" {
+		return usage("--log-format: %q is not allowed (want text or json)", f.logFormat)
+	}
+	return nil
+}
+
+// newReporter returns the reporter that the flags choose: for a person, for a log, or with JSON lines on standard output.
+func (f *nodeFlags) newReporter() runner.Reporter {
+	solo := f.Mode == runner.Solo
+	if watched := solo || f.stderr.interactive(); watched && !f.events && !f.logFormatSet {
+		r := &personReporter{Main: f.Main, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo, resume: f.resumeCommand()}
+		r.log = slog.New(ui.Handler{Level: f.level, Func: r.show})
+		r.alone.Store(solo && f.Group == nil)
+		return r
+	}
+	options := &slog.HandlerOptions{Level: f.level}
+	log := slog.New(slog.NewTextHandler(f.stderr, options))
+	if f.logFormat == "json" {
+		log = slog.New(slog.NewJSONHandler(f.stderr, options))
+	}
+	if f.events {
+		return eventReporter{logReporter{Main: f.Main, log: log}}
+	}
+	return logReporter{f.Main, log, plainDisplay(logLines{log})}
+}
+
+// personReporter prints plain messages, and on a terminal a progress bar, as launch does.
+type personReporter struct {
+	*Main
+	log     *slog.Logger
+	display *ui.Display
+	loaded  func()      // ends the line that shows the time of loading
+	alone   atomic.Bool // it omits what concerns a cluster, until there is one
+
+	solo   bool
+	resume string // as in outcome
+}
+
+func (r *personReporter) Log() *slog.Logger { return r.log }
+func (r *personReporter) Interactive() bool { return true }
+
+// show prints a log record as launch prints an event: without time and level, but marked if it is a warning or an error.
+func (r *personReporter) show(record slog.Record) {
+	text, kind := ui.RecordText(record)
+	if kind != report.EventViewRejected && (kind != report.EventView || !r.alone.Load()) { // normal parts of the protocol
+		r.display.Event(text)
+	}
+}
+
+func (r *personReporter) Line(l train.Line) {
+	r.loaded()
+	if l.Progress != nil && l.Progress.World > 1 {
+		r.alone.Store(false)
+	}
+	showLine(r.display, l, r.alone.Load())
+}
+
+func (r *personReporter) Close() error {
+	r.loaded()
+	return r.display.Close()
+}
+
+func (r *personReporter) Result(result runner.Result) {
+	o := outcome{solo: r.solo, job: result.Job, data: result.Data, model: result.Dir, dir: result.Dir, resume: r.resume}
+	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result.Result, result.Took, map[string]*train.Result{result.Node: &result.Result}
+	if result.Checkpoints != rundir.Dir(result.Dir).Checkpoints() {
+		o.model = cmp.Or(result.Checkpoint, result.Checkpoints)
+	}
+	o.print(r.stderr)
+}
+
+// showLine shows the progress or the end of an epoch, without the number of nodes if the node is alone.
+func showLine(d *ui.Display, l train.Line, alone bool) {
+	switch {
+	case l.Progress != nil:
+		p := ui.ProgressOf(l.Progress)
+		if alone {
+			p.World = 0
+		}
+		d.Progress(p)
+	case l.Epoch != nil:
+		d.EndEpoch(*l.Epoch)
+	}
+}
+
+// logReporter writes everything as log records.
+type logReporter struct {
+	*Main
+	log     *slog.Logger
+	display *ui.Display // writes to log
+}
+
+func (r logReporter) Log() *slog.Logger { return r.log }
+func (r logReporter) Interactive() bool { return false }
+func (r logReporter) Line(l train.Line) { showLine(r.display, l, false) }
+func (r logReporter) Close() error      { return r.display.Close() }
+
+func (r logReporter) Result(result runner.Result) {
+	if best := ui.BestEpoch(result.Job, result.Result); best != "" {
+		r.log.Info("best epoch: " + best)
+	}
+	if why := ui.StoppedEarly(result.Job, result.Result); why != "" {
+		r.log.Info("stopped early " + why)
+	}
+	if result.Speedup != nil {
+		r.log.Info("speedup: " + result.Speedup.Summary())
+		if advice := result.Speedup.Advice(); advice != "" {
+			r.log.Info("advice: " + advice)
+		}
+	}
+	r.log.Info(result.Reason, "step", result.Step, "model_sha256", result.ModelSHA256, "waited_for_data", percent(result.Phases.Waiting()))
+}
+
+// logLines turns each line that a display writes into a log record.
+type logLines struct{ log *slog.Logger }
+
+func (l logLines) Write(lines []byte) (int, error) {
+	for line := range strings.Lines(string(lines)) {
+		l.log.Info(strings.TrimSpace(line))
+	}
+	return len(lines), nil
+}
+
+// eventReporter is like logReporter, but prints the reports of the node as JSON lines.
+type eventReporter struct {
+	logReporter // without a display
+}
+
+func (r eventReporter) Line(l train.Line) { r.stdout.jsonLine(l) }
+
+func (r eventReporter) Close() error {
+	if err := r.stdout.failure(); err != nil {
+		return fmt.Errorf("standard output: %w", err)
+	}
+	return nil
+}
+
+// whileLeading returns the process with streams that take plain lines, and drop them unless its node leads a group. Events are never dropped.
+func (m Main) whileLeading(g *runner.Group, events bool) *Main {
+	m.meter = &progressMeter{}
+	m.stderr = m.newPrinter(leaderWriter{m.stderr, g})
+	m.meter.out = m.stderr
+	if !events {
+		m.stdout = m.newPrinter(leaderWriter{m.stdout, g})
+	}
+	return &m
+}
+
+type leaderWriter struct {
+	to    io.Writer
+	group *runner.Group
+}
+
+func (w leaderWriter) Write(b []byte) (int, error) {
+	if !w.group.Leads() {
+		return len(b), nil
+	}
+	return w.to.Write(b)
+}

@@ -1,0 +1,169 @@
+package draft
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/job"
+)
+
+// BaseReplaced reports whether the user has replaced the base of the job since its run has started. dlnode train then doesn't resume. Other
+// commands only warn, since a node has to restart unattended, and its run holds all the weights that it needs.
+func (f *File) BaseReplaced(ctx context.Context) bool {
+	p := f.Job.Pretrained
+	return p != nil && f.matchBase(ctx, f.Job, p.From) == locate.Replaced
+}
+
+// A Failure says why a run did not start.
+type Failure struct {
+	Err    error
+	Misfit bool // the model doesn't fit the data
+	Forked bool // the command has --fork
+
+	Rejected     bool     // the directory has another run
+	BaseReplaced bool     // that is the reason
+	OtherEnd     string   // why the run can't get the job's end; may be empty
+	Differences  []string // that the node has found
+}
+
+// A ChangedError says why a run can't be resumed, and how to continue.
+type ChangedError struct {
+	Text     string
+	Remedies []Remedy
+}
+
+// A Remedy is a command that continues after a change.
+type Remedy struct{ Purpose, Command string }
+
+func (r Remedy) String() string { return r.Purpose + ":\n  " + r.Command }
+
+func (e *ChangedError) Error() string {
+	text := e.Text
+	for _, r := range e.Remedies {
+		text += "\n" + r.String()
+	}
+	return text
+}
+
+// Explain returns what has changed since the run in Dir was started, or why.Err if no change accounts for the failure.
+func (f *File) Explain(ctx context.Context, why Failure) error {
+	if why.Rejected && startsFrom(f.Job, f.Dir) {
+		return &ChangedError{Text: fmt.Sprintf("the job starts from the weights in %s, so it needs another run directory:\n  %s", f.Dir, f.againIn(""))}
+	}
+	dir, _ := run.CheckpointDir(f.Job, f.Dir)
+	successor := f.Successor()
+	if newest, _ := run.NewestRun(dir); newest == nil && (successor == "" || !why.Misfit) {
+		return why.Err
+	}
+	c := f.Loader.Changes(ctx, f.Job, dir)
+	lines := slices.Concat(c.Base, c.Fields, c.Records, c.Classes)
+	noWayOn := lines == nil || !c.Restarts && !c.Forks
+	switch {
+	case why.Rejected && why.OtherEnd != "":
+		lines = append(lines, "the end of the run: "+why.OtherEnd)
+	case why.Rejected && lines == nil && !why.Forked:
+		lines = []string{"data: its records, their labels or their order"}
+	case why.Rejected && lines == nil:
+		lines = why.Differences
+	case c.Misfits && c.Classes == nil && successor != "":
+		return fmt.Errorf("%w\nIf the data has changed since %s was written, write and train a new job:\n  %s", why.Err, f.JobFile, successor)
+	case !why.Rejected && c.Classes == nil && noWayOn:
+		return why.Err
+	}
+	text := fmt.Sprintf("the run in %s can't be resumed, because this has changed since it started:\n  %s", f.Dir, strings.Join(lines, "\n  "))
+	if c.Misfits && !why.Rejected {
+		text += fmt.Sprintf("\nThe model in %s no longer fits the data: %v", f.JobFile, why.Err)
+	}
+	if growth := f.growth(c.Samples); growth != "" {
+		text += "\n" + growth
+	}
+	return &ChangedError{text, f.remedies(c, why.BaseReplaced && len(lines) == 1)}
+}
+
+// remedies returns the commands that continue after some changes. onlyBase says that the base was replaced, and nothing else.
+func (f *File) remedies(c run.Changes, onlyBase bool) (all []Remedy) {
+	outgrown, suffix := f.growth(c.Samples) != "", ""
+	if outgrown {
+		suffix = "-again" // the new job takes the next number
+	}
+	if outgrown || c.Misfits && f.Successor() != "" {
+		all = append(all, f.newJob())
+	}
+	if c.Restarts {
+		all = append(all, Remedy{"To start again, and keep the earlier run", f.againIn(suffix)})
+	}
+	if c.Forks {
+		all = append(all, Remedy{"To train the run's weights further, for all epochs of the job", f.againIn("-fork", "--fork", f.Dir)})
+	}
+	if onlyBase {
+		all = append(all, Remedy{"To finish the run on its earlier base", shellText([]string{"dlnode", "run", "--dir", f.Dir, f.JobFile})})
+	}
+	return all
+}
+
+func (f *File) newJob() Remedy { return Remedy{"To start again with a new job", f.Successor()} }
+
+// startsFrom reports whether a job takes its initial weights from a directory.
+func startsFrom(j *job.Job, dir string) bool {
+	source, _ := os.Stat(cmp.Or(cmp.Or(j.Pretrained, &job.Pretrained{}).From, cmp.Or(j.Weights, &job.Weights{}).From))
+	own, _ := os.Stat(dir)
+	return os.SameFile(source, own) // false if either is missing
+}
+
+// nodeFlags returns the flags of the command that concern neither the job nor the run directory.
+func (c Command) nodeFlags() []string {
+	return slices.DeleteFunc(slices.Clone(c.RunFlags), func(flag string) bool {
+		return strings.HasPrefix(flag, "--dir=") || strings.HasPrefix(flag, "--fork=")
+	})
+}
+
+// againIn returns the command that trains the same job with more flags, in an unused directory that is named like Dir with a suffix.
+func (f *File) againIn(suffix string, flags ...string) string {
+	flags = slices.Concat(f.nodeFlags(), flags, []string{"--dir", rundir.Dir(f.Dir).Beside(suffix)})
+	if f.before != "" { // the file is restored, so the command has to change it again
+		return shellText(shell.Split(f.author()), f.Settings.Args(), []string{"--output", f.JobFile}, flags)
+	}
+	return shellText([]string{"dlnode", "train"}, flags, []string{f.JobFile})
+}
+
+// Successor returns the command that writes and trains a new job for the same data, or "" unless dlnode train has written this one. f may
+// be nil.
+func (f *File) Successor() string {
+	if f == nil || comment(f.text, writtenBy) == "" {
+		return ""
+	}
+	return f.newJobCommand(comment(f.text, writtenBy))
+}
+
+// newJobCommand returns the command that writes and trains a successor to the job file. by is the command for its data.
+func (f *File) newJobCommand(by string) string {
+	return shellText(shell.Split(by), f.fieldFlags(), f.nodeFlags(), []string{"--output", rundir.NextJobFile(f.JobFile)})
+}
+
+// Outgrown returns a remark and a command if dlnode train wrote the job for far fewer samples, and otherwise "". f may be nil.
+func (f *File) Outgrown(samples int) string {
+	if growth := f.growth(samples); growth != "" {
+		return growth + "\n" + f.newJob().String()
+	}
+	return ""
+}
+
+// growth is Outgrown without the command.
+func (f *File) growth(samples int) string {
+	if f.Successor() == "" {
+		return ""
+	}
+	writtenFor, grown := outgrown(f.text, samples)
+	if !grown {
+		return ""
+	}
+	return fmt.Sprintf("%s was written for %d samples, but the data has grown to %d, which may need other epochs and another validation set.", f.JobFile, writtenFor, samples)
+}

@@ -1,0 +1,76 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/observe/web"
+	"github.com/dlnode/dlnode/observe/web/page"
+)
+
+// The ports of a node that other machines join.
+var (
+	GossipPort = strconv.Itoa(cluster.DefaultPort)
+	GRPCPort   = strconv.Itoa(cluster.DefaultPort + 1)
+)
+
+// NodeAddress returns the host:port of the ADDRESS that join and status take, in which the port is optional.
+func NodeAddress(text string) (string, error) {
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port = strings.Trim(text, "[]"), GRPCPort
+	}
+	_, notIP := netip.ParseAddr(host)
+	invalidHost := host == "" || notIP != nil && strings.ContainsAny(host, `/\:[] `)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || invalidHost {
+		return "", run.Invalid("%q is not an address (want a host or host:port, such as 10.0.0.1 or 10.0.0.1:%s)", text, GRPCPort)
+	}
+	return net.JoinHostPort(host, port), nil
+}
+
+// HostOf returns the host of host:port.
+func HostOf(addr string) string {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr
+	}
+	return host
+}
+
+// Page says where a live page is served, and at which address other machines reach it.
+type Page struct{ Addr, Advertise string }
+
+// ServePage serves the live page of a source. Other machines may read it with the secret's token.
+func (c Credentials) ServePage(at Page, cfg web.Config) (*web.Server, error) {
+	var err error
+	if cfg.Secrets, err = c.Secrets(); err != nil {
+		return nil, err
+	}
+	certs, err := c.TLS(nil) // the gRPC server logs changes
+	if err != nil {
+		return nil, err
+	}
+	if certs != nil {
+		cfg.Certificate = certs.GetCertificate
+	}
+	cfg.Address, cfg.Page, cfg.Insecure, cfg.Name = at.Addr, page.Document(), c.Insecure, cmp.Or(cfg.Name, HostOf(at.Advertise))
+	s, err := web.Serve(cfg)
+	if errors.Is(err, web.ErrNoSecret) {
+		return nil, run.Invalid("--http: %s needs a secret, since %w: give --secret-file, or accept the risk with --insecure", at.Addr, err)
+	}
+	if errors.As(err, new(*os.SyscallError)) { // such as a port that another process has taken
+		return nil, fmt.Errorf("--http: %w", err)
+	}
+	if err != nil {
+		return nil, run.Invalid("--http: %w", err)
+	}
+	return s, nil
+}

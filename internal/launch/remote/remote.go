@@ -1,0 +1,130 @@
+// Package remote finds checkpoints in buckets, and uploads those of a run. Only the command imports it, so the libraries link no S3 client.
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"regexp"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/checkpoint/mirror"
+	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/net/bucketurl"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/job"
+)
+
+// TransientError reports a failure of a bucket that may not occur again.
+type TransientError struct{ error }
+
+// Unwrap returns the cause.
+func (e TransientError) Unwrap() error { return e.error }
+
+// classify returns the error of a bucket as a *run.ConfigError or a TransientError, and nil for nil.
+func classify(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrInvalid):
+		return &run.ConfigError{Err: err}
+	}
+	return TransientError{err}
+}
+
+// storeIn is like mirror.Store, but classifies the errors of failed.
+func storeIn(ctx context.Context, objects *bucket.Bucket) (store *checkpoint.Store, failed func() error, err error) {
+	store, transport, err := mirror.Store(ctx, objects)
+	return store, func() error { return classify(transport()) }, err
+}
+
+// runSuffix matches the end of a bucket URL that names one run or one checkpoint within a store.
+var runSuffix = regexp.MustCompile(`/[0-9a-f]{16}(/[0-9]{12})?/?$`)
+
+// Find is locate.Find for a bucket URL.
+func Find(url string) (*locate.Checkpoints, error) {
+	url = bucketurl.Scheme + strings.TrimRight(url[len(bucketurl.Scheme):], "/")
+	objects, err := bucket.Open(runSuffix.ReplaceAllString(url, ""))
+	if err != nil {
+		return nil, &run.ConfigError{Err: err}
+	}
+	store, failed, err := storeIn(context.Background(), objects)
+	if err != nil {
+		return nil, classify(err)
+	}
+	entries, err := store.List()
+	if err := cmp.Or(failed(), classify(err)); err != nil {
+		return nil, err
+	}
+	found := locate.Within(store, entries, url)
+	found.Failed = failed
+	if len(found.Entries) == 0 {
+		return nil, fmt.Errorf("no checkpoints in %s", url)
+	}
+	return found, nil
+}
+
+// A Place is where a node keeps its checkpoints. An empty field stands for what the job says.
+type Place struct{ Dir, Bucket string }
+
+// Of returns the place for a job and a run directory. Its Bucket is empty if nothing is uploaded.
+func (p Place) Of(j *job.Job, runDir string) Place {
+	if p.Dir != "" {
+		return p
+	}
+	dir, address := run.CheckpointDir(j, runDir)
+	return Place{dir, cmp.Or(p.Bucket, address)}
+}
+
+// Uploads are the checkpoints of a run in a bucket. Without a bucket, its methods do nothing.
+type Uploads struct {
+	objects *bucket.Bucket
+	Mirror  *mirror.Mirror
+}
+
+// Open checks that a bucket is writable, and starts uploading the checkpoints in dir to it.
+func Open(ctx context.Context, address, dir string, keep int, log *slog.Logger) (u Uploads, err error) {
+	if address == "" {
+		return u, nil
+	}
+	if u.objects, err = bucket.Open(address); err != nil {
+		return u, &run.ConfigError{Err: err}
+	}
+	local, err := checkpoint.Open(checkpoint.OS(), dir)
+	if err != nil {
+		return u, err
+	}
+	runs, err := local.Trajectories()
+	if err != nil {
+		return u, err
+	}
+	u.Mirror, err = mirror.Open(ctx, mirror.Config{Objects: u.objects, Keep: keep, Log: log, MayBeAway: len(runs) > 0})
+	return u, classify(err)
+}
+
+// Close waits until the last checkpoint is uploaded, or ctx is canceled. The error reports that a finished run is only on this
+// machine.
+func (u Uploads) Close(ctx context.Context, finished bool, log *slog.Logger) error {
+	if u.Mirror == nil {
+		return nil
+	}
+	err := u.Mirror.Close(ctx)
+	if err != nil && !finished && log != nil {
+		log.Warn(err.Error())
+		return nil
+	}
+	return err
+}
+
+// Resuming returns a loader that also looks for the run of a job in the bucket.
+func (u Uploads) Resuming(l run.Loader) run.Loader {
+	if u.objects != nil {
+		l.Remote = func(ctx context.Context) (*checkpoint.Store, func() error, error) { return storeIn(ctx, u.objects) }
+	}
+	return l
+}

@@ -1,0 +1,131 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A Group is a node's part in a shared run directory. It is nil if the node has a directory of its own.
+type Group struct {
+	member *rendezvous.Member
+	lock   *rundir.Lock
+	note   func(text string) // prints even if the node does not lead
+}
+
+// Enter enters a shared run directory, and waits until the run is prepared or this node has to prepare it. It returns the options of the
+// node in that group. Call it only if the node [Options.Shares] its directory, whose default is usual, and call Leave on the Group even
+// after an error. The job file need not exist yet.
+func (o Options) Enter(ctx context.Context, usual rundir.Dir, note func(text string)) (Options, error) {
+	dir, err := o.openShared(usual)
+	if err != nil {
+		return o, err
+	}
+	if o.Access, err = o.Access.OrShared(dir.Path); err != nil {
+		return o, run.Invalid("%w (write a secret to a private file with 'dlnode secret', and give it to all nodes with --secret-file)", err)
+	}
+	g := &Group{note: note}
+	if g.lock, err = rundir.Share(dir.Path, "one of the nodes with --shared"); err != nil {
+		return o, err
+	}
+	if g.member, err = dir.Enter(ctx, g.warn); err != nil {
+		return o, errors.Join(err, g.lock.Release())
+	}
+	if !o.Named {
+		o.Name = fmt.Sprintf("%.50s-%d", o.Name, g.member.Number)
+	}
+	o.Group, o.Dir, o.Label = g, dir.Path, cmp.Or(o.Label, dir.Label)
+	if o.Bind == "" {
+		o.Bind = net.JoinHostPort(hostAddress(ctx), "0")
+	}
+	if !g.Leads() {
+		note(fmt.Sprintf("%s joins the run in %s; the oldest live node prepares it and prints its progress", o.Name, dir.Path))
+	}
+	if !g.member.Await(ctx, rendezvous.Prepared) {
+		return o, context.Canceled
+	}
+	if o.Expect == 0 && o.Slurm.Tasks > 1 { // those that don't enter have other jobs
+		o.Expect, o.ExpectFor = g.member.Gather(ctx, o.Slurm.Tasks), cmp.Or(o.ExpectFor, loadingTime)
+	}
+	return o, nil
+}
+
+// loadingTime is how long the first step waits for tasks that are known to be loading the model.
+const loadingTime = time.Minute
+
+// hostAddress returns the address that this machine's name resolves to, which on a cluster lies in the network between the hosts. If
+// that is unknown, it returns "" for all interfaces.
+func hostAddress(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	host, _ := os.Hostname()
+	addrs, _ := net.DefaultResolver.LookupIP(ctx, "ip", host)
+	local, _ := net.InterfaceAddrs()
+	for _, ip := range addrs {
+		isIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") }
+		if ip.IsGlobalUnicast() && slices.ContainsFunc(local, isIP) {
+			return ip.String()
+		}
+	}
+	return ""
+}
+
+// joinGroup makes the node publish its address and find the others.
+func (n *node) joinGroup() {
+	g := n.Group
+	ownProblems := ui.Handler{Func: func(r slog.Record) {
+		text, kind := ui.RecordText(r)
+		own := r.Level >= slog.LevelError || kind == report.EventUnreachable // the leader logs the rest too
+		if own && !g.Leads() {
+			g.note(n.Name + ": " + text)
+		}
+	}}
+	n.cfg.Log = slog.New(slog.NewMultiHandler(n.log.Handler(), ownProblems))
+	n.cfg.Dir, n.cfg.Gossip.Discover = g.member.NodeDir(), g.member.Seeds
+	n.hidden.Locked, n.hidden.Sweeps = true, g.Leads
+	warned := false
+	n.cfg.Observers = append(n.cfg.Observers, train.Observer{Line: func(l train.Line) {
+		if l.Ready != nil {
+			g.warn(errors.Join(g.member.Publish(l.Ready.Gossip), g.member.Complete(rendezvous.Prepared)))
+		} else if l.Progress != nil && !warned {
+			warned = n.warnOfIdleNodes(max(n.Expect, l.Progress.World))
+		}
+	}})
+}
+
+// Leads reports whether the node prints, and writes the files of the run as a whole, such as its curves and scores.
+func (g *Group) Leads() bool { return g == nil || g.member.Leads() }
+
+// Leave leaves the directory. err is the result of the command, which is nil if the run has ended. permanent says that a restart would
+// fail in the same way.
+func (g *Group) Leave(err error, permanent bool) {
+	if g == nil {
+		return
+	}
+	if err == nil {
+		g.warn(g.member.Complete(rendezvous.Ended))
+	} else if permanent { // the others are likely to fail too, and need not do so in turn
+		g.warn(g.member.Complete(rendezvous.Prepared))
+	}
+	g.warn(errors.Join(g.member.Close(), g.lock.Release()))
+}
+
+func (g *Group) warn(err error) {
+	if err != nil {
+		g.note("warning: shared run directory: " + err.Error())
+	}
+}

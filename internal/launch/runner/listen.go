@@ -1,0 +1,63 @@
+package runner
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+)
+
+// bindHost returns the host of --bind; "" is all interfaces.
+func (n Network) bindHost() string {
+	return strings.Trim(access.HostOf(cluster.Bracket(n.Bind)), "[]")
+}
+
+// setListening sets the defaults of --listen.
+func (n *node) setListening() (err error) {
+	n.GRPC = cmp.Or(n.GRPC, net.JoinHostPort(n.bindHost(), access.GRPCPort))
+	n.Bind = cmp.Or(n.Bind, ":"+access.GossipPort)
+	n.Access, err = n.Access.ToListen()
+	return err
+}
+
+// logHowToJoin logs the command for other machines. grpc is the address of this node.
+func (n *node) logHowToJoin(grpc string) {
+	if host, port, err := net.SplitHostPort(grpc); err == nil && port == access.GRPCPort {
+		grpc = host
+	}
+	n.log.Info("to add a machine to this run, run there: " + shell.Local().Join([]string{"dlnode", "join", grpc}))
+	if n.Access.SecretFile != "" {
+		n.log.Info("that command asks for the secret in " + n.Access.SecretFile)
+	}
+}
+
+// findPorts sets the addresses that the flags of join leave open. The usual ports come first: firewalls allow them, and other nodes
+// look for a restarted node there.
+func (n *Network) findPorts() {
+	n.GRPC = cmp.Or(n.GRPC, usualOrFree(n.bindHost(), access.GRPCPort))
+	n.Bind = cmp.Or(n.Bind, usualOrFree("", access.GossipPort))
+}
+
+// joinedName returns the default name of a joined node, HOST@IP. Machines that are set up alike often have the same host name, and
+// they join a new run at the same moment, too soon to learn each other's names.
+func joinedName(gossip cluster.Config) string {
+	gossip.Incarnation = 1 // any, for the validation
+	ip, err := gossip.AdvertiseIP()
+	if err != nil {
+		return gossip.Name // the node reports the error
+	}
+	return fmt.Sprintf("%.20s@%v", gossip.Name, ip) // a name has at most 64 characters
+}
+
+// usualOrFree returns host:port, with port 0 if that port is in use.
+func usualOrFree(host, port string) string {
+	l, err := net.Listen("tcp", net.JoinHostPort(host, port))
+	if err != nil || l.Close() != nil {
+		port = "0"
+	}
+	return net.JoinHostPort(host, port)
+}

@@ -1,0 +1,284 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/chart"
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/remote"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/observe/tensorboard"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// A node is a call of Run. It has its own copy of the options, in which it fills in the defaults.
+type node struct {
+	Options
+	out Reporter
+	log *slog.Logger // of out
+
+	// These are set for a joined node.
+	joined *agent.Joined
+	parent rundir.Dir    // of its default directory
+	probes *train.Health // answers health checks between runs too; may be nil
+
+	cfg    train.Config
+	hidden *startup.Options // of cfg
+	task   *train.Task      // nil until the data is open
+	ended  atomic.Bool      // the run is finished, and the node stays
+	result Result
+}
+
+func newNode(o Options, r Reporter) *node {
+	n := &node{Options: o, out: r, log: r.Log(), result: Result{Job: o.Job}}
+	n.hidden = bridge.Of(&n.cfg)
+	return n
+}
+
+func (n *node) run(ctx context.Context) (Result, error) {
+	defer n.out.Close() // train reports its error
+	err := n.serve(ctx)
+	n.result.Built = n.task != nil
+	return n.result, err
+}
+
+// serve starts all that accompanies the training, and trains.
+func (n *node) serve(ctx context.Context) (err error) {
+	if n.Listen {
+		if err := n.setListening(); err != nil {
+			return err
+		}
+	}
+	n.reportIdleMachines()
+	if err := n.configure(); err != nil {
+		return err
+	}
+	release, err := n.claimDir()
+	if err != nil {
+		return err
+	}
+	defer release() // also released when the process exits
+	defer n.announce(ctx)()
+	n.cfg.Health = n.probes
+	if n.Health != "" && n.probes == nil {
+		if n.cfg.Health, err = serveHealth(n.Health, n.log); err != nil {
+			return err
+		}
+		defer n.cfg.Health.Close()
+	}
+	if n.result.page, err = n.openPage(ctx); err != nil {
+		return err
+	}
+	defer n.result.page.closeExamples()
+	defer n.shareComputer()()
+	return n.train(ctx)
+}
+
+// configure sets what in n.cfg doesn't depend on the run directory.
+func (n *node) configure() error {
+	secrets, err := n.Access.Secrets()
+	if err != nil {
+		return err
+	}
+	n.Access.Warn(n.log, secrets)
+	certificates, err := n.Access.TLS(n.log)
+	if err != nil {
+		return err
+	}
+	gossip := cluster.Config{Name: n.Name, Bind: n.Bind, Advertise: n.Advertise, Insecure: n.Access.Insecure, Label: n.Label, Join: n.Join}
+	if len(secrets) > 0 {
+		gossip.Secret, gossip.Accept = secrets[0], secrets[1:]
+	}
+	n.cfg = train.Config{
+		Job: n.Job, DataFromPeers: n.Data.From == Peers, Fork: n.Fork, Gossip: gossip, TLS: certificates,
+		GRPC: n.GRPC, AdvertiseGRPC: n.AdvertiseGRPC, Zone: n.Zone, Threads: n.Threads, ReserveProc: n.ReserveProc,
+		MinNodes: n.MinNodes, Expect: n.Expect, ExpectFor: n.ExpectFor, Stay: n.Stay, NoStandby: n.NoStandby, Log: n.log,
+	}
+	*n.hidden = startup.Options{Joined: n.joined, LabelByRun: n.Listen && n.Label == "", Past: agent.NewPast(), Faults: n.Faults}
+	return nil
+}
+
+// claimDir sets the directories and the final name of the node. release unlocks a default directory; package train locks any other.
+func (n *node) claimDir() (release func() error, err error) {
+	release = func() error { return nil }
+	parent := cmp.Or(n.parent, rundir.ForJob(n.Job.Name))
+	if !n.Named && n.Dir == "" {
+		if release, err = n.lockDefaultDir(parent); err != nil {
+			return nil, err
+		}
+	}
+	n.Dir = cmp.Or(n.Dir, string(parent.Node(n.cfg.Gossip.Name)))
+	n.Checkpoints = n.Checkpoints.Of(n.Job, n.Dir)
+	n.cfg.Dir, n.cfg.Checkpoints, n.cfg.Data = n.Dir, n.Checkpoints.Dir, n.Data.Env(n.Loader.Env, n.Dir)
+	if n.joined != nil && !n.Named {
+		n.Name = joinedName(n.cfg.Gossip)
+		n.cfg.Gossip.Name = n.Name
+	}
+	if !n.Named {
+		n.hidden.BaseName = n.Name
+	}
+	if n.Group != nil {
+		n.joinGroup()
+	}
+	n.result.Node, n.result.Dir, n.result.Checkpoints = n.cfg.Gossip.Name, n.Dir, n.Checkpoints.Dir
+	return release, nil
+}
+
+// lockDefaultDir gives the node the first of the names host, host-2, ... whose directory no other node of this machine uses.
+func (n *node) lockDefaultDir(parent rundir.Dir) (release func() error, err error) {
+	for i := 1; ; i++ {
+		name := rundir.Numbered(n.Name, i)
+		lock, err := rundir.Acquire(string(parent.Node(name)), "node "+name)
+		if err == nil {
+			n.cfg.Gossip.Name, n.hidden.Locked = name, true
+			return lock.Release, nil
+		}
+		used, ok := errors.AsType[*rundir.InUseError](err)
+		if !ok {
+			return nil, err
+		}
+		n.log.Warn("the default run directory is in use by another node; using a different node name and run directory", // it may be meant to resume that run
+			"dir", used.Dir, "used_by", used.Holder, "name", rundir.Numbered(n.Name, i+1))
+	}
+}
+
+// serveHealth starts serving health checks at the address of --health.
+func serveHealth(addr string, log *slog.Logger) (*train.Health, error) {
+	h, err := train.ServeHealth(addr, log)
+	if errors.As(err, new(*train.ConfigError)) {
+		return nil, run.Invalid("--health: %w", err)
+	}
+	if err == nil {
+		log.Info("answering health checks", "addr", h.Addr())
+	}
+	return h, err
+}
+
+// train runs the configured node, waits until its checkpoints are in their bucket, and reports the result.
+func (n *node) train(ctx context.Context) error {
+	bucketLog := eventLog(n.out, report.EventBucket)
+	uploads, err := remote.Open(ctx, n.Checkpoints.Bucket, n.Checkpoints.Dir, n.Job.Checkpoint.Keep, bucketLog)
+	if err != nil {
+		return err
+	}
+	n.Loader.Env = n.cfg.Data
+	n.cfg.Mirror, n.hidden.Loader = uploads.Mirror, new(uploads.Resuming(n.Loader))
+	n.cfg.Observers = append(n.cfg.Observers, describeRun(n.Job, n.cfg.Dir, n.log, n.result.page.describe), n.observer(), train.Observer{Line: n.out.Line})
+	var events *tensorboard.Writer
+	if n.TensorBoard {
+		events = writeEventFiles(&n.cfg, n.Job)
+	}
+	if n.Mode == Solo {
+		n.narrate()
+	}
+	start := time.Now()
+	result, err := train.Run(ctx, n.cfg)
+	if n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
+		err = fmt.Errorf("%w (use --data peers to get the data from other nodes)", err)
+	}
+	if events != nil {
+		events.Close(result.Finished)
+	}
+	uploadErr := uploads.Close(ctx, result.Finished, bucketLog)
+	if err = errors.Join(err, n.out.Close()); err != nil {
+		return err
+	}
+	n.result.Result, n.result.Took = result, time.Since(start)
+	n.finish(ctx)
+	if ctx.Err() != nil && !result.Finished {
+		return ErrLeft
+	}
+	return uploadErr
+}
+
+// finish draws the curves of a finished run, and reports the result.
+func (n *node) finish(ctx context.Context) {
+	if n.result.Finished {
+		if n.Group != nil {
+			n.Group.member.Await(ctx, rendezvous.Ended) // the leader may have died
+		}
+		n.drawCurves()
+	}
+	if n.task != nil && !n.cfg.DataFromPeers {
+		n.result.Data = new(n.task.Train.Info())
+		if skipped := dataset.SkippedText(n.task.Train); skipped != "" {
+			n.log.Warn(skipped)
+		}
+	}
+	n.out.Result(n.result)
+}
+
+// ownsRunFiles reports whether the node writes the files of the run as a whole.
+func (n *node) ownsRunFiles() bool { return n.Mode != Supervised && n.Group.Leads() }
+
+func (n *node) drawCurves() {
+	if n.NoCurves || !n.ownsRunFiles() {
+		return
+	}
+	if err := chart.SaveRun(rundir.Dir(n.Dir)); err != nil {
+		n.out.Remark(err.Error())
+	}
+}
+
+// observer returns an observer that acts when the node has its data, when it is ready, and when the run is finished.
+func (n *node) observer() train.Observer {
+	var unrecorded *train.Ready // until the node leads
+	kernels := sync.OnceFunc(func() { logKernels(n.log, n.out.Interactive()) })
+	return train.Observer{
+		Task: func(t *train.Task) {
+			kernels()
+			n.task = t
+		},
+		Line: func(l train.Line) {
+			switch {
+			case l.Ready != nil:
+				kernels()
+				n.logReady(l.Ready)
+				unrecorded = l.Ready
+			case l.Result != nil && n.Group.Leads():
+				unrecorded = nil
+				_ = files.Remove(rundir.Dir(n.Dir).Roster()) // a killed node leaves it behind too
+			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
+				n.ended.Store(true)
+				if n.Stay { // otherwise finish draws them
+					n.drawCurves()
+				}
+			}
+			if unrecorded != nil && n.ownsRunFiles() {
+				n.record(*unrecorded)
+				unrecorded = nil
+			}
+		},
+	}
+}
+
+// record writes to the run directory where dlnode status finds this node, and where other commands find the job.
+func (n *node) record(ready train.Ready) {
+	dir, self := rundir.Dir(n.Dir), fleet.Roster{PID: ready.PID, Job: n.Job.Name, Started: time.Now(), Nodes: []train.Ready{ready}}
+	if err := jsonfile.Write(dir.Roster(), self); err != nil {
+		n.log.Warn("'dlnode status' will need the address of this node", "err", err)
+	}
+	if n.JobFile == "" {
+		return
+	}
+	if err := dir.RememberJob(n.JobFile); err != nil {
+		n.log.Warn("cannot record the job file in the run directory", "err", err)
+	}
+}

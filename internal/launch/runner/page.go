@@ -1,0 +1,111 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"sync"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/sys/panics"
+	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/observe/metrics"
+	"github.com/dlnode/dlnode/observe/samples"
+	"github.com/dlnode/dlnode/observe/web"
+	"github.com/dlnode/dlnode/train"
+)
+
+// livePage is the live page of a node.
+type livePage struct {
+	examples *samples.Recorder // example predictions after each epoch
+
+	// The others are not set if only the examples are wanted, for the terminal.
+	node    *web.Node
+	server  *web.Server
+	peers   access.Client
+	log     *slog.Logger
+	stop    context.CancelFunc
+	running sync.WaitGroup // node.Run
+}
+
+// openPage serves the live page of a node, if --http is set. It adds the page to the node's observers; its predictions stop
+// when ctx ends. The caller closes the page, which may be nil. Only an invalid flag is an error: a node trains without its page if
+// the port is taken.
+func (n *node) openPage(ctx context.Context) (*livePage, error) {
+	cfg, past := &n.cfg, n.hidden.Past
+	if n.Page.Addr == "" || n.Page.Addr == "off" {
+		_, chats := n.Job.Data.(*dataset.Chats)
+		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers {
+			return nil, nil
+		}
+		p := &livePage{examples: samples.New(cfg.Dir, cfg.Log)}
+		cfg.Observers = append(cfg.Observers, train.Observer{Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
+		return p, nil
+	}
+	peers, err := n.Access.Client()
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Health == nil {
+		cfg.Health = train.NewHealth()
+	}
+	dir := cfg.Dir // the page must not refer to the node, whose memory it outlasts
+	p := &livePage{peers: peers, examples: samples.New(cfg.Dir, cfg.Log), log: cfg.Log}
+	p.node = web.NewNode(web.NodeConfig{
+		Dir: dir, Open: func() (web.History, error) { return observe.Open(dir) }, Status: peers.NodeStatus, Ask: past.Ask, Samples: p.examples, Log: cfg.Log,
+	})
+	p.server, err = n.Access.ServePage(n.Page, web.Config{
+		Source: p.node, Live: cfg.Health.Live, Ready: cfg.Health.Ready, Name: access.HostOf(cmp.Or(n.Page.Advertise, n.AdvertiseGRPC)), Log: cfg.Log,
+		Metrics: metrics.NewHandler(metrics.Config{
+			Status: func(context.Context) (*train.Status, error) { return p.node.Status(), nil },
+			Live:   cfg.Health.Live, Ready: cfg.Health.Ready, Version: n.Version, Kernels: kernel.Name(), Log: cfg.Log,
+		}),
+	})
+	if err != nil {
+		peers.Close()
+		if errors.As(err, new(*os.SyscallError)) {
+			cfg.Log.Warn("the live page cannot be served; training continues without it", "error", err)
+			err = nil
+		}
+		return nil, err
+	}
+	running, stop := context.WithCancel(context.Background())
+	p.stop = stop
+	p.running.Go(func() { p.node.Run(running) })
+	cfg.HTTP = p.server.URL(n.Page.Advertise)
+	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
+	past.Tell(web.PastName, p.node.Past)
+	return p, nil
+}
+
+// describe shows what is the same for the whole run.
+func (p *livePage) describe(about observe.Run) {
+	if p != nil && p.node != nil {
+		p.node.Describe(about)
+	}
+}
+
+// closeExamples saves the example predictions after the last epoch.
+func (p *livePage) closeExamples() {
+	if p != nil {
+		p.examples.Close()
+	}
+}
+
+// close sends the final update and stops the server.
+func (p *livePage) close() {
+	if p == nil || p.node == nil {
+		return
+	}
+	defer panics.Log(p.log, "the live page")
+	if err := p.server.Close(); err != nil {
+		p.log.Debug("the live page was not shut down cleanly", "error", err)
+	}
+	p.stop()
+	p.running.Wait()
+	p.peers.Close()
+}

@@ -1,0 +1,163 @@
+// Package runner runs the node of a command, from plain options to a result. It adds to package train what a process needs around the
+// training: its name and run directory, credentials, the live page, health checks, uploads, and the files of the run as a whole.
+//
+//	Options ─► Enter ─► Run ─► Result        dlnode train and dlnode run; Enter does nothing unless nodes share their directory
+//	JoinOptions ─► Join                      dlnode join: one node after another, for the runs at an address
+//
+// It prints only through a [Reporter]. An error in the options is a *run.ConfigError.
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/remote"
+	"github.com/dlnode/dlnode/internal/launch/slurm"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train"
+)
+
+// Options describe a node. Their names are those of the flags of dlnode run, whose help has the details.
+type Options struct {
+	Mode    Mode
+	Job     *job.Job
+	JobFile string      // "" for a joined node
+	Draft   *draft.File // the job file of dlnode train; may be nil
+	Fork    string
+
+	Name        string
+	Named       bool   // Name was chosen by the user, so it gets no number
+	Dir         string // "" is runs/JOB/NAME
+	Checkpoints remote.Place
+	Data        DataSource
+	Loader      run.Loader
+
+	Network
+	Access      access.Credentials
+	Health      string      // the address of health checks
+	Page        access.Page // an empty address, or "off", is none
+	TensorBoard bool
+
+	Threads, MinNodes, Expect int
+	ExpectFor                 time.Duration
+	NoStandby, Stay           bool
+	Background                bool // the node goes on standby while the computer is busy
+	ReserveProc               bool // as in train.Config
+
+	Shared *bool // nil if Slurm decides
+	Slurm  slurm.Task
+	Group  *Group // set by Enter
+
+	Version  string // of the program
+	NoCurves bool   // for tests, whose runs take less time than drawing their curves
+	Faults   Faults
+}
+
+// DefaultExpectFor is how long a node waits for the Expect nodes by default.
+const DefaultExpectFor = 10 * time.Second
+
+// Network says how a node and the others find each other.
+type Network struct {
+	Listen                   bool
+	Bind, GRPC               string
+	Advertise, AdvertiseGRPC string
+	Label, Zone              string
+	Join                     []string
+	EmptyJoin                bool // --join was given without an address
+}
+
+// Mode says who has started a node.
+type Mode int
+
+// The modes.
+const (
+	Operated   Mode = iota // an operator has started one node of a cluster, which has its own default directory
+	Solo                   // a person has started the run, and learns what it needs and how to add machines
+	Supervised             // another dlnode process has, and keeps the files of the run as a whole
+)
+
+// Faults are what tests do to a node.
+type Faults = startup.Faults
+
+// A DataSource says where a node reads its data. It doesn't change the result.
+type DataSource struct {
+	From       string // "" is as the job says; Peers; or the directory or URL of a packed dataset
+	CacheBytes int64  // limit for remote data; 0 is 16 GiB from peers, and unlimited from a URL
+}
+
+// Peers is the DataSource.From of a node that gets its data from other nodes.
+const Peers = "peers"
+
+// Env returns env for a node with a run directory.
+func (s DataSource) Env(env dataset.Env, dir string) dataset.Env {
+	env.KeepBytes = s.CacheBytes
+	if s.From != Peers {
+		env.Packed = s.From
+	}
+	return startup.DataEnv(env, dir, s.From == Peers)
+}
+
+// A Reporter shows what a node does. It serves one run.
+type Reporter interface {
+	// Log returns the log, which stays usable after Close.
+	Log() *slog.Logger
+	// Remark shows a line that is no part of the log.
+	Remark(text string)
+	// Interactive reports whether a person reads the log as plain messages.
+	Interactive() bool
+	// Line shows a report of the node.
+	Line(train.Line)
+	// Close ends the progress, and returns the first error of writing. It may be called again.
+	Close() error
+	// Result shows how the node has ended, unless it has failed. It is called after Close.
+	Result(Result)
+}
+
+// A Result says how a node has ended. It holds none of the memory of training.
+type Result struct {
+	train.Result
+	Job              *job.Job
+	Node             string // its name
+	Dir, Checkpoints string // of the run
+	Took             time.Duration
+
+	Built bool          // the data was opened, and the model fits it
+	Data  *dataset.Info // of the training set; nil unless the node has read that itself
+	Saved *run.Saved    // set for a Solo node that has started or resumed the run
+
+	page *livePage
+}
+
+// Close stops the live page, which outlasts the training so that it can show the scores.
+func (r Result) Close() { r.page.close() }
+
+// ErrLeft is the error of a node whose context has ended before its run.
+var ErrLeft = errors.New("left before the end of the run")
+
+// Run trains as one node. It closes the reporter. The caller closes the result, also after an error.
+func Run(ctx context.Context, o Options, r Reporter) (Result, error) {
+	return newNode(o, r).run(ctx)
+}
+
+// Kernels returns the name of the kernels in use, and why they are not the fastest if they aren't.
+func Kernels() string {
+	using, all := kernel.Name(), kernel.Variants()
+	switch {
+	case kernel.Lacks() != "":
+		return fmt.Sprintf("%s: %s, which makes training about 50 times slower (the results are the same)", using, kernel.Lacks())
+	case using != all[0]:
+		return fmt.Sprintf("%s, set by DLNODE_CPU (this processor also supports %s)", using, strings.Join(slices.DeleteFunc(all, func(name string) bool { return name == using }), ", "))
+	}
+	return using + ", the fastest for this processor"
+}
