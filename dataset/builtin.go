@@ -187,6 +187,11 @@ func (d *TinyShakespeare) open(ctx context.Context, env Env) (train, test Datase
 	return c.openAs(ctx, env, d)
 }
 
+// openFor replaces that of Corpus, which would not download the text.
+func (*TinyShakespeare) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	return o.openRaw(ctx, env)
+}
+
 // tinyShakespeare lists the checksum of the file in Karpathy's char-rnn repository.
 func tinyShakespeare() Entry {
 	return Entry{

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -121,6 +123,52 @@ func (c *Chats) open(ctx context.Context, env Env) (train, test Dataset, err err
 	return c.decode(ctx, env, c, text, "")
 }
 
+func (c *Chats) tableSource(env Env, other *Other) (*source.Table, error) {
+	return c.table().sourceFor(tableUse{order: c.RowOrder, jsonFields: true}, env, other)
+}
+
+func (*Chats) accepts(steps *Preprocess) bool { return steps.Windows != nil }
+
+// openFor reads chats. Records without their usual keys are read as dlnode init would read them, or else as documents.
+func (c *Chats) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !c.accepts(o.steps()) {
+		return nil, nil, o.wrongKind("chats")
+	}
+	model := o.steps().Windows
+	train, test, chatsErr := c.decode(ctx, env, o, model, o.Part)
+	if !errors.Is(chatsErr, chat.ErrNoChats) {
+		return train, test, chatsErr
+	}
+	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
+	if g, guessErr := guessRecords(ctx, c.table(), Hints{}, env); guessErr == nil && c.unset() && model.TextKey == "" {
+		switch guessed := g.Spec.(type) {
+		case *Corpus:
+			documents.Text = guessed.Text
+		case *Chats:
+			return o.openGuessed(ctx, env, *c, guessed.ChatKeys, g.Notes)
+		}
+	}
+	if train, test, err = documents.openFor(ctx, env, &Other{Spec: &documents, Part: o.Part, Like: o.Like, Required: o.Required}); err != nil {
+		err = fmt.Errorf("%w; as documents: %w\nTo read the data as a job does, specify the job file with --on", chatsErr, err)
+	}
+	return train, test, err
+}
+
+// openGuessed reads chats with keys that the notes explain.
+func (o *Other) openGuessed(ctx context.Context, env Env, c Chats, keys ChatKeys, notes []string) (train, test Dataset, err error) {
+	c.ChatKeys = keys
+	spec := *o
+	spec.Spec = &c
+	if train, test, err = c.decode(ctx, env, &spec, o.Like.Preprocess.Windows, o.Part); err != nil {
+		return nil, nil, err
+	}
+	m := manifestOf(train)
+	for _, text := range notes {
+		m.Notes = append(m.Notes, diag.Note{Text: text})
+	}
+	return train, test, nil
+}
+
 // decode tokenizes and packs the chats, unless they are cached. If part is set, it packs only that split.
 func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, part string) (train, test Dataset, err error) {
 	encoder, err := text.chatEncoder()
@@ -167,8 +215,8 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 func (c *chatWriter) identify(ctx context.Context) error {
 	by := func(rows *source.Records, scheme record.Scheme) error {
 		return rows.Identify(ctx, scheme, func(dst []byte, fields [][]byte) []byte {
-			parsed, invalid := c.parse(fields)
-			if invalid != nil { // it is reported when it is encoded
+			parsed, parseErr := c.parse(fields)
+			if parseErr != nil { // it is reported when it is encoded
 				return dst
 			}
 			return parsed.AppendInputs(dst, scheme == record.ChatWithSystem)

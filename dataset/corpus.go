@@ -95,6 +95,30 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 	return ended.decode(ctx, env, spec, model)
 }
 
+func (*Corpus) accepts(steps *Preprocess) bool { return steps.Windows != nil }
+
+// openFor cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
+// text is one shorter window.
+func (c *Corpus) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !c.accepts(o.steps()) {
+		return nil, nil, o.wrongKind("a text corpus")
+	}
+	own, model := *c, o.steps().Windows
+	if o.Required { // all of its text is read
+		return nil, nil, o.noSuchSplit()
+	}
+	own.SequenceLength = model.evaluated()
+	if model.Model == nil {
+		own.EndToken = model.EndToken
+	}
+	train, test, err = own.decode(ctx, env, o, model)
+	if short, ok := errors.AsType[tooShort](err); ok && model.Model != nil && short.tokens > 1 {
+		own.SequenceLength = short.tokens - 1
+		return own.decode(ctx, env, o, model)
+	}
+	return train, test, err
+}
+
 // decode tokenizes and packs the text, unless it is cached. It uses the tokenizer and the settings of model. A nil tokenizer selects a
 // character-level vocabulary.
 func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows) (train, test Dataset, err error) {

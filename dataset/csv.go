@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -165,6 +166,45 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	}
 	return decodeRecords(ctx, env, &own, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, t *source.Records) error {
 		return fillTable(ctx, env, w, t, o, tableInfo)
+	})
+}
+
+func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
+	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names)
+	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
+}
+
+func (*CSV) accepts(steps *Preprocess) bool { return steps.Table != nil }
+
+// forPath returns the spec for evaluating a model on another table.
+func (c *CSV) forPath(path string) *CSV {
+	spec := newCSV()
+	spec.Table, spec.Target, spec.Targets, spec.SampleWeight = c.at(path), c.Target, c.Targets, c.SampleWeight
+	return spec
+}
+
+// openFor reads a table of features. Images that are not next to the table are looked for in o.Directory.
+func (c *CSV) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !c.accepts(o.steps()) {
+		return nil, nil, o.wrongKind("a table")
+	}
+	options, images := c.options(env), pictureNames(o.Like.Preprocess.Table)
+	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: givenTargets(o.Like)}
+	if len(o.Like.Labels) > 0 {
+		options.Targets = mapped(o.Like.Labels, func(l Label) string { return l.Name })
+	}
+	if options.Given.Targets == nil { // numerics version 2 does not normalize its target
+		options.Given.Targets = []tabular.GivenTarget{{Column: Column{Scale: 1}}}
+	}
+	return decodeRecords(ctx, env, o, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, g *source.Records) error {
+		places, err := match.Columns(g.Header, false, append(images, options.TargetNames()...)...)
+		if err != nil {
+			return err
+		}
+		if len(images) > 0 && options.Directory == "" && !(tabular.Table{Records: g}).HasImage("", g.Rows(o.Part)[0], places[0]) {
+			options.Directory = env.at(o.Directory)
+		}
+		return o.fillTable(ctx, env, w, g, options)
 	})
 }
 

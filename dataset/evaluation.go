@@ -9,9 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -41,7 +39,7 @@ func (o *Other) noSuchSplit() error { return fmt.Errorf("%w: %s", ErrNoSplit, o.
 // columns as the training table. Unreadable files and rows are skipped. job is the spec that the model was trained on.
 func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	o := &Other{Part: part, Like: like}
-	steps := cmp.Or(like.Preprocess, &Preprocess{})
+	steps := o.steps()
 	table := source.IsTable(path)
 	if _, texts := job.(*TextCSV); texts && !table {
 		_, err := source.FindFiles(path)
@@ -52,39 +50,27 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	}
 	_, chats := job.(*Chats)
 	records := source.HasRecords(path) || source.TableIn(path) != ""
+	modelTokenizer := steps.Windows != nil && steps.Windows.Model != nil // it comes from the directory of a published model
 	switch {
 	case steps.Table != nil:
 		of, ok := job.(*CSV)
 		if !ok {
 			return nil, errors.New("the checkpoint does not record the columns of its table")
 		}
-		spec := newCSV()
-		spec.Table, spec.Target, spec.Targets, spec.SampleWeight = of.at(path), of.Target, of.Targets, of.SampleWeight
-		o.Spec = spec
+		o.Spec = of.forPath(path)
 	case steps.Embeds():
-		o.Spec = pairsAt(path, job)
+		o.Spec = sameKindOr(job, newPairs()).forPath(path)
 	case like.Tagged():
-		spec := newTagged()
-		if of, ok := job.(*Tagged); ok {
-			*spec = *of
-		}
-		spec.Table = spec.at(path)
-		spec.Encoding = ""
-		o.Spec = spec
+		o.Spec = sameKindOr(job, newTagged()).forPath(path)
 	case steps.Text != nil && table:
-		spec := newTextCSV()
-		if of, ok := job.(*TextCSV); ok {
-			spec.Table, spec.Text, spec.Label, spec.SampleWeight = of.Table, of.Text, of.Label, of.SampleWeight
-		}
-		spec.Table = spec.at(path)
-		o.Spec = spec
+		o.Spec = sameKindOr(job, newTextCSV()).forPath(path)
 	case steps.Text != nil:
 		spec := newTextFolder()
 		spec.Path, spec.OnBroken = path, "skip"
 		o.Spec = &spec
-	case steps.Windows != nil && (chats || records && steps.Windows.Model != nil): // the job may have read packed chats; a published model has none
+	case steps.Windows != nil && chats, modelTokenizer && records: // the job may have read packed chats; a published model has none
 		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.evaluated(), OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
-	case steps.Windows != nil && steps.Windows.Model != nil && job == nil: // no end token is appended, as in Transformers
+	case modelTokenizer && job == nil: // no end token is appended, as in Transformers
 		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
 	case steps.Windows != nil:
 		spec := &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
@@ -102,6 +88,14 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	return o, nil
 }
 
+// sameKindOr returns job if it has the type of fallback, and otherwise fallback.
+func sameKindOr[S Spec](job Spec, fallback S) S {
+	if s, ok := job.(S); ok {
+		return s
+	}
+	return fallback
+}
+
 // at returns the table's options for another file.
 func (t Table) at(path string) Table {
 	t.Path, t.Test, t.TestSplit, t.Shuffle, t.OnBroken = path, "", 0, 0, "skip"
@@ -117,91 +111,35 @@ func (o *Other) Validate() error {
 }
 
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	steps := cmp.Or(o.Like.Preprocess, &Preprocess{})
 	if o.Like.Tagged() && o.Kind() != "tagged" && o.Kind() != "packed" {
 		return nil, nil, fmt.Errorf("the data is of the kind %s, but the model expects tagged texts", o.Kind())
 	}
-	switch s := o.Spec.(type) {
-	case folderSpec:
-		_, kind := s.folder()
-		if images := kind.Noun == folder.Images.Noun; images && steps.Image == nil || !images && steps.Text == nil {
-			return nil, nil, o.wrongKind(kind.Noun)
-		}
-		var decode func(file []byte) (string, error)
-		if steps.Text != nil {
-			decode = steps.decode
-		}
-		return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, r *source.Records) error {
-			if err := arrangeFiles(ctx, r, decode); err != nil {
-				return err
-			}
-			return w.writeFiles(ctx, r, o.info())
-		})
-	case *Corpus:
-		if steps.Windows == nil {
-			return nil, nil, o.wrongKind("a text corpus")
-		}
-		return o.openCorpus(ctx, env, *s, steps.Windows)
-	case *Chats:
-		if steps.Windows == nil {
-			return nil, nil, o.wrongKind("chats")
-		}
-		return o.openRecords(ctx, env, s, steps.Windows)
-	case *Tagged:
-		if !o.Like.Tagged() {
-			return nil, nil, o.wrongKind("tagged texts")
-		}
-		return decodeRecords(ctx, env, o, nil, (&taggedWriter{tokenizer: steps.Text, tags: o.Like.ClassNames, part: o.Part}).fill)
-	case *TextCSV:
-		if steps.Text == nil {
-			return nil, nil, o.wrongKind("texts")
-		}
-		return o.openTexts(ctx, env, s)
-	case *Pairs:
-		return o.openPairs(ctx, env, s)
-	case *CSV:
-		if steps.Table == nil {
-			return nil, nil, o.wrongKind("a table")
-		}
-		return o.openRows(ctx, env, s)
+	if s, ok := o.Spec.(otherOpener); ok {
+		return s.openFor(ctx, env, o)
 	}
 	return o.openRaw(ctx, env)
 }
 
-// openRecords reads chats. Records without their usual keys are read as dlnode init would read them, or else as documents.
-func (o *Other) openRecords(ctx context.Context, env Env, c *Chats, model *Windows) (train, test Dataset, err error) {
-	train, test, noChats := c.decode(ctx, env, o, model, o.Part)
-	if !errors.Is(noChats, chat.ErrNoChats) {
-		return train, test, noChats
-	}
-	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
-	if g, unclear := guessRecords(ctx, c.table(), Hints{}, env); unclear == nil && c.unset() && model.TextKey == "" {
-		switch guessed := g.Spec.(type) {
-		case *Corpus:
-			documents.Text = guessed.Text
-		case *Chats:
-			return o.openGuessed(ctx, env, *c, guessed.ChatKeys, g.Notes)
-		}
-	}
-	if train, test, err = (&Other{Spec: &documents, Part: o.Part, Like: o.Like, Required: o.Required}).openCorpus(ctx, env, documents, model); err != nil {
-		err = fmt.Errorf("%w; as documents: %w\nTo read the data as a job does, specify the job file with --on", noChats, err)
-	}
-	return train, test, err
+// otherOpener is a spec that can read its data with the preprocessing of a trained model. It is the Spec of o.
+type otherOpener interface {
+	openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error)
 }
 
-// openGuessed reads chats with keys that the notes explain.
-func (o *Other) openGuessed(ctx context.Context, env Env, c Chats, keys ChatKeys, notes []string) (train, test Dataset, err error) {
-	c.ChatKeys = keys
-	spec := *o
-	spec.Spec = &c
-	if train, test, err = c.decode(ctx, env, &spec, o.Like.Preprocess.Windows, o.Part); err != nil {
-		return nil, nil, err
+// steps returns the preprocessing of the model, or no steps if it has none.
+func (o *Other) steps() *Preprocess { return cmp.Or(o.Like.Preprocess, &Preprocess{}) }
+
+// openFiles reads the images or texts of a folder.
+func (o *Other) openFiles(ctx context.Context, env Env) (train, test Dataset, err error) {
+	var decode func(file []byte) (string, error)
+	if steps := o.steps(); steps.Text != nil {
+		decode = steps.decode
 	}
-	m := manifestOf(train)
-	for _, text := range notes {
-		m.Notes = append(m.Notes, diag.Note{Text: text})
-	}
-	return train, test, nil
+	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, r *source.Records) error {
+		if err := arrangeFiles(ctx, r, decode); err != nil {
+			return err
+		}
+		return w.writeFiles(ctx, r, o.info())
+	})
 }
 
 // evaluated returns the number of tokens in a sample for evaluation. The whole context of a published model may need more memory than
@@ -214,28 +152,19 @@ func (w *Windows) evaluated() int {
 	return w.Length
 }
 
-// openCorpus cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
-// text is one shorter window.
-func (o *Other) openCorpus(ctx context.Context, env Env, c Corpus, model *Windows) (train, test Dataset, err error) {
-	if o.Required { // all of its text is read
-		return nil, nil, o.noSuchSplit()
-	}
-	c.SequenceLength = model.evaluated()
-	if model.Model == nil {
-		c.EndToken = model.EndToken
-	}
-	train, test, err = c.decode(ctx, env, o, model)
-	if short, ok := errors.AsType[tooShort](err); ok && model.Model != nil && short.tokens > 1 {
-		c.SequenceLength = short.tokens - 1
-		return c.decode(ctx, env, o, model)
-	}
-	return train, test, err
-}
-
 func (o *Other) wrongKind(have string) error {
-	takes := fmt.Sprintf("samples of shape %v", o.Like.Input)
-	if p := o.Like.Preprocess; p != nil {
-		takes = map[bool]string{p.Image != nil: "images", p.Text != nil: "texts", p.Table != nil: "table rows", p.Windows != nil: "a text corpus"}[true]
+	var takes string
+	switch p := o.Like.Preprocess; {
+	case p == nil:
+		takes = fmt.Sprintf("samples of shape %v", o.Like.Input)
+	case p.Windows != nil:
+		takes = "a text corpus"
+	case p.Table != nil:
+		takes = "table rows"
+	case p.Text != nil:
+		takes = "texts"
+	case p.Image != nil:
+		takes = "images"
 	}
 	return fmt.Errorf("the data contains %s, but the model expects %s", have, takes)
 }
@@ -295,43 +224,6 @@ func (o *Other) info() Info {
 	like := o.Like
 	like.Name = o.Kind()
 	return like
-}
-
-// openTexts reads a table of texts.
-func (o *Other) openTexts(ctx context.Context, env Env, t *TextCSV) (train, test Dataset, err error) {
-	options := t.fitting(env)
-	options.Given = tabular.Given{Features: t.features(o.Like.Preprocess.Text), Targets: givenTargets(o.Like)}
-	if options.Given.Targets == nil {
-		return nil, nil, errors.New("the model records neither classes nor the units of its label")
-	}
-	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, g *source.Records) error {
-		if _, err := match.Columns(g.Header, false, t.Text, t.Label); err != nil {
-			return fmt.Errorf("%w: specify the text and label columns with --on \"text_csv: {path: FILE, text: NAME, label: NAME}\"", err)
-		}
-		return o.fillTable(ctx, env, w, g, options)
-	})
-}
-
-// openRows reads a table of features. Images that are not next to the table are looked for in o.Directory.
-func (o *Other) openRows(ctx context.Context, env Env, c *CSV) (train, test Dataset, err error) {
-	options, images := c.options(env), pictureNames(o.Like.Preprocess.Table)
-	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: givenTargets(o.Like)}
-	if len(o.Like.Labels) > 0 {
-		options.Targets = mapped(o.Like.Labels, func(l Label) string { return l.Name })
-	}
-	if options.Given.Targets == nil { // numerics version 2 does not normalize its target
-		options.Given.Targets = []tabular.GivenTarget{{Column: Column{Scale: 1}}}
-	}
-	return decodeRecords(ctx, env, o, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, g *source.Records) error {
-		places, err := match.Columns(g.Header, false, append(images, options.TargetNames()...)...)
-		if err != nil {
-			return err
-		}
-		if len(images) > 0 && options.Directory == "" && !(tabular.Table{Records: g}).HasImage("", g.Rows(o.Part)[0], places[0]) {
-			options.Directory = env.at(o.Directory)
-		}
-		return o.fillTable(ctx, env, w, g, options)
-	})
 }
 
 // fillTable writes the rows of the requested split.

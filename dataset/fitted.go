@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -19,7 +18,7 @@ func (m *Preprocessing) WithoutLabels() *Preprocessing {
 	if m == nil {
 		return nil
 	}
-	steps := *cmp.Or(m.Preprocess, &Preprocess{})
+	steps := *m.steps()
 	steps.Target, steps.Encoding = nil, "" // the encoding is a property of the files
 	if steps.Table != nil {
 		table := *steps.Table
@@ -33,40 +32,43 @@ func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
 	if m == nil {
 		return nil
 	}
-	steps := cmp.Or(m.Preprocess, &Preprocess{})
 	switch s := spec.(type) {
-	case *Pairs:
-		if steps.Embeds() {
+	case wholeAccepter:
+		if s.accepts(m.steps()) {
 			return m
 		}
-	case *CSV:
-		if steps.Table != nil {
-			return m
-		}
-	case *Corpus, *TinyShakespeare, *Chats:
-		if steps.Windows != nil {
-			return m
-		}
-	case interface{ textOptions() text.Options }:
-		o := s.textOptions()
-		if steps.Text != nil && o.Tokenizer == "" {
-			tok := *steps.Text
-			tok.MaxLen = cmp.Or(o.MaxLen, tok.MaxLen) // the vocabulary doesn't depend on it
-			return &Preprocessing{Input: []int{tok.MaxLen}, ClassNames: m.ClassNames, Preprocess: &Preprocess{Text: &tok, Target: steps.Target}}
-		}
-		if m.ClassNames != nil || steps.Target != nil {
-			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Target: steps.Target}}
-		}
-	case *ImageFolder, *CatsVsDogs: // the spec sets all other steps
-		if levels := cmp.Or(steps.Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
-			return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
-		}
+	case partAccepter:
+		return s.acceptedPart(m)
 	}
 	return nil
 }
 
-func (f *TextFolder) textOptions() text.Options { return f.Options }
-func (t *TextCSV) textOptions() text.Options    { return t.Options }
+// wholeAccepter is a spec that applies all of a model's preprocessing, if it accepts its steps.
+type wholeAccepter interface {
+	accepts(steps *Preprocess) bool
+}
+
+// partAccepter is a spec that applies a part of a model's preprocessing, and sets the rest itself. That part may be nil.
+type partAccepter interface {
+	acceptedPart(m *Preprocessing) *Preprocessing
+}
+
+// steps returns m.Preprocess, or no steps if that is nil.
+func (m *Preprocessing) steps() *Preprocess { return cmp.Or(m.Preprocess, &Preprocess{}) }
+
+// forTexts returns the part of m that applies to texts with the given options, or nil if there is none.
+func (m *Preprocessing) forTexts(o text.Options) *Preprocessing {
+	steps := m.steps()
+	if steps.Text != nil && o.Tokenizer == "" {
+		tok := *steps.Text
+		tok.MaxLen = cmp.Or(o.MaxLen, tok.MaxLen) // the vocabulary doesn't depend on it
+		return &Preprocessing{Input: []int{tok.MaxLen}, ClassNames: m.ClassNames, Preprocess: &Preprocess{Text: &tok, Target: steps.Target}}
+	}
+	if m.ClassNames != nil || steps.Target != nil {
+		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Target: steps.Target}}
+	}
+	return nil
+}
 
 // adoptClasses gives the files of a folder the class IDs of m, if m has classes. The folder may lack some of them.
 func (m *Preprocessing) adoptClasses(r *source.Records) error {

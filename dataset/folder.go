@@ -68,7 +68,7 @@ type folderSpec interface {
 func folderSource(ctx context.Context, spec folderSpec, env Env) (src *source.Folder, err error) {
 	f, kind := spec.folder()
 	path := f.Path
-	if e, unknown := lookup(spec.Kind()); unknown == nil {
+	if e, lookupErr := lookup(spec.Kind()); lookupErr == nil {
 		if path, err = e.archive(ctx, env, path); err != nil {
 			return nil, err
 		}

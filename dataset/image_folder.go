@@ -64,6 +64,21 @@ func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, e
 	return decodeRecords(ctx, env, f, nil, f.fill)
 }
 
+// acceptedPart returns the classes and the levels of m. The spec sets all other steps.
+func (*ImageFolder) acceptedPart(m *Preprocessing) *Preprocessing {
+	if levels := cmp.Or(m.steps().Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
+		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
+	}
+	return nil
+}
+
+func (*ImageFolder) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if o.steps().Image == nil {
+		return nil, nil, o.wrongKind(folder.Images.Noun)
+	}
+	return o.openFiles(ctx, env)
+}
+
 // fill decodes all images.
 func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records) (err error) {
 	if err := arrangeFiles(ctx, r, nil); err != nil {

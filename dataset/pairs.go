@@ -85,9 +85,14 @@ func (p *Pairs) open(ctx context.Context, env Env) (train, test Dataset, err err
 	})
 }
 
-// openPairs reads the pairs of an evaluation.
-func (o *Other) openPairs(ctx context.Context, env Env, p *Pairs) (train, test Dataset, err error) {
-	if !o.Like.Preprocess.Embeds() {
+func (p *Pairs) tableSource(env Env, other *Other) (*source.Table, error) {
+	return p.sourceFor(tableUse{roles: RowRoles{SplitByGroup: p.Query}, jsonFields: true}, env, other)
+}
+
+func (*Pairs) accepts(steps *Preprocess) bool { return steps.Embeds() }
+
+func (p *Pairs) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !p.accepts(o.steps()) {
 		return nil, nil, o.wrongKind("pairs for an embedding model")
 	}
 	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, rows *source.Records) error {
@@ -100,12 +105,9 @@ func (o *Other) openPairs(ctx context.Context, env Env, p *Pairs) (train, test D
 	})
 }
 
-// pairsAt returns the spec for evaluating an embedding model on a table. job is the spec that it was trained on, if there is one.
-func pairsAt(path string, job Spec) *Pairs {
-	p := newPairs()
-	if own, ok := job.(*Pairs); ok {
-		*p = *own
-	}
-	p.Table = p.at(path)
-	return p
+// forPath returns the spec for evaluating a model on another table.
+func (p *Pairs) forPath(path string) *Pairs {
+	spec := *p
+	spec.Table = p.at(path)
+	return &spec
 }

@@ -16,7 +16,7 @@ import (
 
 // This file is the path from the files of a spec to packed samples that tables, chats and folders share:
 //
-//	sourceOf ─► source.Records ─► an encoder, which inference also uses ─► x, y ─► part.Put ─► pack
+//	sourceOf ─► source.Records ─► an encoder, which inference also uses ─► x, y ─► setWriter.write ─► pack
 
 // sourceOf opens the source of the records of a spec, and downloads it if it is built in. It returns nil for a kind without records.
 func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
@@ -24,38 +24,9 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	if other != nil {
 		spec = other.Spec
 	}
-	table := func(t Table, order RowOrder, roles RowRoles, used ...string) (*source.Table, error) {
-		if roles.SplitByTime != "" || roles.SplitByGroup != "" { // the rows are split after they have been sorted
-			t.TestSplit = 0
-		}
-		if other == nil && !numerics.FileOrder.In(env.Numerics) {
-			t.Shuffle = order.orderKey(t.Shuffle)
-		}
-		open := t.source
-		switch spec.(type) {
-		case *Chats, *Pairs:
-			open = t.records
-		}
-		src, err := open(env)
-		src.Format.Lenient = other != nil
-		src.SplitColumns = slices.DeleteFunc(slices.Clone(src.SplitColumns), func(name string) bool {
-			return match.Column(slices.Concat(used, modelColumns(other, env), []string{roles.SplitByGroup}), name) >= 0
-		})
-		return src, err
-	}
 	switch s := spec.(type) {
-	case *CSV:
-		return table(s.Table, s.RowOrder, s.RowRoles, slices.Concat(s.ToPredict(), s.Categorical, s.Names)...)
-	case *Pairs:
-		return table(s.Table, RowOrder{}, RowRoles{SplitByGroup: s.Query})
-	case *TextCSV:
-		return table(s.Table, s.RowOrder, s.RowRoles, s.Label)
-	case *Tagged:
-		src, err := table(s.Table, s.RowOrder, RowRoles{})
-		src.Conversion, src.AnyKeys = s.reading(src).Conversion(), true
-		return src, err
-	case *Chats:
-		return table(s.table(), s.RowOrder, RowRoles{})
+	case tableSpec:
+		return s.tableSource(env, other)
 	case folderSpec:
 		src, err := folderSource(ctx, s, env)
 		if err == nil && other != nil {
@@ -65,6 +36,39 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		return src, err
 	}
 	return nil, nil
+}
+
+// tableSpec is a spec whose records are the rows of a table. other is nil unless they are read for an evaluation.
+type tableSpec interface {
+	tableSource(env Env, other *Other) (*source.Table, error)
+}
+
+// tableUse says how a kind reads the rows of its table.
+type tableUse struct {
+	order      RowOrder
+	roles      RowRoles
+	columns    []string // those that the spec names, which therefore don't name the split of a row
+	jsonFields bool     // see Table.records
+}
+
+// sourceFor returns the source of the rows for a use.
+func (t Table) sourceFor(use tableUse, env Env, other *Other) (*source.Table, error) {
+	if use.roles.SplitByTime != "" || use.roles.SplitByGroup != "" { // the rows are split after they have been sorted
+		t.TestSplit = 0
+	}
+	if other == nil && !numerics.FileOrder.In(env.Numerics) {
+		t.Shuffle = use.order.orderKey(t.Shuffle)
+	}
+	open := t.source
+	if use.jsonFields {
+		open = t.records
+	}
+	src, err := open(env)
+	src.Format.Lenient = other != nil
+	src.SplitColumns = slices.DeleteFunc(slices.Clone(src.SplitColumns), func(name string) bool {
+		return match.Column(slices.Concat(use.columns, modelColumns(other, env), []string{use.roles.SplitByGroup}), name) >= 0
+	})
+	return src, err
 }
 
 // modelColumns returns the features of the trained model for which a table is read, if there is one. other may be nil.
@@ -124,8 +128,8 @@ func prepareRecords(env Env, spec Spec, r *source.Records) error {
 		}
 		r.Evaluated = r.Rows(other.Part)
 	}
-	_, notBuiltIn := lookup(spec.Kind())
-	if notBuiltIn == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change
+	_, lookupErr := lookup(spec.Kind())
+	if lookupErr == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change
 		r.Order = source.Order{}
 	}
 	return nil

@@ -40,8 +40,6 @@ func (t *Tagged) Validate() error {
 // Tagged reports whether x is a text, and y has the tag of each word at its first token and [Padding] elsewhere.
 func (i Info) Tagged() bool { return i.Sequence && i.Preprocess != nil && i.Preprocess.Text != nil }
 
-func (t *Tagged) textOptions() text.Options { return text.Options{MaxLen: t.MaxLen} }
-
 // reading returns the options for the files of a source.
 func (t *Tagged) reading(src *source.Table) tagged.Options {
 	return tagged.Options{Text: t.Text, Tags: t.Tags, TagNames: t.TagNames, Format: src.Format, TempDir: src.TempDir}
@@ -55,6 +53,31 @@ func (t *Tagged) open(ctx context.Context, env Env) (train, test Dataset, err er
 	return decodeRecords(ctx, env, t, nil, (&taggedWriter{tokenizer: m.Preprocess.Text, tags: m.ClassNames}).fill)
 }
 
+func (t *Tagged) tableSource(env Env, other *Other) (*source.Table, error) {
+	src, err := t.sourceFor(tableUse{order: t.RowOrder}, env, other)
+	src.Conversion, src.AnyKeys = t.reading(src).Conversion(), true
+	return src, err
+}
+
+func (t *Tagged) acceptedPart(m *Preprocessing) *Preprocessing {
+	return m.forTexts(text.Options{MaxLen: t.MaxLen})
+}
+
+// forPath returns the spec for evaluating a model on other files.
+func (t *Tagged) forPath(path string) *Tagged {
+	spec := *t
+	spec.Table = t.at(path)
+	spec.Encoding = ""
+	return &spec
+}
+
+func (*Tagged) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !o.Like.Tagged() {
+		return nil, nil, o.wrongKind("tagged texts")
+	}
+	return decodeRecords(ctx, env, o, nil, (&taggedWriter{tokenizer: o.steps().Text, tags: o.Like.ClassNames, part: o.Part}).fill)
+}
+
 // entitiesTask is the [Hints.Task] for tagged texts.
 const entitiesTask = "entities"
 
@@ -62,7 +85,8 @@ const entitiesTask = "entities"
 // be read count as other data, whose reader reports them.
 func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Guess, notes []string) {
 	asked := known.Task == entitiesTask
-	if !asked && (known.Task != "" || known.Input == languageInput && filepath.Ext(path) != ".conll" || known.Input == "image") {
+	otherModel := known.Input == languageInput && filepath.Ext(path) != ".conll" || known.Input == "image"
+	if !asked && (known.Task != "" || otherModel) {
 		return nil, nil
 	}
 	spec := newTagged()

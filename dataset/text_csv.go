@@ -65,15 +65,46 @@ func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err e
 		return nil, nil, err
 	}
 	return decodeRecords(ctx, env, &own, nil, func(ctx context.Context, w *setWriter, tb *source.Records) error {
-		_, noText := tb.Column("text", t.Text)
-		_, noLabel := tb.Column("label", t.Label)
-		if err := cmp.Or(noText, noLabel); err != nil {
+		_, textErr := tb.Column("text", t.Text)
+		_, labelErr := tb.Column("label", t.Label)
+		if err := cmp.Or(textErr, labelErr); err != nil {
 			return err
 		}
 		if numerics.TextLabelsAreClasses.In(env.Numerics) {
 			return own.fillNumerics3(ctx, w, tb)
 		}
 		return own.fill(ctx, env, w, tb)
+	})
+}
+
+func (t *TextCSV) tableSource(env Env, other *Other) (*source.Table, error) {
+	return t.sourceFor(tableUse{order: t.RowOrder, roles: t.RowRoles, columns: []string{t.Label}}, env, other)
+}
+
+func (t *TextCSV) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(t.Options) }
+
+// forPath returns the spec for evaluating a model on another table.
+func (t *TextCSV) forPath(path string) *TextCSV {
+	spec := newTextCSV()
+	spec.Table, spec.Text, spec.Label, spec.SampleWeight = t.at(path), t.Text, t.Label, t.SampleWeight
+	return spec
+}
+
+// openFor reads a table of texts.
+func (t *TextCSV) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if o.steps().Text == nil {
+		return nil, nil, o.wrongKind("texts")
+	}
+	options := t.fitting(env)
+	options.Given = tabular.Given{Features: t.features(o.Like.Preprocess.Text), Targets: givenTargets(o.Like)}
+	if options.Given.Targets == nil {
+		return nil, nil, errors.New("the model records neither classes nor the units of its label")
+	}
+	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, g *source.Records) error {
+		if _, err := match.Columns(g.Header, false, t.Text, t.Label); err != nil {
+			return fmt.Errorf("%w: specify the text and label columns with --on \"text_csv: {path: FILE, text: NAME, label: NAME}\"", err)
+		}
+		return o.fillTable(ctx, env, w, g, options)
 	})
 }
 

@@ -59,6 +59,15 @@ func (f *TextFolder) open(ctx context.Context, env Env) (train, test Dataset, er
 	return decodeRecords(ctx, env, &own, nil, own.fill)
 }
 
+func (f *TextFolder) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(f.Options) }
+
+func (*TextFolder) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if o.steps().Text == nil {
+		return nil, nil, o.wrongKind(folder.Texts.Noun)
+	}
+	return o.openFiles(ctx, env)
+}
+
 // withTokenizer loads the tokenizer file that the options name, if any.
 func withTokenizer(env Env, o text.Options) (text.Options, error) {
 	if o.Tokenizer == "" {
