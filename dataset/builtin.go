@@ -104,6 +104,14 @@ type IMDb struct {
 // Kind returns "imdb".
 func (*IMDb) Kind() string { return "imdb" }
 
+func (d *IMDb) clone() Spec { return new(*d) }
+
+func (d *IMDb) traits() traits {
+	t := d.TextFolder.traits()
+	t.Published, t.mayHoldOut = true, false
+	return t
+}
+
 // newIMDb lists the classes, since the archive has a third folder of unlabeled reviews.
 func newIMDb() *IMDb {
 	f := newTextFolder()
@@ -146,6 +154,14 @@ type CatsVsDogs struct {
 // Kind returns "cats_vs_dogs".
 func (*CatsVsDogs) Kind() string { return "cats_vs_dogs" }
 
+func (d *CatsVsDogs) clone() Spec { return new(*d) }
+
+func (d *CatsVsDogs) traits() traits {
+	t := d.ImageFolder.traits()
+	t.Published, t.mayHoldOut = true, false
+	return t
+}
+
 // Validate implements [Spec].
 func (d *CatsVsDogs) Validate() error { return d.check() }
 
@@ -175,6 +191,14 @@ type TinyShakespeare struct {
 
 // Kind returns "tiny_shakespeare".
 func (*TinyShakespeare) Kind() string { return "tiny_shakespeare" }
+
+func (d *TinyShakespeare) clone() Spec { return new(*d) }
+
+func (d *TinyShakespeare) traits() traits {
+	t := d.Corpus.traits()
+	t.Published = true
+	return t
+}
 
 // Validate implements [Spec].
 func (d *TinyShakespeare) Validate() error { return d.check() }

@@ -58,7 +58,7 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 	if train, test, err = openSet(dir); err == nil || unreadable(err) {
 		return train, test, err
 	}
-	if _, there := os.Lstat(dir); there == nil && !errors.Is(err, files.ErrLocked) {
+	if _, statErr := os.Lstat(dir); statErr == nil && !errors.Is(err, files.ErrLocked) {
 		env.log().Warn("a cached dataset is corrupt; decoding it again", "error", err)
 		if err := files.RemoveAll(dir); err != nil {
 			return nil, nil, err
@@ -88,9 +88,8 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 
 // followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
 func followsLoss(spec Spec, version int) bool {
-	_, table := spec.(*CSV)
-	_, texts := spec.(*TextCSV)
-	return table || texts && !numerics.TextLabelsAreClasses.In(version)
+	s, ok := spec.(interface{ followsLoss(version int) bool })
+	return ok && s.followsLoss(version)
 }
 
 // hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.

@@ -85,6 +85,13 @@ func newChats() *Chats { return &Chats{SequenceLength: 1024, OnBroken: "fail"} }
 // Kind returns "chats".
 func (*Chats) Kind() string { return "chats" }
 
+func (c *Chats) clone() Spec { return new(*c) }
+
+func (c *Chats) traits() traits {
+	d := Description{Path: c.Path, Modality: "chats", Table: true}
+	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
+}
+
 // Validate implements [Spec].
 func (c *Chats) Validate() error {
 	if c.Path == "" {

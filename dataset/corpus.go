@@ -59,6 +59,13 @@ const corpusSource = "a text file, a directory or archive of text files, or a pa
 // Kind returns "corpus".
 func (*Corpus) Kind() string { return "corpus" }
 
+func (c *Corpus) clone() Spec { return new(*c) }
+
+func (c *Corpus) traits() traits {
+	d := Description{Path: c.Path, Modality: "corpus"}
+	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
+}
+
 // Validate implements [Spec].
 func (c *Corpus) Validate() error {
 	return errors.Join(field.Given("path", c.Path, corpusSource), c.check())
@@ -247,7 +254,8 @@ func (w *Windows) End() (id int32, ok bool) {
 func (w *Windows) MayHave(id int32) bool {
 	padding, ok := w.Tokenizer.PaddingID()
 	end, ends := w.End()
-	return id != Padding && (!ok || id != padding || ends && id == end)
+	pads, isEnd := ok && id == padding, ends && id == end
+	return id != Padding && (!pads || isEnd)
 }
 
 // Read returns a text as the model sees it: tokenized and decoded again, which drops out-of-vocabulary characters.

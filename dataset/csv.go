@@ -64,6 +64,14 @@ type CSV struct {
 // Kind returns "csv".
 func (*CSV) Kind() string { return "csv" }
 
+func (c *CSV) clone() Spec { return new(*c) }
+
+func (c *CSV) traits() traits {
+	t := c.traitsAs("features")
+	t.ByTime = c.SplitByTime != ""
+	return t
+}
+
 func newCSV() *CSV {
 	return &CSV{Table: tableDefaults(), TargetType: "class", Normalize: "standard", NormalizeTarget: "standard", Missing: "error", Decimal: "auto", Dates: "ignore", DateOrder: "auto",
 		Size: []int{256, 256}, Filter: "bilinear", Color: "rgb"}
@@ -173,6 +181,8 @@ func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
 	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names)
 	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
 }
+
+func (*CSV) followsLoss(int) bool { return true }
 
 func (*CSV) accepts(steps *Preprocess) bool { return steps.Table != nil }
 

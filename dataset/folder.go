@@ -52,6 +52,12 @@ func (f *Folder) check() error {
 		checkSplit(f.TestSplit), checkBroken(f.OnBroken))...)
 }
 
+// traitsAs returns the traits of a kind that embeds f.
+func (f *Folder) traitsAs(modality string) traits {
+	d := Description{Path: f.Path, Modality: modality}
+	return traits{Description: d, mayHoldOut: true, testSplit: &f.TestSplit, onBroken: &f.OnBroken}
+}
+
 func checkSplit(split float64) error {
 	return field.Check(split >= 0 && split < 1, "test_split", split, "0 for none, or a fraction below 1")
 }

@@ -61,8 +61,12 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		}
 		g.Notes = append(g.Notes, notes...)
 	}
-	if known.Encoding != "" && !setEncoding(g.Spec, known.Encoding) {
-		return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
+	if known.Encoding != "" {
+		encoding := traitsOf(g.Spec).encoding
+		if encoding == nil {
+			return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
+		}
+		*encoding = known.Encoding
 	}
 	if kind := g.Spec.Kind(); known.Prompt != "" && kind != "chats" && kind != "pairs" {
 		return nil, fmt.Errorf("dataset: prompt: %s is not read as chats for a published language model", path)
@@ -93,33 +97,11 @@ func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return guessCorpus(path), nil
 	}
 	g, err := guessTable(ctx, path, known, env)
-	if known.Target == "" && ctx.Err() == nil && !errors.Is(err, guess.ErrUnsupported) && isProse(path, g) {
+	mayBeCorpus := known.Target == "" && ctx.Err() == nil && !errors.Is(err, guess.ErrUnsupported)
+	if mayBeCorpus && isProse(path, g) {
 		return guessCorpus(path), nil
 	}
 	return g, err
-}
-
-// setEncoding sets the encoding of a spec, and reports whether the spec has one.
-func setEncoding(s Spec, name string) bool {
-	switch s := s.(type) {
-	case *TextFolder:
-		s.Encoding = name
-	case *Corpus:
-		s.Encoding = name
-	case *Chats:
-		s.Encoding = name
-	case *Tagged:
-		s.Encoding = name
-	case *CSV:
-		s.Encoding = name
-	case *Pairs:
-		s.Encoding = name
-	case *TextCSV:
-		s.Encoding = name
-	default:
-		return false
-	}
-	return true
 }
 
 const (
@@ -137,14 +119,14 @@ func guessFolder(ctx context.Context, path string, known Hints, env Env) (g *Gue
 		if err := guess.CheckFolder(path, files.Members); err != nil {
 			return err
 		}
-		images, noImages := folder.Images.Samples(ctx, files, env.Numerics)
-		texts, noTexts := folder.Texts.Samples(ctx, files, env.Numerics)
-		switch tables, noTables := source.FindFiles(env.at(path)); {
-		case noTables == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != env.at(path):
+		images, imagesErr := folder.Images.Samples(ctx, files, env.Numerics)
+		texts, textsErr := folder.Texts.Samples(ctx, files, env.Numerics)
+		switch tables, findErr := source.FindFiles(env.at(path)); {
+		case findErr == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != env.at(path):
 			g, err = guessTable(ctx, path, known, env)
 			return err
-		case noImages != nil && noTexts != nil:
-			return errors.Join(noImages, noTexts)
+		case imagesErr != nil && textsErr != nil:
+			return errors.Join(imagesErr, textsErr)
 		case len(texts) <= len(images):
 			size := guess.Images(len(images), func(i int) ([]byte, error) { return files.Read(images[i], folder.Images.MaxBytes) })
 			spec := newImageFolder(size.Side, size.Side)
@@ -176,7 +158,8 @@ func guessCorpus(path string) *Guess {
 
 // isProse reports whether a file has a text extension and, read as a table, has fewer than two columns.
 func isProse(path string, table *Guess) bool {
-	return slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path))) && (table == nil || len(table.Columns) < 2 && table.Spec.Kind() != "pairs")
+	noColumns := table == nil || len(table.Columns) < 2 && table.Spec.Kind() != "pairs"
+	return noColumns && slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path)))
 }
 
 // guessTable returns the guess for records of any kind.
@@ -261,44 +244,31 @@ func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, e
 // Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set, and then
 // with invalid samples skipped. It updates g.Spec accordingly.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	var split *float64
-	var broken *string
+	t := traitsOf(g.Spec)
+	if t.testSplit == nil || t.Published {
+		return Open(ctx, g.Spec, env)
+	}
 	switch s := g.Spec.(type) {
-	case *ImageFolder:
-		split, broken = &s.TestSplit, &s.OnBroken
-	case *TextFolder:
-		split, broken = &s.TestSplit, &s.OnBroken
 	case *CSV:
-		split, broken = &s.TestSplit, &s.OnBroken
 		if len(g.losses) > 0 {
 			env.Targets = g.losses
 		}
-	case *Pairs:
-		split, broken = &s.TestSplit, &s.OnBroken
 	case *TextCSV:
-		split, broken, env.Target = &s.TestSplit, &s.OnBroken, g.losses[s.Label]
-	case *Chats:
-		split, broken = &s.TestSplit, &s.OnBroken
-	case *Tagged:
-		split, broken = &s.TestSplit, &s.OnBroken
-	case *Corpus:
-		split, broken = &s.TestSplit, &s.OnBroken
-	default:
-		return Open(ctx, g.Spec, env)
+		env.Target = g.losses[s.Label]
 	}
 	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil {
 		return train, test, err
 	}
-	was := *split
+	split, was := t.testSplit, *t.testSplit
 	*split = 0
 	if was > 0 {
-		if train, test, again := Open(ctx, g.Spec, env); again == nil {
+		if train, test, retryErr := Open(ctx, g.Spec, env); retryErr == nil {
 			return train, test, nil
 		}
 	}
-	*broken = "skip"
+	*t.onBroken = "skip"
 	for _, *split = range slices.Compact([]float64{was, 0}) {
-		if train, test, again := Open(ctx, g.Spec, env); again == nil {
+		if train, test, retryErr := Open(ctx, g.Spec, env); retryErr == nil {
 			return train, test, nil
 		}
 	}

@@ -36,6 +36,8 @@ type NPZ struct {
 // Kind returns "npz".
 func (*NPZ) Kind() string { return "npz" }
 
+func (z *NPZ) traits() traits { return traits{Description: Description{Path: z.Path}} }
+
 // Validate implements [Spec].
 func (z *NPZ) Validate() error {
 	return errors.Join(
@@ -119,7 +121,8 @@ func (z *NPZ) fill(ctx context.Context, env Env, w *setWriter) error {
 // multi-hot instead, unless a value exceeds 1.
 func (z *NPZ) labelsSteps(env Env, x, y *arrays.Reader) (bool, error) {
 	steps := y.Width()
-	if z.Classes == 0 || steps == 1 || len(x.Shape) < 2 || x.Shape[1] != steps {
+	onePerStep := len(x.Shape) >= 2 && x.Shape[1] == steps
+	if z.Classes == 0 || steps == 1 || !onePerStep {
 		return false, nil
 	}
 	if steps != z.Classes || numerics.SquareLabelsAreOneHot.In(env.Numerics) {
@@ -145,6 +148,7 @@ func (z *NPZ) labelsSteps(env Env, x, y *arrays.Reader) (bool, error) {
 // fits checks that two arrays have the same number of samples, and that the samples match info.
 func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 	shape := info.Input
+	classPerSample := !info.Sequence && z.Classes > 0
 	switch {
 	case len(x.Shape) < 2:
 		return fmt.Errorf("%s: shape %v, expected at least two axes: samples × features", x.Name, x.Shape)
@@ -156,7 +160,7 @@ func (z *NPZ) fits(x, y *arrays.Reader, info Info) error {
 		return fmt.Errorf("%s: sample shape is %v, but %s has sample shape %v", x.Name, x.Shape[1:], z.X, shape)
 	case info.Sequence && y.Width() != shape[0]:
 		return fmt.Errorf("%s: %d targets per sample, want one for each of the %d time steps", y.Name, y.Width(), shape[0])
-	case !info.Sequence && z.Classes > 0 && y.Width() != 1 && y.Width() != z.Classes:
+	case classPerSample && y.Width() != 1 && y.Width() != z.Classes:
 		return fmt.Errorf("%s: %d targets per sample, want 1 or %d, or one for each of the %d time steps", y.Name, y.Width(), z.Classes, shape[0])
 	}
 	return nil

@@ -24,11 +24,15 @@ type Packed struct {
 // Kind returns "packed".
 func (*Packed) Kind() string { return "packed" }
 
+func (p *Packed) traits() traits {
+	return traits{Description: Description{Path: p.Path}, mayHoldOut: true}
+}
+
 // Validate implements [Spec].
 func (p *Packed) Validate() error { return field.Given("path", p.Path, "a directory or a URL") }
 
 func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	if scheme, _, ok := strings.Cut(p.Path, "://"); !ok || scheme != "https" && scheme != "http" && scheme != "s3" {
+	if scheme, _, ok := strings.Cut(p.Path, "://"); !ok || !slices.Contains([]string{"https", "http", "s3"}, scheme) {
 		return openSet(env.at(p.Path))
 	}
 	if env.Offline {
@@ -211,14 +215,15 @@ func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Datas
 		return nil, nil, err
 	}
 	err = manifestOf(train).sameAs(spec)
-	if followsLoss(spec, env.Numerics) && err == nil && env.Target == "number" && train.Info().Classes > 2 {
+	regression := followsLoss(spec, env.Numerics) && env.Target == "number"
+	if err == nil && regression && train.Info().Classes > 2 {
 		err = errors.New("it was packed for classification, but the loss is a regression loss (pack it again from the job file)")
 	}
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", env.Packed, err), Close(train, test))
 	}
 	switch spec.(type) {
-	case *CSV, *TextCSV, *Chats, *ImageFolder, *TextFolder, *NPZ:
+	case *CSV, *TextCSV, *Chats, *ImageFolder, *TextFolder, *NPZ: // the kinds that a release has packed without keys
 		if manifestOf(train).Keys == nil && !numerics.SplitByPosition.In(env.Numerics) {
 			env.log().Warn("the data was packed by an earlier release, and is split differently than its files; pack it again for new runs", "path", env.Packed)
 		}

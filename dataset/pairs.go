@@ -51,6 +51,10 @@ func newPairs() *Pairs {
 // Kind returns "pairs".
 func (*Pairs) Kind() string { return "pairs" }
 
+func (p *Pairs) clone() Spec { return new(*p) }
+
+func (p *Pairs) traits() traits { return p.traitsAs("texts") }
+
 // Validate implements [Spec].
 func (p *Pairs) Validate() error {
 	const mostDocuments = 1024

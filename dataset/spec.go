@@ -16,7 +16,8 @@ type Spec interface {
 	Validate() error
 }
 
-// opener is implemented by all kinds of this package. open is called for valid specs only.
+// opener is implemented by all kinds of this package, besides Spec. open is called for valid specs only. A kind may also have traits (see
+// traitsOf) and followsLoss, and be a cloner, a tableSpec or folderSpec, a wholeAccepter or partAccepter, and an otherOpener.
 type opener interface {
 	open(ctx context.Context, env Env) (train, test Dataset, err error)
 }
@@ -102,12 +103,59 @@ func HeldOut(train Dataset) int {
 }
 
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
-func MayHoldOut(s Spec) bool {
-	switch s.(type) {
-	case *ImageFolder, *TextFolder, *CSV, *TextCSV, *Pairs, *Tagged, *Corpus, *TinyShakespeare, *Chats, *Packed:
-		return true
+func MayHoldOut(s Spec) bool { return traitsOf(s).mayHoldOut }
+
+// Description holds the properties that several kinds of data have. Those that a kind lacks are zero.
+type Description struct {
+	Path      string  // the field path
+	Modality  string  // what the files hold: "images", "texts", "features", "chats" or "corpus"; "" for samples that need no preprocessing
+	Table     bool    // Path always names a table, in one of the forms that [Table] accepts
+	Published bool    // an empty Path stands for a published dataset, which is downloaded
+	TestSplit float64 // the field test_split
+	ByTime    bool    // the samples are sorted and split by time
+}
+
+// Describe returns the description of a spec. It reads no files. The result is zero for nil and for an [Other].
+func Describe(spec Spec) Description {
+	t := traitsOf(spec)
+	if t.testSplit != nil {
+		t.TestSplit = *t.testSplit
 	}
-	return false
+	return t.Description
+}
+
+// WithoutTestSplit returns a shallow copy of a spec whose test_split is 0, or the spec itself if it splits off no test set. A test set
+// that has files of its own stays.
+func WithoutTestSplit(spec Spec) Spec {
+	if Describe(spec).TestSplit == 0 {
+		return spec
+	}
+	spec = spec.(cloner).clone()
+	*traitsOf(spec).testSplit = 0
+	return spec
+}
+
+// traits is what a kind with a path tells about itself.
+type traits struct {
+	Description      // without TestSplit
+	mayHoldOut  bool // see MayHoldOut
+
+	// The fields of the spec, or nil for those that it lacks. A kind with testSplit also has onBroken, and is a cloner.
+	testSplit          *float64
+	onBroken, encoding *string
+}
+
+// traitsOf returns the traits of a spec, which are zero unless it has that method.
+func traitsOf(spec Spec) traits {
+	if s, ok := spec.(interface{ traits() traits }); ok {
+		return s.traits()
+	}
+	return traits{}
+}
+
+// cloner is a spec that returns a shallow copy of itself. A kind that embeds another needs its own method.
+type cloner interface {
+	clone() Spec
 }
 
 // RowOrder holds the field that turns off shuffling before a split.

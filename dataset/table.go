@@ -42,6 +42,12 @@ func (t *Table) check() error {
 		checkBroken(t.OnBroken))
 }
 
+// traitsAs returns the traits of a kind that embeds t.
+func (t *Table) traitsAs(modality string) traits {
+	d := Description{Path: t.Path, Modality: modality, Table: true}
+	return traits{Description: d, mayHoldOut: true, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding}
+}
+
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()

@@ -32,6 +32,10 @@ func newTagged() *Tagged { return &Tagged{Table: tableDefaults(), MaxLen: 128} }
 // Kind returns "tagged".
 func (*Tagged) Kind() string { return "tagged" }
 
+func (t *Tagged) clone() Spec { return new(*t) }
+
+func (t *Tagged) traits() traits { return t.traitsAs("texts") }
+
 // Validate implements [Spec].
 func (t *Tagged) Validate() error {
 	return errors.Join(t.check(), field.Between("maxlen", t.MaxLen, 8, maxSequence))

@@ -35,6 +35,14 @@ type TextCSV struct {
 // Kind returns "text_csv".
 func (*TextCSV) Kind() string { return "text_csv" }
 
+func (t *TextCSV) clone() Spec { return new(*t) }
+
+func (t *TextCSV) traits() traits {
+	own := t.traitsAs("texts")
+	own.ByTime = t.SplitByTime != ""
+	return own
+}
+
 func newTextCSV() *TextCSV {
 	return &TextCSV{Table: tableDefaults(), Text: "text", Label: "label", Options: text.Default()}
 }
@@ -80,6 +88,8 @@ func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err e
 func (t *TextCSV) tableSource(env Env, other *Other) (*source.Table, error) {
 	return t.sourceFor(tableUse{order: t.RowOrder, roles: t.RowRoles, columns: []string{t.Label}}, env, other)
 }
+
+func (*TextCSV) followsLoss(version int) bool { return !numerics.TextLabelsAreClasses.In(version) }
 
 func (t *TextCSV) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(t.Options) }
 

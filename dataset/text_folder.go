@@ -30,6 +30,14 @@ type TextFolder struct {
 // Kind returns "text_folder".
 func (*TextFolder) Kind() string { return "text_folder" }
 
+func (f *TextFolder) clone() Spec { return new(*f) }
+
+func (f *TextFolder) traits() traits {
+	t := f.traitsAs("texts")
+	t.encoding = &f.Encoding
+	return t
+}
+
 func newTextFolder() TextFolder { return TextFolder{Folder: folderDefaults(), Options: text.Default()} }
 
 // Validate implements [Spec].

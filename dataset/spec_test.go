@@ -1,0 +1,78 @@
+package dataset
+
+import (
+	"maps"
+	"reflect"
+	"testing"
+)
+
+func TestEveryKindDescribesItself(t *testing.T) {
+	const path, split = "some/path", 0.25
+	kinds := map[string]struct {
+		Description
+		mayHoldOut bool
+	}{
+		"mnist":            {},
+		"fashion_mnist":    {},
+		"cifar10":          {},
+		"cifar100":         {},
+		"idx":              {},
+		"synthetic":        {},
+		"npz":              {Description{Path: path}, false},
+		"packed":           {Description{Path: path}, true},
+		"image_folder":     {Description{Path: path, Modality: "images", TestSplit: split}, true},
+		"cats_vs_dogs":     {Description{Path: path, Modality: "images", TestSplit: split, Published: true}, false},
+		"text_folder":      {Description{Path: path, Modality: "texts", TestSplit: split}, true},
+		"imdb":             {Description{Path: path, Modality: "texts", TestSplit: split, Published: true}, false},
+		"corpus":           {Description{Path: path, Modality: "corpus", TestSplit: split}, true},
+		"tiny_shakespeare": {Description{Path: path, Modality: "corpus", TestSplit: split, Published: true}, true},
+		"csv":              {Description{Path: path, Modality: "features", TestSplit: split, Table: true, ByTime: true}, true},
+		"text_csv":         {Description{Path: path, Modality: "texts", TestSplit: split, Table: true, ByTime: true}, true},
+		"pairs":            {Description{Path: path, Modality: "texts", TestSplit: split, Table: true}, true},
+		"tagged":           {Description{Path: path, Modality: "texts", TestSplit: split, Table: true}, true},
+		"chats":            {Description{Path: path, Modality: "chats", TestSplit: split, Table: true}, true},
+	}
+	for _, kind := range Kinds() {
+		t.Run(kind, func(t *testing.T) {
+			want, listed := kinds[kind]
+			if !listed {
+				t.Fatal("add the kind to this test")
+			}
+			withSplit := func(split float64) Spec {
+				spec, _ := NewSpec(kind)
+				fields := maps.Collect(fieldsOf(spec))
+				for name, value := range map[string]any{"path": path, "test_split": split, "split_by_time": "date"} {
+					if f, ok := fields[name]; ok {
+						f.Set(reflect.ValueOf(value))
+					}
+				}
+				return spec
+			}
+			spec := withSplit(split)
+			if got := Describe(spec); got != want.Description {
+				t.Errorf("Describe: got %+v, want %+v", got, want.Description)
+			}
+			if got := MayHoldOut(spec); got != want.mayHoldOut {
+				t.Errorf("MayHoldOut: got %v, want %v", got, want.mayHoldOut)
+			}
+			if got, want := WithoutTestSplit(spec), withSplit(0); !reflect.DeepEqual(got, want) {
+				t.Errorf("WithoutTestSplit: got %#v, want %#v", got, want)
+			}
+			if !reflect.DeepEqual(spec, withSplit(split)) {
+				t.Errorf("WithoutTestSplit has changed its argument to %#v", spec)
+			}
+		})
+	}
+}
+
+func TestOtherSpecsHaveNoDescription(t *testing.T) {
+	table := &CSV{Table: Table{Path: "table.csv", TestSplit: 0.25}}
+	for _, spec := range []Spec{nil, foreign{}, &Other{Spec: table}} {
+		if got := Describe(spec); got != (Description{}) {
+			t.Errorf("Describe(%T): got %+v", spec, got)
+		}
+		if got := WithoutTestSplit(spec); got != spec {
+			t.Errorf("WithoutTestSplit(%T): got %#v", spec, got)
+		}
+	}
+}
