@@ -108,7 +108,7 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 	if !base.Embeds {
 		b.Model = b.classifier
 	}
-	*testSplit(g.Spec) = 0 // one held-out set is enough for a fixed schedule, and dlnode eval uses the validation set
+	g.Spec = dataset.WithoutTestSplit(g.Spec) // one held-out set is enough for a fixed schedule, and dlnode eval uses the validation set
 	return g, nil
 }
 

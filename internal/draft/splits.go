@@ -6,24 +6,9 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 )
 
-// testSplit returns the field test_split of a dataset of labeled samples, or a variable that is 0 if there is none.
-func testSplit(spec dataset.Spec) *float64 {
-	switch s := spec.(type) {
-	case *dataset.ImageFolder:
-		return &s.TestSplit
-	case *dataset.TextFolder:
-		return &s.TestSplit
-	case *dataset.CSV:
-		return &s.TestSplit
-	case *dataset.TextCSV:
-		return &s.TestSplit
-	}
-	return new(float64)
-}
-
 // splitNotes says what fromScratch holds out of a small dataset, if it splits off both a test set and a validation set.
 func splitNotes(d subject) []string {
-	test := *testSplit(d.Spec)
+	test := dataset.Describe(d.Spec).TestSplit
 	if test == 0 || d.Held || d.Samples >= fewSamples {
 		return nil
 	}

@@ -97,13 +97,9 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	case first.task.Outputs()[0].Kind == recipe.Corpus:
 		return onWindows(e.Against, info.Preprocess.Windows, first.data)
 	}
-	whole, err := first.source.uncut()
-	if err != nil {
-		return nil, err
-	}
 	env := e.Loader.Env
 	env.Dir = first.dir
-	second, err := whole.open(ctx, e.Against, env)
+	second, err := first.source.uncut().open(ctx, e.Against, env)
 	if err != nil {
 		return nil, err
 	}

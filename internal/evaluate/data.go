@@ -3,10 +3,8 @@ package evaluate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -38,27 +36,15 @@ func (d Data) isOther() bool { return d.Path != "" || d.Spec != nil }
 // isCut reports whether the split is a fraction of the data, and not a part that its files name.
 func (d Data) isCut() bool { return d.cutsTest() || d.Validation != nil && d.Split != "test" }
 
-func (d Data) cutsTest() bool {
-	var spec struct {
-		TestSplit float64 `json:"test_split"`
-	}
-	fields, err := json.Marshal(d.Spec)
-	return err == nil && json.Unmarshal(fields, &spec) == nil && spec.TestSplit > 0
-}
+func (d Data) cutsTest() bool { return dataset.Describe(d.Spec).TestSplit > 0 }
 
 // uncut returns the part of the data that includes the split, whatever features decide where it is cut.
-func (d Data) uncut() (Data, error) {
-	d.Validation, d.required = nil, false
-	if !d.cutsTest() {
-		return d, nil
-	}
-	if d.Split == "test" {
+func (d Data) uncut() Data {
+	if d.cutsTest() && d.Split == "test" {
 		d.Split = "train"
 	}
-	spec := reflect.New(reflect.TypeOf(d.Spec).Elem())
-	spec.Elem().Set(reflect.ValueOf(d.Spec).Elem())
-	d.Spec = spec.Interface().(dataset.Spec)
-	return d, json.Unmarshal([]byte(`{"test_split": 0}`), d.Spec)
+	d.Spec, d.Validation, d.required = dataset.WithoutTestSplit(d.Spec), nil, false
+	return d
 }
 
 // openJobData opens a split of the data of the model's job, without the records that it was trained on unless that is the training set.

@@ -109,7 +109,7 @@ func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c 
 	}
 	constant := o.constant(train)
 	baseline := o.error(held, func(int) []float32 { return constant })
-	if inTimeOrder(s.Task) {
+	if dataset.Describe(s.Task.Job.Data).ByTime {
 		last, err := o.lastValueError(ctx, held, constant)
 		if err != nil {
 			return c, "", err

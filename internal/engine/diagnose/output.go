@@ -122,15 +122,15 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 // lastValueError returns the error of repeating the label of the previous sample. first is the answer for the sample that has none.
 func (o output) lastValueError(ctx context.Context, s *sample, first []float32) (float64, error) {
 	x, y := slices.Clone(s.x(0)), slices.Clone(s.y(0))
-	var failure error
+	var readErr error
 	e := o.error(s, func(i int) []float32 {
-		if s.indices[i] == 0 || failure != nil {
+		if s.indices[i] == 0 || readErr != nil {
 			return first
 		}
-		_, failure = dataset.ReadContext(ctx, s.from, s.indices[i]-1, x, y)
+		_, readErr = dataset.ReadContext(ctx, s.from, s.indices[i]-1, x, y)
 		return o.answerIn(y)
 	})
-	return e, failure
+	return e, readErr
 }
 
 // value converts an error to the output's metric.
@@ -153,11 +153,4 @@ func (o output) knownError(metrics []report.Value) (e float64, ok bool) {
 		}
 	}
 	return 0, false
-}
-
-// inTimeOrder reports whether the samples of each split are sorted by time.
-func inTimeOrder(t *task.Task) bool {
-	table, _ := t.Job.Data.(*dataset.CSV)
-	texts, _ := t.Job.Data.(*dataset.TextCSV)
-	return table != nil && table.SplitByTime != "" || texts != nil && texts.SplitByTime != ""
 }
