@@ -63,7 +63,8 @@ func (f *bitFlip) reported(e report.Event) {
 // flipGradient flips the bit in a gradient that a process computes.
 func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []float32) {
 	f := p.c.checks.flipped
-	if f == nil || !f.gradient || f.node != p || p.version < f.at {
+	flipsHere := f != nil && f.gradient && f.node == p
+	if !flipsHere || p.version < f.at {
 		return
 	}
 	i := f.element - lo
@@ -71,7 +72,8 @@ func (p *process) flipGradient(a *step.Attempt, microbatch, lo int, grads []floa
 		return
 	}
 	wrong := math.Float32frombits(math.Float32bits(grads[i]) ^ 1<<f.bit)
-	if f.single && (f.spent || !slices.Contains(a.SpotChecks, microbatch) && p.fits(a, f.element, wrong)) {
+	unnoticed := func() bool { return !slices.Contains(a.SpotChecks, microbatch) && p.fits(a, f.element, wrong) }
+	if f.single && (f.spent || unnoticed()) {
 		return
 	}
 	f.spent = true
@@ -133,7 +135,11 @@ func (c *Cluster) flipAt(p *process, i int) {
 	case 2, 3:
 		f.gradient, f.single = true, i-len(vectors) == 3
 		f.element, f.bit = c.rnd.IntN(len(s.Params())), c.rnd.IntN(32)
-		f.what = fmt.Sprintf("bit %d of element %d of %s", f.bit, f.element, map[bool]string{false: "all gradients", true: "a gradient"}[f.single])
+		target := "all gradients"
+		if f.single {
+			target = "a gradient"
+		}
+		f.what = fmt.Sprintf("bit %d of element %d of %s", f.bit, f.element, target)
 	default:
 		v := vectors[i]
 		k := c.rnd.IntN(len(v))
@@ -152,8 +158,10 @@ func (f *bitFlip) explains(p *process, err error) bool {
 		f.undecided = true
 		return true
 	}
-	return p == f.node && (f.gradient && strings.Contains(text, "was expelled: "+f.node.id+" compute") || strings.Contains(text, "the state of "+f.node.id+" differs from")) ||
-		f.what == "sums" && strings.Contains(text, "gradient checksum mismatch after all-reduce")
+	expelled := f.gradient && strings.Contains(text, "was expelled: "+f.node.id+" compute")
+	differs := strings.Contains(text, "the state of "+f.node.id+" differs from")
+	wrongSums := f.what == "sums" && strings.Contains(text, "gradient checksum mismatch after all-reduce")
+	return p == f.node && (expelled || differs) || wrongSums
 }
 
 // atEnd checks all disks, and reports whether the flip may have stopped the run.
@@ -234,5 +242,6 @@ func (c *Cluster) flipIn(p *process) {
 // replicasOf counts the members of a node's view that have its state.
 func (c *Cluster) replicasOf(p *process) int {
 	v := p.view()
-	return len(c.runningThat(func(o *process) bool { return v != nil && v.Equal(o.view()) && !o.host.Node().Copying() && !o.leaving }))
+	inView := func(o *process) bool { return v != nil && v.Equal(o.view()) }
+	return len(c.runningThat(func(o *process) bool { return inView(o) && !o.host.Node().Copying() && !o.leaving }))
 }

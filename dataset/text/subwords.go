@@ -29,9 +29,16 @@ func (t *Tokenizer) fitSubwords(longest int) error {
 	if t.MaxLen == 0 {
 		t.MaxLen = max(1, min(longest, cmp.Or(t.Subwords.MaxLength(), maxLen)))
 	}
-	side := map[bool]string{true: "pre", false: "post"}
-	t.Padding, t.Truncating = side[t.Subwords.PadsLeft()], side[t.Subwords.CutsLeft()]
+	t.Padding, t.Truncating = sideName(t.Subwords.PadsLeft()), sideName(t.Subwords.CutsLeft())
 	return t.checkSubwords()
+}
+
+// sideName returns the value of Padding or Truncating for a side.
+func sideName(left bool) string {
+	if left {
+		return "pre"
+	}
+	return "post"
 }
 
 // checkSubwords validates a subword tokenizer, such as one loaded from a checkpoint.

@@ -73,12 +73,19 @@ func (t *Tokenizer) RowLength(text string) int { return len(t.Encode(nil, text, 
 // ForRows returns a copy of the tokenizer whose file sets the sequence length n, so that Hugging Face truncates and pads as
 // [Tokenizer.Row] does for rows of n ids.
 func (t *Tokenizer) ForRows(n int) *Tokenizer {
-	side := map[bool]string{true: "Left", false: "Right"}
 	id, _ := t.PaddingID()
 	token, _ := t.Token(id)
 	sized := *t
-	sized.file.Truncation = &truncation{Direction: side[t.CutsLeft()], MaxLength: n, Strategy: "LongestFirst"}
-	sized.file.Padding = &padding{Strategy: fmt.Appendf(nil, `{"Fixed":%d}`, n), Direction: side[t.PadsLeft()], ID: id, Token: token}
+	sized.file.Truncation = &truncation{Direction: direction(t.CutsLeft()), MaxLength: n, Strategy: "LongestFirst"}
+	sized.file.Padding = &padding{Strategy: fmt.Appendf(nil, `{"Fixed":%d}`, n), Direction: direction(t.PadsLeft()), ID: id, Token: token}
 	sized.written = sync.OnceValues(func() ([]byte, error) { return encoded(sized.file) })
 	return &sized
+}
+
+// direction returns the name of a side in a tokenizer file.
+func direction(left bool) string {
+	if left {
+		return "Left"
+	}
+	return "Right"
 }

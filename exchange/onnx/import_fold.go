@@ -20,7 +20,7 @@ var folds = map[string]func(n *node, in []array) (array, error){
 	"Concat":          concatenated,
 	"ConstantOfShape": constantOfShape,
 	"Div":             divided,
-	"Equal":           elementwise(2, func(v []int) int { return map[bool]int{true: 1}[v[0] == v[1]] }),
+	"Equal":           elementwise(2, equality),
 	"Gather":          gathered,
 	"Mul":             arithmetic(func(a, b int) int { return a * b }),
 	"Shape":           func(_ *node, in []array) (array, error) { return listOf(in[0].shape...), nil },
@@ -99,6 +99,14 @@ func arithmetic(f func(a, b int) int) func(n *node, in []array) (array, error) {
 		}
 		return elementwise(2, func(v []int) int { return f(v[0], v[1]) })(n, in)
 	}
+}
+
+// equality returns 1 if two values are equal, and otherwise 0.
+func equality(v []int) int {
+	if v[0] == v[1] {
+		return 1
+	}
+	return 0
 }
 
 func divided(n *node, in []array) (array, error) {
@@ -204,7 +212,9 @@ func indices(length, start, end, step int) (list []int) {
 		}
 		return min(max(i, low), high)
 	}
-	for i, last := bound(start), bound(end); step > 0 && i < last || step < 0 && i > last; i += step {
+	last := bound(end)
+	beforeLast := func(i int) bool { return step > 0 && i < last || step < 0 && i > last }
+	for i := bound(start); beforeLast(i); i += step {
 		list = append(list, i)
 		if step > length || step < -length {
 			break

@@ -67,7 +67,10 @@ func (n *network) textInput(d *directory, vocabulary, segments int) (padding int
 	}
 	segmented := slices.Contains(get(c, "model_input_names", inputs), "token_type_ids") && segments > 1
 	t.Pair = file.pair(t.Subwords, segmented, vocabulary)
-	t.Padding, t.Truncating = "post", map[bool]string{true: "pre", false: "post"}[t.Subwords.CutsLeft()]
+	t.Padding, t.Truncating = "post", "post"
+	if t.Subwords.CutsLeft() {
+		t.Truncating = "pre"
+	}
 	n.Preprocessing = &dataset.Preprocessing{Input: []int{t.MaxLen}, Sequence: n.Head == Tagger, Preprocess: &dataset.Preprocess{Text: t}}
 	return t.PaddingID()
 }

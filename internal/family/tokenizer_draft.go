@@ -23,8 +23,8 @@ func openTokenizer(dir string) (tokenizerDraft, error) {
 	info, err := os.Stat(path)
 	if err == nil && info.Mode().IsRegular() && info.Size() <= tokenizer.MaxFile {
 		content, err = os.ReadFile(path)
-	} else if t, failed := tokenizer.Open(dir); failed != nil {
-		return nil, failed
+	} else if t, openErr := tokenizer.Open(dir); openErr != nil {
+		return nil, openErr
 	} else {
 		content, err = t.MarshalJSON()
 	}
@@ -110,13 +110,22 @@ func (f tokenizerDraft) finish(c *settings, length int) (*tokenizer.Tokenizer, e
 	if !ok {
 		c.reject("pad_token", "a token of the tokenizer")
 	}
-	left := c.oneOf("truncation_side", map[bool]string{true: "left", false: "right"}[t.CutsLeft()], "left", "right") == "left"
-	if has && id == own && !t.PadsLeft() && left == t.CutsLeft() {
+	side := "right"
+	if t.CutsLeft() {
+		side = "left"
+	}
+	left := c.oneOf("truncation_side", side, "left", "right") == "left"
+	samePadding := has && id == own && !t.PadsLeft()
+	if samePadding && left == t.CutsLeft() {
 		return t, nil
 	}
 	token, _ := t.Token(id)
 	f["padding"] = map[string]any{"strategy": "BatchLongest", "direction": "Right", "pad_id": id, "pad_token": token}
-	f["truncation"] = map[string]any{"strategy": "LongestFirst", "direction": map[bool]string{true: "Left", false: "Right"}[left], "max_length": length}
+	direction := "Right"
+	if left {
+		direction = "Left"
+	}
+	f["truncation"] = map[string]any{"strategy": "LongestFirst", "direction": direction, "max_length": length}
 	return f.parse()
 }
 

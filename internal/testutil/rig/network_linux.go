@@ -180,14 +180,19 @@ func (n *Network) Set(i int, l Link) (err error) {
 			return err
 		}
 	}
-	if l.Rate != old.Rate || l.Burst != old.Burst || h.cable != nil && !hadCable {
+	newCable := h.cable != nil && !hadCable
+	if l.Rate != old.Rate || l.Burst != old.Burst || newCable {
 		if err := n.limit(i, old, l); err != nil {
 			return err
 		}
 	}
 	h.set(l)
 	if l.Down != old.Down { // at the switch, so that the node loses the carrier
-		if err := batch("ip", n.hub, "link set "+port(i)+map[bool]string{false: " up", true: " down"}[l.Down]); err != nil {
+		state := " up"
+		if l.Down {
+			state = " down"
+		}
+		if err := batch("ip", n.hub, "link set "+port(i)+state); err != nil {
 			return err
 		}
 	}
@@ -200,7 +205,11 @@ func (l Link) impaired() bool { return l.Delay > 0 || l.Loss > 0 }
 // reroute returns the commands of ip that change the routes of the i-th node from one link to another.
 func (n *Network) reroute(i int, from, to Link) (commands []string) {
 	if from.impaired() != to.impaired() {
-		commands = append(commands, n.route(i, map[bool]string{false: "eth0", true: cableDevice}[to.impaired()]))
+		device := "eth0"
+		if to.impaired() {
+			device = cableDevice
+		}
+		commands = append(commands, n.route(i, device))
 	}
 	for peer := range n.hosts {
 		cut := n.IP(peer) + "/32 dev lo src " + n.IP(i) // a route by lo to an address that isn't lo's loses the packets

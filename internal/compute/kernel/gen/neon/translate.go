@@ -41,9 +41,9 @@ type instruction struct {
 	fixed     []int // the numbers that the registers must get, if any
 }
 
-var moves = map[bool]form{false: goForm("MOVD R{r}, R{w}"), true: goForm("VMOV V{r}.B16, V{w}.B16")}
+var scalarMove, vectorMove = goForm("MOVD R{r}, R{w}"), goForm("VMOV V{r}.B16, V{w}.B16")
 
-func (in instruction) isMove() bool { return in.form == moves[false] || in.form == moves[true] }
+func (in instruction) isMove() bool { return in.form == scalarMove || in.form == vectorMove }
 
 // rule translates an x86 instruction with these operands.
 type rule func(t *translator, o []operand)
@@ -114,7 +114,11 @@ func (t *translator) fresh(vector bool) register {
 }
 
 func (t *translator) move(from, to register) {
-	t.code = append(t.code, instruction{form: moves[to.vector()], registers: []register{from, to}, roles: "rw"})
+	move := scalarMove
+	if to.vector() {
+		move = vectorMove
+	}
+	t.code = append(t.code, instruction{form: move, registers: []register{from, to}, roles: "rw"})
 }
 
 // copy returns a new register with the contents of r.
