@@ -248,23 +248,12 @@ func rewriteJob(path, old, text string) error {
 
 // warnOfNewTables warns if a job names the only table of a folder, which has several now.
 func (f *File) warnOfNewTables(j *job.Job) {
-	var path string
-	switch data := j.Data.(type) {
-	case *dataset.CSV:
-		path = data.Path
-	case *dataset.TextCSV:
-		path = data.Path
-	case *dataset.Pairs:
-		path = data.Path
-	case *dataset.Tagged:
-		path = data.Path
-	case *dataset.Chats:
-		path = data.Path
-	}
+	spec, _ := j.Data.(dataset.Spec)
+	data := dataset.Describe(spec)
 	folder := filepath.Clean(f.Data)
-	inFolder := path != "" && path != folder && filepath.Dir(path) == folder
+	inFolder := data.Table && data.Path != folder && filepath.Dir(data.Path) == folder
 	if inFolder && source.TableIn(folder) == "." {
-		f.warnf("%s has more files now, but %s reads only %s (to read all, set its path to %[1]s)", folder, f.JobFile, path)
+		f.warnf("%s has more files now, but %s reads only %s (to read all, set its path to %[1]s)", folder, f.JobFile, data.Path)
 	}
 }
 

@@ -38,7 +38,8 @@ type livePage struct {
 func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	cfg, past := &n.cfg, n.hidden.Past
 	if n.Page.Addr == "" || n.Page.Addr == "off" {
-		_, chats := n.Job.Data.(*dataset.Chats)
+		spec, _ := n.Job.Data.(dataset.Spec)
+		chats := dataset.Describe(spec).Modality == "chats"
 		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers {
 			return nil, nil
 		}
