@@ -108,7 +108,7 @@ func (d *IMDb) clone() Spec { return new(*d) }
 
 func (d *IMDb) traits() traits {
 	t := d.TextFolder.traits()
-	t.Published, t.mayHoldOut = true, false
+	t.PathOptional, t.mayHoldOut = true, false
 	return t
 }
 
@@ -158,7 +158,7 @@ func (d *CatsVsDogs) clone() Spec { return new(*d) }
 
 func (d *CatsVsDogs) traits() traits {
 	t := d.ImageFolder.traits()
-	t.Published, t.mayHoldOut = true, false
+	t.PathOptional, t.mayHoldOut = true, false
 	return t
 }
 
@@ -196,7 +196,7 @@ func (d *TinyShakespeare) clone() Spec { return new(*d) }
 
 func (d *TinyShakespeare) traits() traits {
 	t := d.Corpus.traits()
-	t.Published = true
+	t.PathOptional = true
 	return t
 }
 

@@ -88,7 +88,7 @@ func (*Chats) Kind() string { return "chats" }
 func (c *Chats) clone() Spec { return new(*c) }
 
 func (c *Chats) traits() traits {
-	d := Description{Path: c.Path, Modality: "chats", Table: true}
+	d := Description{Path: c.Path, Table: true}
 	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
 }
 

@@ -62,7 +62,7 @@ func (*Corpus) Kind() string { return "corpus" }
 func (c *Corpus) clone() Spec { return new(*c) }
 
 func (c *Corpus) traits() traits {
-	d := Description{Path: c.Path, Modality: "corpus"}
+	d := Description{Path: c.Path}
 	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
 }
 

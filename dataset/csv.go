@@ -67,7 +67,7 @@ func (*CSV) Kind() string { return "csv" }
 func (c *CSV) clone() Spec { return new(*c) }
 
 func (c *CSV) traits() traits {
-	t := c.traitsAs("features")
+	t := c.Table.traits()
 	t.ByTime = c.SplitByTime != ""
 	return t
 }

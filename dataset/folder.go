@@ -52,9 +52,9 @@ func (f *Folder) check() error {
 		checkSplit(f.TestSplit), checkBroken(f.OnBroken))...)
 }
 
-// traitsAs returns the traits of a kind that embeds f.
-func (f *Folder) traitsAs(modality string) traits {
-	d := Description{Path: f.Path, Modality: modality}
+// traits returns the traits of a kind that embeds f.
+func (f *Folder) traits() traits {
+	d := Description{Path: f.Path}
 	return traits{Description: d, mayHoldOut: true, testSplit: &f.TestSplit, onBroken: &f.OnBroken}
 }
 

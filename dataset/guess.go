@@ -245,7 +245,7 @@ func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, e
 // with invalid samples skipped. It updates g.Spec accordingly.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	t := traitsOf(g.Spec)
-	if t.testSplit == nil || t.Published {
+	if t.testSplit == nil || t.PathOptional {
 		return Open(ctx, g.Spec, env)
 	}
 	switch s := g.Spec.(type) {

@@ -40,8 +40,6 @@ func (*ImageFolder) Kind() string { return "image_folder" }
 
 func (f *ImageFolder) clone() Spec { return new(*f) }
 
-func (f *ImageFolder) traits() traits { return f.traitsAs("images") }
-
 func newImageFolder(h, w int) ImageFolder {
 	return ImageFolder{Folder: folderDefaults(), Size: []int{h, w}, Filter: "bilinear", Color: "rgb"}
 }

@@ -53,8 +53,6 @@ func (*Pairs) Kind() string { return "pairs" }
 
 func (p *Pairs) clone() Spec { return new(*p) }
 
-func (p *Pairs) traits() traits { return p.traitsAs("texts") }
-
 // Validate implements [Spec].
 func (p *Pairs) Validate() error {
 	const mostDocuments = 1024

@@ -107,15 +107,14 @@ func MayHoldOut(s Spec) bool { return traitsOf(s).mayHoldOut }
 
 // Description holds the properties that several kinds of data have. Those that a kind lacks are zero.
 type Description struct {
-	Path      string  // the field path
-	Modality  string  // what the files hold: "images", "texts", "features", "chats" or "corpus"; "" for samples that need no preprocessing
-	Table     bool    // Path always names a table, in one of the forms that [Table] accepts
-	Published bool    // an empty Path stands for a published dataset, which is downloaded
-	TestSplit float64 // the field test_split
-	ByTime    bool    // the samples are sorted and split by time
+	Path         string  // the field path
+	Table        bool    // Path always names a table, in one of the forms that [Table] accepts
+	PathOptional bool    // an empty Path stands for a published dataset, which is downloaded
+	TestSplit    float64 // the field test_split
+	ByTime       bool    // the samples are sorted and split by time
 }
 
-// Describe returns the description of a spec. It reads no files. The result is zero for nil and for an [Other].
+// Describe returns the description of a spec. It reads no files. The result is zero for a nil Spec and for an [Other].
 func Describe(spec Spec) Description {
 	t := traitsOf(spec)
 	if t.testSplit != nil {

@@ -42,9 +42,9 @@ func (t *Table) check() error {
 		checkBroken(t.OnBroken))
 }
 
-// traitsAs returns the traits of a kind that embeds t.
-func (t *Table) traitsAs(modality string) traits {
-	d := Description{Path: t.Path, Modality: modality, Table: true}
+// traits returns the traits of a kind that embeds t.
+func (t *Table) traits() traits {
+	d := Description{Path: t.Path, Table: true}
 	return traits{Description: d, mayHoldOut: true, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding}
 }
 

@@ -34,8 +34,6 @@ func (*Tagged) Kind() string { return "tagged" }
 
 func (t *Tagged) clone() Spec { return new(*t) }
 
-func (t *Tagged) traits() traits { return t.traitsAs("texts") }
-
 // Validate implements [Spec].
 func (t *Tagged) Validate() error {
 	return errors.Join(t.check(), field.Between("maxlen", t.MaxLen, 8, maxSequence))

@@ -38,7 +38,7 @@ func (*TextCSV) Kind() string { return "text_csv" }
 func (t *TextCSV) clone() Spec { return new(*t) }
 
 func (t *TextCSV) traits() traits {
-	own := t.traitsAs("texts")
+	own := t.Table.traits()
 	own.ByTime = t.SplitByTime != ""
 	return own
 }

@@ -33,7 +33,7 @@ func (*TextFolder) Kind() string { return "text_folder" }
 func (f *TextFolder) clone() Spec { return new(*f) }
 
 func (f *TextFolder) traits() traits {
-	t := f.traitsAs("texts")
+	t := f.Folder.traits()
 	t.encoding = &f.Encoding
 	return t
 }

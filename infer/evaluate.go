@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/run"
 )
 
 // An Evaluation holds the loss and the metrics of a model on labeled data.
@@ -28,22 +29,22 @@ func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) 
 	if _, err := os.Stat(path); err != nil {
 		return nil, err
 	}
-	r, err := evaluate.Run(ctx, evaluate.Request{Model: m.run, Data: evaluate.Data{Path: path}, Metrics: true})
+	if _, err := m.run.Ledger(); err != nil {
+		return nil, err
+	}
+	model := &run.Run{Path: m.run.Path, Snapshot: m.run.Snapshot} // without its run, about which Score warns
+	r, err := evaluate.Run(ctx, evaluate.Request{Model: model, Data: evaluate.Data{Path: path}, Metrics: true})
 	if err != nil {
 		return nil, err
 	}
-	e := &Evaluation{Samples: r.Samples, Metrics: map[string]float64{}, Confusion: r.Confusion, Warnings: warningsOf(r)}
+	e := &Evaluation{Samples: r.Samples, Metrics: map[string]float64{}, Confusion: r.Confusion}
 	for _, v := range r.Values {
 		e.Metrics[v.Name] = float64(v.Value)
 	}
-	return e, nil
-}
-
-func warningsOf(r *evaluate.Result) (texts []string) {
 	for _, n := range r.Notes {
 		if n.Warning {
-			texts = append(texts, n.Text)
+			e.Warnings = append(e.Warnings, n.Text)
 		}
 	}
-	return texts
+	return e, nil
 }

@@ -59,7 +59,7 @@ type Model struct {
 	options Options
 	plain   *Model // the model without options, if this is a result of With
 
-	evaluating sync.Mutex // opening the data of a run changes how its store decodes
+	scoring chan struct{} // is full during Score, which changes how the store of the run decodes
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones
@@ -115,7 +115,7 @@ func LoadContext(ctx context.Context, path string) (*Model, error) {
 // the weights with snap, so they must not be modified afterwards. path says where the checkpoint came from, and may be empty.
 func FromSnapshot(snap *checkpoint.Snapshot, path string) (*Model, error) {
 	var err error
-	m := &Model{Checkpoint: path, Step: snap.Step}
+	m := &Model{Checkpoint: path, Step: snap.Step, scoring: make(chan struct{}, 1)}
 	m.run = &run.Run{Path: path, Snapshot: new(*snap)}
 	m.run.Snapshot.State = nil
 	if m.pre, err = m.run.Preprocessing(); err != nil {
@@ -150,7 +150,7 @@ type Options struct {
 // With returns a model that predicts with the given options and shares the weights of m. It affects neither [Model.Evaluate] nor
 // [Model.Score].
 func (m *Model) With(o Options) (*Model, error) {
-	err := errors.Join(field.Check(o.Threshold >= 0 && o.Threshold < 1, "Options.Threshold", o.Threshold, "a number between 0 and 1"),
+	err := errors.Join(checkThreshold("Options.Threshold", o.Threshold),
 		field.OneOf("Options.Missing", cmp.Or(o.Missing, "error"), "error", "median"))
 	if err != nil {
 		return nil, err
@@ -174,6 +174,10 @@ func (m *Model) With(o Options) (*Model, error) {
 		}
 	}
 	return with, nil
+}
+
+func checkThreshold(name string, x float64) error {
+	return field.Check(x >= 0 && x < 1, name, x, "a number between 0 and 1")
 }
 
 // name identifies the model in messages.

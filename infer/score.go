@@ -8,27 +8,31 @@ import (
 	"os"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
 )
 
-// ScoreOptions selects the records of [Model.Score], and a model to compare with. The zero value scores the held-out records of the
-// model's own run.
+// ScoreOptions selects the records of [Model.Score], and a model to compare with. The zero value scores the data of the model's own
+// run. Errors and warnings name each field by its flag of dlnode eval, which is in parentheses here.
 type ScoreOptions struct {
-	// Data is the path of other labeled data, as for [Model.Evaluate]. By default, the data is that of the run's job. It is required for a
+	// Data (--on) is the path of other labeled data, as for [Model.Evaluate]. By default, the data is that of the run's job. It is required for a
 	// model that was not loaded from a run.
 	Data string
-	// Split is "train", "validation" or "test". The default is the test set or, if the run's job has none, its validation set.
+	// JobFile (--job) replaces the job file that started the run, which has the paths of its data.
+	JobFile string
+	// Split (--split) is "train", "validation" or "test". The default is the last of these that the run's job has, with a warning if that is the
+	// training set.
 	Split string
-	// Against is a model to compare with, in any form that [Load] accepts, or a published text encoder. Both models are scored on the same
+	// Against (--against) is a model to compare with, in any form that [Load] accepts, or a published text encoder. Both models are scored on the same
 	// records, and on none that either is known to have been trained on, unless Split is "train".
 	Against string
 	// Records is the number of records to score at most. Every model gets the same ones. The default is 200 for a language model or a
 	// custom loss, and otherwise all.
 	Records int
-	// Threshold is as in [Options], for both models.
+	// Threshold (--threshold) is as in [Options], for both models.
 	Threshold float64
 }
 
@@ -42,8 +46,9 @@ type Scorecard struct {
 	Scores []Score
 	// Notes describes what limits the scores, such as generated answers that were cut.
 	Notes []string
-	// Warnings describes problems in the data and the models, such as records that a model was trained on.
-	Warnings []string
+	// Warnings describes problems in the data and the models, such as records that a model was trained on, and Remarks how the data was
+	// found and read.
+	Warnings, Remarks []string
 }
 
 // A Score is one row of a [Scorecard].
@@ -89,11 +94,17 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 		return nil, err
 	}
 	m = cmp.Or(m.plain, m)
-	m.evaluating.Lock()
-	defer m.evaluating.Unlock()
+	select {
+	case m.scoring <- struct{}{}:
+		defer func() { <-m.scoring }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	card := &Scorecard{}
-	req := evaluate.Request{Model: m.run, Data: evaluate.Data{Path: o.Data, Split: o.Split}, Scores: evaluate.AllScores, Records: o.Records, Threshold: o.Threshold}
-	req.Loader.Notify = func(text string) { card.Warnings = append(card.Warnings, strings.TrimPrefix(text, "warning: ")) }
+	data := evaluate.Data{Path: o.Data, Split: o.Split, JobFile: o.JobFile}
+	req := evaluate.Request{Model: m.run, Data: data, Scores: evaluate.AllScores, Records: o.Records, Threshold: o.Threshold}
+	req.Loader.Notify = card.addRemark
+	req.Notify = func(n dataset.Note) { card.addRemark(run.NoteText(n)) }
 	if o.Against != "" {
 		var err error
 		if req.Against, err = req.Loader.OpenToEvaluate(ctx, o.Against, m.run.Snapshot.Model); err != nil {
@@ -105,7 +116,6 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 		return nil, err
 	}
 	card.Split, card.Records, card.Of, card.Notes = r.Card.Split, r.Card.Records, r.Card.Of, r.Card.Notes
-	card.Warnings = append(card.Warnings, warningsOf(r)...)
 	for _, s := range r.Card.Scores {
 		score := Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: Estimate(s.Tuned)}
 		if s.Base != nil && s.Difference != nil {
@@ -116,10 +126,18 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 	return card, nil
 }
 
+func (c *Scorecard) addRemark(text string) {
+	if warning, ok := strings.CutPrefix(text, "warning: "); ok {
+		c.Warnings = append(c.Warnings, warning)
+	} else {
+		c.Remarks = append(c.Remarks, text)
+	}
+}
+
 func (o ScoreOptions) check() error {
 	if _, err := os.Stat(o.Data); err != nil && o.Data != "" {
 		return err
 	}
 	return errors.Join(field.OneOf("ScoreOptions.Split", cmp.Or(o.Split, "test"), run.Splits...), field.AtLeast("ScoreOptions.Records", o.Records, 0),
-		field.Check(o.Threshold >= 0 && o.Threshold < 1, "ScoreOptions.Threshold", o.Threshold, "a number between 0 and 1"))
+		checkThreshold("ScoreOptions.Threshold", o.Threshold))
 }

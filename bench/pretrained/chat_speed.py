@@ -3,9 +3,9 @@
     pip install torch transformers peft
     python chat_speed.py DLNODE MODEL CHATS.jsonl [--old DLNODE] [--bfloat16]
 
-CHATS.jsonl has a list of messages in each line, the last of which is the answer. The programs take turns with one step each, while the
-others are suspended. Ratios are medians over the turns. All train adapters of rank 8 on all projections, with batches of eight chats.
-Each dlnode trains the job that its own init writes, without validation.
+CHATS.jsonl has a list of messages in each line, the last of which is the answer, or a prompt and a completion. The programs take turns with
+one step each, while the others are suspended. Ratios are medians over the turns. All train adapters of rank 8 on all projections, with
+batches of eight chats; in a file of eight, all steps have the same ones. Each dlnode trains the job that its own init writes, without validation.
 """
 import argparse
 import contextlib
@@ -35,9 +35,7 @@ Steps = Generator[None, None, None]  # yields after the warm-up, and then after 
 
 
 def dlnode_steps(program: pathlib.Path, args: argparse.Namespace) -> Steps:
-    text = subprocess.check_output([program, "init", args.chats, "--from", args.model, "-o", "-"], text=True)
-    if f"batch: {{global: {BATCH}," not in text:
-        raise SystemExit(f"the job of {program} has no batch of {BATCH}:\n{text}")
+    text = subprocess.check_output([program, "init", args.chats, "--from", args.model, "--batch-size", str(BATCH), "-o", "-"], text=True)
     with tempfile.TemporaryDirectory() as directory:
         job, log, journal = (pathlib.Path(directory, name) for name in ("job.yaml", "log", "run/journal.jsonl"))
         job.write_text(re.sub(r"(?m)^(validation|early_stopping):.*\n", "", text))
@@ -64,7 +62,8 @@ def last_step(journal: pathlib.Path) -> int:
 def read_chats(args: argparse.Namespace) -> list[Chat]:
     tokenizer, chats = transformers.AutoTokenizer.from_pretrained(args.model), []
     for line in args.chats.read_text(encoding="utf-8").strip().split("\n"):
-        messages = json.loads(line)["messages"]
+        chat = json.loads(line)
+        messages = chat.get("messages") or [{"role": "user", "content": chat["prompt"]}, {"role": "assistant", "content": chat["completion"]}]
         prompt = tokenizer.apply_chat_template(messages[:-1], add_generation_prompt=True, return_dict=False)
         answer = tokenizer.encode(messages[-1]["content"] + tokenizer.eos_token, add_special_tokens=False)
         chats.append((torch.tensor(prompt + answer), torch.tensor([IGNORED] * len(prompt) + answer)))
@@ -116,6 +115,7 @@ def main() -> None:
     parser.add_argument("--old", type=lambda path: pathlib.Path(path).resolve(), help="an older dlnode")
     parser.add_argument("--bfloat16", action="store_true", help="also run the peers in bfloat16, which is slow unless the processor has it")
     parser.add_argument("--no-peers", action="store_true")
+    parser.add_argument("--no-shared", action="store_true", help="omit the peer that shares the prefix")
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--turns", type=int, default=5)
     args = parser.parse_args()
@@ -128,7 +128,8 @@ def main() -> None:
     dtypes = [torch.float32, torch.bfloat16] if args.bfloat16 else [torch.float32]
     for dtype in [] if args.no_peers else dtypes:
         programs[f"PEFT, {dtype}"] = peer_steps(padded_loss, dtype, args)
-        programs[f"PEFT with a shared prefix, {dtype}"] = peer_steps(shared_loss, dtype, args)
+        if not args.no_shared:
+            programs[f"PEFT with a shared prefix, {dtype}"] = peer_steps(shared_loss, dtype, args)
     seconds: dict[str, list[float]] = {name: [] for name in programs}
     with contextlib.ExitStack() as running:
         for steps in programs.values():

@@ -121,7 +121,8 @@ func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) err
 			return err
 		}
 	}
-	if _, err := (&launchCommand{Main: cmd.Main, dir: filepath.Join(dir, "several")}).prepareData(ctx, j); err != nil {
+	data, err := (&launchCommand{Main: cmd.Main, dir: filepath.Join(dir, "several")}).prepareData(ctx, j)
+	if err != nil {
 		return err
 	}
 	path := filepath.Join(dir, "job.yaml")
@@ -135,8 +136,10 @@ func (cmd *demoCommand) compare(ctx context.Context, j *job.Job, dir string) err
 		return err
 	}
 	cmd.stdout.printf("%s took %s%s\n", ui.Plural(cmd.nodes, "node"), took(several.Took), faults.summary())
-	if err := cmd.printTest(ctx, several.Result.Checkpoint, path); err != nil {
-		return err
+	if data.hasTest {
+		if err := cmd.printTest(ctx, several.Result.Checkpoint, path); err != nil {
+			return err
+		}
 	}
 	cmd.stdout.printf("model SHA-256  %s\n\nthe same job again, from scratch with a single process\n", several.Result.ModelSHA256)
 	launch.nodes, launch.dir, launch.http = 1, filepath.Join(dir, "one"), ""
@@ -168,9 +171,6 @@ func (cmd *demoCommand) printTest(ctx context.Context, checkpoint, jobFile strin
 	e, err := evaluate.Run(ctx, evaluate.Request{Model: model, Data: evaluate.Data{JobFile: jobFile}, Loader: cmd.loader(), Metrics: true})
 	if err != nil {
 		return dataError(ctx, err)
-	}
-	if e.Split != "test" {
-		return nil
 	}
 	for _, v := range e.Values {
 		cmd.stdout.printf("%-14s %s\n", "test "+v.Name, ui.Number(float64(v.Value)))

@@ -128,12 +128,12 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	}
 	r, err := evaluate.Run(ctx, req)
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil && !is[run.DataError](err):
 		return errInterrupted
 	case is[*evaluate.ScoreError](err) && !cmd.given("records") && !cmd.needsRecords():
 		cmd.notef("warning: cannot compute the scores: %v", err)
 	case err != nil:
-		return exit(codeData, err)
+		return dataError(ctx, err)
 	}
 	if err := cmd.writeFiles(r); err != nil {
 		return err

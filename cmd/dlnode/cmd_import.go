@@ -170,7 +170,7 @@ func publishedModel(path string) (model, dir string, ok bool) {
 // importPublished writes the job of dlnode init --from into dir, with placeholders for the data. The model's files stay where they are.
 func importPublished(ctx context.Context, m *Main, model, dir string) error {
 	if !run.IsPublished(model) {
-		if _, noRun := locate.Find(model); noRun == nil {
+		if _, findErr := locate.Find(model); findErr == nil {
 			return exit(codeData, fmt.Errorf("%s: this is a dlnode run (to start from its weights, add weights: {from: %[1]s} to a job)", model))
 		}
 		return exit(codeData, fmt.Errorf("%s: expected an ONNX file, or a directory with the %s of a Hugging Face model", model, family.ConfigFile))

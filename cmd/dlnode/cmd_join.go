@@ -63,7 +63,7 @@ func (cmd *joinCommand) run(ctx context.Context, address string) (err error) {
 	if o.Addr, err = access.NodeAddress(address); err != nil {
 		return err
 	}
-	if cmd.Access, o.SaveSecret, err = cmd.secretToJoin(cmd.Access, address); err != nil {
+	if cmd.node.Access, o.SaveSecret, err = cmd.secretToJoin(cmd.node.Access, address); err != nil {
 		return err
 	}
 	if o.Node, err = cmd.options(); err != nil {

@@ -299,8 +299,9 @@ type preparedData struct {
 	info    *dataset.Info // nil if the data was not opened
 	notes   []dataset.Note
 	skipped string // files or rows that were skipped, "" if none
-	foreign bool   // the directory holds another run, which the nodes report
-	forked  bool   // the run is a fork, and the nodes find its starting state without --fork
+	hasTest bool
+	foreign bool // the directory holds another run, which the nodes report
+	forked  bool // the run is a fork, and the nodes find its starting state without --fork
 }
 
 // prepareData downloads and decodes the data of a job into the cache, so that the nodes don't all do
@@ -333,7 +334,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	if data.notes, err = t.Notes(); err == nil && !data.foreign {
 		err = run.KeepLedger(ctx, rundir.Dir(cmd.dir).Checkpoints(), t, records)
 	}
-	data.info, data.skipped = new(t.Train.Info()), dataset.SkippedText(t.Train)
+	data.info, data.hasTest, data.skipped = new(t.Train.Info()), t.Test != nil, dataset.SkippedText(t.Train)
 	if err = dataError(ctx, errors.Join(err, dataset.Close(t.Train, t.Test))); err == nil && cmd.nodes > 0 {
 		err = t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
 	}

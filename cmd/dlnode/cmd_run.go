@@ -25,7 +25,7 @@ import (
 // nodeFlags are the flags of dlnode run, of which train and join have some. Most set an option of the node.
 type nodeFlags struct {
 	*Main
-	runner.Options
+	node               runner.Options // without those of the process: see options
 	shared, supervised bool
 	end                endFlags
 
@@ -52,7 +52,7 @@ func newRunCommand(m *Main) *cobra.Command {
 			err := runNode(c.Context(), cmd, args[0])
 			if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok && !cmd.supervised {
 				words := append([]string{"run"}, givenFlags(c, "dir", "checkpoints", "fork")...)
-				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.Dir, filepath.Dir(other.Dir)), args[0])
+				err = withForkCommand(err, words, other.Dir, cmp.Or(cmd.node.Dir, filepath.Dir(other.Dir)), args[0])
 			}
 			return cmd.end.exit(err)
 		},
@@ -64,57 +64,57 @@ func newRunCommand(m *Main) *cobra.Command {
 func (f *nodeFlags) add(c *cobra.Command) {
 	host, _ := os.Hostname() // without one, train asks for --name
 	fl := c.Flags()
-	fl.StringVar(&f.Name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
-	fl.BoolVar(&f.Listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
+	fl.StringVar(&f.node.Name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
+	fl.BoolVar(&f.node.Listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
 	fl.BoolVar(&f.shared, "shared", false, sharedUsage)
-	fl.StringVar(&f.Bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
-	fl.StringVar(&f.GRPC, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
-	fl.StringVar(&f.Advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
-	fl.StringVar(&f.AdvertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
-	fl.StringSliceVar(&f.Join, "join", nil, "gossip addresses of other nodes as `host:port`, comma-separated; a DNS name expands to all its addresses")
-	f.addAccessFlags(c, &f.Access)
-	fl.BoolVar(&f.Access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
-	fl.StringVar(&f.Label, "label", "", "`name` of the cluster, if several clusters share a network")
-	fl.StringVar(&f.Zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
-	fl.StringVar(&f.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
-	fl.Var((*checkpointPlace)(&f.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
-	fl.IntVar(&f.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
-	fl.IntVar(&f.MinNodes, "min-nodes", 0, minNodesUsage)
-	fl.IntVar(&f.Expect, "expect", 0, "`number` of nodes to wait for before the first step")
-	fl.DurationVar(&f.ExpectFor, "expect-for", runner.DefaultExpectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
-	fl.BoolVar(&f.NoStandby, "no-standby", false, noStandbyUsage)
-	fl.StringVar(&f.Fork, "fork", "", forkUsage)
-	addDataFlags(c, &f.Data, "the other nodes")
+	fl.StringVar(&f.node.Bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
+	fl.StringVar(&f.node.GRPC, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
+	fl.StringVar(&f.node.Advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
+	fl.StringVar(&f.node.AdvertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
+	fl.StringSliceVar(&f.node.Join, "join", nil, "gossip addresses of other nodes as `host:port`, comma-separated; a DNS name expands to all its addresses")
+	f.addAccessFlags(c, &f.node.Access)
+	fl.BoolVar(&f.node.Access.Insecure, "insecure", false, "allow addresses other than loopback without a secret")
+	fl.StringVar(&f.node.Label, "label", "", "`name` of the cluster, if several clusters share a network")
+	fl.StringVar(&f.node.Zone, "zone", "", "`name` of this node's rack or region; nodes in the same zone are neighbors in the all-reduce")
+	fl.StringVar(&f.node.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
+	fl.Var((*checkpointPlace)(&f.node.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
+	fl.IntVar(&f.node.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
+	fl.IntVar(&f.node.MinNodes, "min-nodes", 0, minNodesUsage)
+	fl.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes to wait for before the first step")
+	fl.DurationVar(&f.node.ExpectFor, "expect-for", runner.DefaultExpectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
+	fl.BoolVar(&f.node.NoStandby, "no-standby", false, noStandbyUsage)
+	fl.StringVar(&f.node.Fork, "fork", "", forkUsage)
+	addDataFlags(c, &f.node.Data, "the other nodes")
 	f.end.add(c)
-	fl.StringVar(&f.Health, "health", "", "`host:port` for health checks (grpc.health.v1), which need no secret: \"live\" if the node works, \"ready\" if it trains with the others")
-	fl.StringVar(&f.Page.Addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001, or off; other machines need the token that 'dlnode secret --http-token' prints")
-	fl.StringVar(&f.Page.Advertise, "advertise-http", "", advertiseHTTPUsage)
+	fl.StringVar(&f.node.Health, "health", "", "`host:port` for health checks (grpc.health.v1), which need no secret: \"live\" if the node works, \"ready\" if it trains with the others")
+	fl.StringVar(&f.node.Page.Addr, "http", "", "`host:port` of a live page of the run, such as 127.0.0.1:7001, or off; other machines need the token that 'dlnode secret --http-token' prints")
+	fl.StringVar(&f.node.Page.Advertise, "advertise-http", "", advertiseHTTPUsage)
 	fl.StringVar(&f.logFormat, "log-format", "text", "log `format`: text or json; without this flag, a terminal shows plain messages and a progress bar")
 	fl.StringVar(&f.logLevel, "log-level", "info", "minimum log `level`: debug, info, warn or error")
 	fl.BoolVar(&f.events, "events", false, "print events, progress and the result as JSON lines to standard output")
-	fl.BoolVar(&f.TensorBoard, "tensorboard", false, tensorboardUsage)
+	fl.BoolVar(&f.node.TensorBoard, "tensorboard", false, tensorboardUsage)
 	fl.BoolVar(&f.supervised, "supervised", false, "leave the cluster and exit when standard input is closed")
 }
 
 // resolve sets the fields that depend on which flags are given.
 func (f *nodeFlags) resolve(fl *pflag.FlagSet) {
 	if !fl.Changed("bind") {
-		f.Bind = "" // the loopback address of this machine, which may be IPv6-only
+		f.node.Bind = "" // the loopback address of this machine, which may be IPv6-only
 	}
 	if fl.Changed("expect-for") {
-		f.ExpectFor = cmp.Or(f.ExpectFor, runner.DefaultExpectFor)
+		f.node.ExpectFor = cmp.Or(f.node.ExpectFor, runner.DefaultExpectFor)
 	} else {
-		f.ExpectFor = 0 // wait for --join without a limit
+		f.node.ExpectFor = 0 // wait for --join without a limit
 	}
-	f.EmptyJoin = fl.Changed("join") && len(f.Join) == 0
-	f.Named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
+	f.node.EmptyJoin = fl.Changed("join") && len(f.node.Join) == 0
+	f.node.Named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
 	if fl.Changed("shared") {
-		f.Shared = new(f.shared)
+		f.node.Shared = new(f.shared)
 	}
 	if f.supervised {
-		f.Mode = runner.Supervised
+		f.node.Mode = runner.Supervised
 	} else {
-		f.Slurm = slurm.Read(f.getenv)
+		f.node.Slurm = slurm.Read(f.getenv)
 	}
 }
 
@@ -128,16 +128,16 @@ const (
 
 // check checks the flags that need no job.
 func (f *nodeFlags) check() error {
-	if f.shared && (f.Listen || len(f.Join) > 0) {
+	if f.shared && (f.node.Listen || len(f.node.Join) > 0) {
 		return usage("--shared cannot be combined with --listen or --join: the nodes find each other in the run directory")
 	}
-	return invalid(checkCount("--threads", f.Threads, "the default"), checkCount("--min-nodes", f.MinNodes, "the default"),
-		checkCount("--expect", f.Expect, "the default"), f.end.check(), f.checkLogging())
+	return invalid(checkCount("--threads", f.node.Threads, "the default"), checkCount("--min-nodes", f.node.MinNodes, "the default"),
+		checkCount("--expect", f.node.Expect, "the default"), f.end.check(), f.checkLogging())
 }
 
 // options returns the options of the flags, with those of the process.
 func (f *nodeFlags) options() (o runner.Options, err error) {
-	o = f.Options
+	o = f.node
 	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader(), f.end.after == afterStay, f.background, release(), f.noCurves
 	o.ReserveProc = f.getenv("GOMAXPROCS") == "" // launch sets it for nodes that share a machine
 	o.Faults, err = f.faults()
@@ -148,25 +148,24 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 	if err := f.check(); err != nil {
 		return err
 	}
-	if f.Job, err = loadJob(jobFile); err != nil {
+	if f.node.Job, err = loadJob(jobFile); err != nil {
 		return err
 	}
-	f.JobFile = jobFile
+	f.node.JobFile = jobFile
 	ctx, stop := f.untilStopped(ctx, f.supervised)
 	defer stop()
 	f.followAllocation()
-	if usual := rundir.ForJob(f.Job.Name); f.shares(usual) {
+	if usual := rundir.ForJob(f.node.Job.Name); f.node.Shares(usual, f.Remark) {
 		defer func() { f.leave(err) }()
 		if err := f.enter(ctx, usual); err != nil {
 			return err
 		}
 	}
-	result, err := f.train(ctx)
-	result.Close()
+	_, err = f.train(ctx)
 	return err
 }
 
-// train runs the node. The caller closes the result.
+// train runs the node.
 func (f *nodeFlags) train(ctx context.Context) (runner.Result, error) {
 	o, err := f.options()
 	if err != nil {
@@ -178,29 +177,20 @@ func (f *nodeFlags) train(ctx context.Context) (runner.Result, error) {
 
 // followAllocation limits the process to its share of a Slurm allocation, which not every site enforces.
 func (f *nodeFlags) followAllocation() {
-	t := f.Slurm
+	t := f.node.Slurm
 	if t.CPUs > 0 && f.getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), max(t.CPUs, f.Threads)))
+		runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), max(t.CPUs, f.node.Threads)))
 	}
 	if t.InJob && f.getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(min(memlimit.Soft(), cmp.Or(t.Memory, memlimit.Bytes()/int64(t.OnHost))/10*9))
 	}
 }
 
-// shares is Options.Shares, and prints its warning.
-func (f *nodeFlags) shares(usual rundir.Dir) bool {
-	shares, warning := f.Shares(usual)
-	if warning != "" {
-		f.notef("warning: %s", warning)
-	}
-	return shares
-}
-
 // enter enters a shared run directory. From then on, the command prints only while its node leads.
 func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
-	f.Options, err = f.Enter(ctx, usual, f.Remark)
-	if f.Group != nil {
-		f.Main = f.whileLeading(f.Group, f.events)
+	f.node, err = f.node.Enter(ctx, usual, f.Remark)
+	if f.node.Group != nil {
+		f.Main = f.whileLeading(f.node.Group, f.events)
 	}
 	if errors.Is(err, context.Canceled) {
 		return errInterrupted
@@ -209,12 +199,12 @@ func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
 }
 
 // leave leaves a shared run directory. err is the result of the command.
-func (f *nodeFlags) leave(err error) { f.Group.Leave(err, codeOf(err) > codeFailed) }
+func (f *nodeFlags) leave(err error) { f.node.Group.Leave(err, codeOf(err) > codeFailed) }
 
 // resumeCommand returns the command that resumes the run.
 func (f *nodeFlags) resumeCommand() string {
 	words := append([]string{"dlnode"}, f.args...)
-	if tasks := f.Slurm.Tasks; f.Group != nil && tasks > 0 {
+	if tasks := f.node.Slurm.Tasks; f.node.Group != nil && tasks > 0 {
 		words = append([]string{"srun", "-n", strconv.Itoa(tasks)}, words...)
 	}
 	return shellText(words)

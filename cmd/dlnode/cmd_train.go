@@ -27,7 +27,7 @@ var (
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
-	cmd := &trainCommand{nodeFlags: nodeFlags{Main: m, Options: runner.Options{Mode: runner.Solo}}}
+	cmd := &trainCommand{nodeFlags: nodeFlags{Main: m, node: runner.Options{Mode: runner.Solo}}}
 	c := &cobra.Command{
 		Use:        "train DATA|job.yaml",
 		SuggestFor: []string{"fit", "start", "finetune"},
@@ -60,13 +60,16 @@ func newTrainCommand(m *Main) *cobra.Command {
 
 func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	ctx := c.Context()
+	if arg == "" {
+		return usage("train: the argument is empty (want DATA or job.yaml)")
+	}
 	cmd.resolve(c.Flags())
 	if err := cmd.check(); err != nil {
 		return err
 	}
 	cmd.followAllocation()
 	var usual rundir.Dir
-	if cmd.JobFile, usual = cmd.jobCommand(c, arg).Places(); cmd.shares(usual) {
+	if cmd.node.JobFile, usual = cmd.jobCommand(c, arg).Places(); cmd.node.Shares(usual, cmd.Remark) {
 		var stop func()
 		ctx, stop = cmd.untilStopped(ctx, false)
 		defer stop()
@@ -84,8 +87,8 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	defer stop()
 	result, err := cmd.trainJob(ctx, file)
 	defer result.Close()
-	if err == nil && result.Finished && cmd.Group.Leads() {
-		cmd.printFinalScores(ctx, result.Saved, result.ModelSHA256, cmd.Threads)
+	if err == nil && result.Finished && cmd.node.Group.Leads() {
+		cmd.printFinalScores(ctx, result.Saved, result.ModelSHA256, cmd.node.Threads)
 	}
 	return err
 }
@@ -94,7 +97,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command {
 	in := &cmd.init
 	job := draft.Command{
-		Data: arg, JobFile: in.output, Dir: cmd.Dir, From: in.from, Prompt: in.prompt, Flags: in.flags(), Settings: in.settings,
+		Data: arg, JobFile: in.output, Dir: cmd.node.Dir, From: in.from, Prompt: in.prompt, Flags: in.flags(), Settings: in.settings,
 		RunFlags: givenFlags(c, trainInitFlags...), Loader: cmd.loader(), Say: func(text string) { cmd.stderr.messagef("%s\n", text) },
 	}
 	if draft.IsJobFile(arg) {
@@ -105,7 +108,7 @@ func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command 
 
 // openJob returns the job for the command's argument. For data, it writes that job if necessary.
 func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg string) (*draft.File, error) {
-	if reachable := cmd.Listen || cmd.Bind != ""; cmd.Expect > 1 && !reachable {
+	if reachable := cmd.node.Listen || cmd.node.Bind != ""; cmd.node.Expect > 1 && !reachable {
 		return nil, usage("--expect needs --listen, so that the other machines can join")
 	}
 	if i := slices.IndexFunc(trainInitFlags, c.Flags().Changed); i >= 0 && draft.IsJobFile(arg) {
@@ -125,30 +128,40 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 			printReading(cmd.stdout, read)
 		}
 		return text, err
-	}, cmd.Group.Leads)
+	}, cmd.node.Group.Leads)
 }
 
 // trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
 func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result runner.Result, err error) {
-	cmd.Draft, cmd.Job, cmd.JobFile, cmd.Dir = file, file.Job, file.JobFile, file.Dir
-	if cmd.Page.Addr == "" && cmd.Group == nil { // the hosts of a cluster have other users
-		cmd.Page.Addr = loopbackPage()
+	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
+	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
+		cmd.node.Page.Addr = loopbackPage()
 	}
-	why := draft.Failure{Forked: cmd.Fork != "", BaseReplaced: file.BaseReplaced(ctx)}
-	if why.BaseReplaced {
-		err = &train.OtherTrajectoryError{Differences: []string{"the base"}}
-	} else if result, err = cmd.train(ctx); err == nil || result.Saved != nil {
+	if file.BaseReplaced(ctx) {
+		err = errBaseReplaced
+	} else {
+		result, err = cmd.train(ctx)
+	}
+	if started := result.Saved != nil; err == nil || started {
 		return result, err
 	}
-	why.Err, why.Misfit = err, is[*train.ConfigError](err)
-	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {
-		why.Rejected, why.OtherEnd, why.Differences = true, other.Reason, other.Differences
-	}
-	unbuilt := !result.Built && !why.Forked && (why.Misfit || codeOf(err) == codeData)
+	why := failureOf(err, cmd.node.Fork != "")
+	unbuilt := !result.Built && !why.Forked && (why.Invalid || codeOf(err) == codeData)
 	if (why.Rejected || unbuilt) && ctx.Err() == nil {
 		err = file.Explain(ctx, why)
 	}
 	return result, errors.Join(err, file.Restore())
+}
+
+var errBaseReplaced = &train.OtherTrajectoryError{Differences: []string{"the base"}}
+
+// failureOf describes the error of a run that did not start.
+func failureOf(err error, forked bool) draft.Failure {
+	why := draft.Failure{Err: err, Forked: forked, Invalid: is[*train.ConfigError](err)}
+	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {
+		why.Rejected, why.BaseReplaced, why.OtherEnd, why.Differences = true, other == errBaseReplaced, other.Reason, other.Differences
+	}
+	return why
 }
 
 // exit gives a request to stop the code of --left-code. During startup it is no failure, as it is none during training.

@@ -55,7 +55,7 @@ func codeOf(err error) int {
 		return codeFailed
 	case is[hub.TransientError](err), is[remote.TransientError](err):
 		return codeFailed
-	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[locate.AmbiguousError](err):
+	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[remote.DeniedError](err), is[locate.AmbiguousError](err):
 		return codeUsage
 	case is[run.DataError](err), is[run.StateError](err), is[task.SampleError](err):
 		return codeData

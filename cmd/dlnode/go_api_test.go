@@ -95,7 +95,7 @@ func sameScoresInGo(ts *testscript.TestScript, args []string) {
 	ts.Check(ts.Exec("dlnode", slices.Concat([]string{scoreFlag}, args)...))
 	got := &infer.Scorecard{}
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), got))
-	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(infer.Scorecard{}, "Warnings")); diff != "" || len(got.Scores) == 0 {
+	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(infer.Scorecard{}, "Warnings", "Remarks")); diff != "" || len(got.Scores) == 0 {
 		ts.Fatalf("%d scores; -eval +infer:\n%s", len(got.Scores), diff)
 	}
 }

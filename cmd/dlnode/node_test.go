@@ -31,7 +31,7 @@ func TestAnInterruptDuringTheStartupOfTrainIsNoFailure(t *testing.T) {
 func TestThreadsAndMemoryFollowTheAllocation(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	cmd := nodeFlags{Main: quietMain(), Options: runner.Options{Slurm: slurm.Task{InJob: true, OnHost: 2, CPUs: 3, Memory: 500e6}}}
+	cmd := nodeFlags{Main: quietMain(), node: runner.Options{Slurm: slurm.Task{InJob: true, OnHost: 2, CPUs: 3, Memory: 500e6}}}
 	cmd.followAllocation()
 	if threads, memory := runtime.GOMAXPROCS(0), memlimit.Soft(); threads != 3 || memory != 450e6 {
 		t.Errorf("the node plans with %d threads and %d bytes", threads, memory)

@@ -28,11 +28,11 @@ func (f *nodeFlags) checkLogging() error {
 
 // newReporter returns the reporter that the flags choose: for a person, for a log, or with JSON lines on standard output.
 func (f *nodeFlags) newReporter() runner.Reporter {
-	solo := f.Mode == runner.Solo
+	solo := f.node.Mode == runner.Solo
 	if watched := solo || f.stderr.interactive(); watched && !f.events && !f.logFormatSet {
-		r := &personReporter{Main: f.Main, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo, resume: f.resumeCommand()}
+		r := &personReporter{stderr: f.stderr, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo, resume: f.resumeCommand()}
 		r.log = slog.New(ui.Handler{Level: f.level, Func: r.show})
-		r.alone.Store(solo && f.Group == nil)
+		r.alone.Store(solo && f.node.Group == nil)
 		return r
 	}
 	options := &slog.HandlerOptions{Level: f.level}
@@ -41,14 +41,14 @@ func (f *nodeFlags) newReporter() runner.Reporter {
 		log = slog.New(slog.NewJSONHandler(f.stderr, options))
 	}
 	if f.events {
-		return eventReporter{logReporter{Main: f.Main, log: log}}
+		return eventReporter{logReporter{log: log}, f.stdout}
 	}
-	return logReporter{f.Main, log, plainDisplay(logLines{log})}
+	return logReporter{log, plainDisplay(logLines{log})}
 }
 
 // personReporter prints plain messages, and on a terminal a progress bar, as launch does.
 type personReporter struct {
-	*Main
+	stderr  *printer
 	log     *slog.Logger
 	display *ui.Display
 	loaded  func()      // ends the line that shows the time of loading
@@ -84,7 +84,7 @@ func (r *personReporter) Close() error {
 
 func (r *personReporter) Result(result runner.Result) {
 	o := outcome{solo: r.solo, job: result.Job, data: result.Data, model: result.Dir, dir: result.Dir, resume: r.resume}
-	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result.Result, result.Took, map[string]*train.Result{result.Node: &result.Result}
+	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result.Result, result.Took, map[string]*train.Result{result.Name: &result.Result}
 	if result.Checkpoints != rundir.Dir(result.Dir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, result.Checkpoints)
 	}
@@ -107,7 +107,6 @@ func showLine(d *ui.Display, l train.Line, alone bool) {
 
 // logReporter writes everything as log records.
 type logReporter struct {
-	*Main
 	log     *slog.Logger
 	display *ui.Display // writes to log
 }
@@ -146,6 +145,7 @@ func (l logLines) Write(lines []byte) (int, error) {
 // eventReporter is like logReporter, but prints the reports of the node as JSON lines.
 type eventReporter struct {
 	logReporter // without a display
+	stdout      *printer
 }
 
 func (r eventReporter) Line(l train.Line) { r.stdout.jsonLine(l) }

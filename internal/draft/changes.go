@@ -24,9 +24,9 @@ func (f *File) BaseReplaced(ctx context.Context) bool {
 
 // A Failure says why a run did not start.
 type Failure struct {
-	Err    error
-	Misfit bool // the model doesn't fit the data
-	Forked bool // the command has --fork
+	Err     error
+	Invalid bool // the model doesn't fit the data, or an option is invalid
+	Forked  bool // the command has --fork
 
 	Rejected     bool     // the directory has another run
 	BaseReplaced bool     // that is the reason
@@ -60,7 +60,7 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	}
 	dir, _ := run.CheckpointDir(f.Job, f.Dir)
 	successor := f.Successor()
-	if newest, _ := run.NewestRun(dir); newest == nil && (successor == "" || !why.Misfit) {
+	if newest, _ := run.NewestRun(dir); newest == nil && (successor == "" || !why.Invalid) {
 		return why.Err
 	}
 	c := f.Loader.Changes(ctx, f.Job, dir)

@@ -64,7 +64,7 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 	}
 	e.noteUnknownRecords(ctx, e.Model, e.Against)
 	e.noteUnknownRecords(ctx, e.Against, e.Model)
-	return r.set.load(e.Against, e.Threshold, e.Progress)
+	return nil
 }
 
 // noteUnknownRecords says that a local model directory has no ledger, unless it is the base of the run with which it is compared.

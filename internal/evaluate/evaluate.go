@@ -38,7 +38,7 @@ type Request struct {
 	Threshold float64 // of the positive class or of a label; 0 is the default
 
 	// The functions are optional.
-	Notify   func(dataset.Note)                     // receives each of Result.Notes before the long computations
+	Notify   func(dataset.Note)                     // receives each of Result.Notes as it arises
 	Progress func(dataset.Progress)                 // of each pass over the records
 	Answered func(model string, took time.Duration) // a chat model has generated its answers
 }
@@ -107,18 +107,23 @@ type evaluation struct {
 	result    Result
 }
 
-// Run evaluates a model.
+// Run evaluates a model. If ctx ends while the data is opened, the error is a run.DataError.
 func Run(ctx context.Context, req Request) (*Result, error) {
 	e := &evaluation{Request: req}
 	defer e.close()
-	if err := e.open(ctx); err != nil {
+	if err := e.open(ctx); ctx.Err() != nil {
+		return nil, run.DataError{Err: cmp.Or(err, ctx.Err())}
+	} else if err != nil {
 		return nil, err
 	}
 	if err := e.addMetrics(ctx); err != nil {
 		return nil, err
 	}
 	scoreErr := e.addScores(ctx)
-	if err := cmp.Or(ctx.Err(), e.addMistakes(ctx)); err != nil && scoreErr == nil {
+	if err := e.addMistakes(ctx); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil && scoreErr == nil { // the baseline may be incomplete
 		return nil, err
 	}
 	return &e.result, scoreErr

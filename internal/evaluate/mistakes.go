@@ -74,7 +74,7 @@ func (m *mistakes) add(sample int, x, label, out []float32) {
 	}
 	m.seen[sample] = true
 	class, _ := m.Data.ClassOf(label)
-	ranking := m.output.Kind.Decode(m.output, m.output.Of(out), math.MaxInt).Classes
+	ranking := m.output.Decode(out, math.MaxInt).Classes
 	first := ranking[0]
 	if first.Class >= m.Data.Classes || math.IsNaN(float64(first.Probability)) { // the model may have more units than classes
 		return

@@ -38,7 +38,7 @@ func (s *set) scoredRecords() int {
 	return n
 }
 
-// The cost model of Affordable. A pass is a forward pass over a sample without padding.
+// The cost model of affordable. A pass is a forward pass over a sample without padding.
 const (
 	budgetShare    = 0.1    // of the work of training
 	minBudgetFLOPs = 4e12   // so that a short run is scored on more than a few records

@@ -66,6 +66,9 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	}
 	base := ""
 	if ref := e.reference; ref != nil {
+		if err := ref.set.load(e.Against, e.Threshold, e.Progress); err != nil {
+			return err
+		}
 		base = ref.name
 		m := model{set: ref.set}
 		for _, i := range s.samples {

@@ -37,7 +37,7 @@ func (s *set) load(model *run.Run, threshold float64, progress func(dataset.Prog
 	s.progress = progress
 	if threshold != 0 {
 		if s.task, err = s.task.WithThreshold(threshold); err != nil {
-			return run.Invalid("--threshold: %w", err)
+			return run.Invalid("--threshold: %w", inference.Incompatible(err))
 		}
 	}
 	if s.task, s.params, err = s.task.WithWeights(model.Snapshot); err != nil {

@@ -59,14 +59,14 @@ func AnswerLimit(expected int) int { return 2*expected + 32 }
 func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	text, results := o.data.Windows, &Results{Measures: answerMeasures}
 	var requests []Request
-	var asked []int // the mark of each request
+	var asked []int // the result of each request
 	err := s.Samples(ctx, func(x, label []float32) {
-		mark, request := ask(text, chatdata.Turns(x, label), len(x))
-		if !mark.Truncated {
+		result, request := ask(text, chatdata.Turns(x, label), len(x))
+		if !result.Truncated {
 			requests = append(requests, request)
 			asked = append(asked, len(results.Records))
 		}
-		results.Records = append(results.Records, mark)
+		results.Records = append(results.Records, result)
 	})
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	return results, err
 }
 
-// ask returns the unanswered mark of a chat, whose sample has room for length tokens, and the request for its answer.
+// ask returns the unanswered result of a chat, whose sample has room for length tokens, and the request for its answer.
 func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult, Request) {
 	m := RecordResult{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}
 	if len(turns) == 0 {

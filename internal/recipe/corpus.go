@@ -17,8 +17,6 @@ func (corpus) Objective() (string, []string) { return classLoss, []string{"accur
 
 func (corpus) Usage() Usage { return Usage{"generate text", "generate %s"} }
 
-func (corpus) ShowsScores() bool { return false }
-
 func (k corpus) is(o Output) bool { return k.steps.is(o) && o.language }
 
 // isLanguage reports whether a spec reads the data of a language model.

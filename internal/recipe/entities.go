@@ -109,10 +109,10 @@ func (entities) Score(ctx context.Context, o Output, s Model) (*Results, error) 
 	var found entityList
 	err := s.Predict(ctx, func(x, label, values []float32) {
 		t := o.Tagging(x, label, values)
-		mark := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(results.Records), t)))
-		mark.Expected, mark.Given = cmp.Or(mark.Expected, "none"), cmp.Or(mark.Given, "none")
-		mark.Input = strings.Join(t.Words, " ")
-		results.Records = append(results.Records, mark)
+		result := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(results.Records), t)))
+		result.Expected, result.Given = cmp.Or(result.Expected, "none"), cmp.Or(result.Given, "none")
+		result.Input = strings.Join(t.Words, " ")
+		results.Records = append(results.Records, result)
 	})
 	results.Statistics = found.statistics()
 	return results, err

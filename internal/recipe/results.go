@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// Card returns the statistics, and the mean of each measure that applies to some record. base has the marks of another model for the same
+// Card returns the statistics, and the mean of each measure that applies to some record. base has the results of another model for the same
 // records, or is nil. A record counts in a mean only if both models have a value for it.
 func (s *Results) Card(base *Results) *scorecard.Card {
 	card := &scorecard.Card{Records: len(s.Records), Documents: s.Documents, Scores: []scorecard.Score{}}
@@ -160,12 +160,12 @@ func occurrences(values []float64, x float64) (n int) {
 	return n
 }
 
-// Worst returns the indices of at most n marks that are wrong by the first measure, the worst first. The other measures break ties.
+// Worst returns the indices of at most n results that are wrong by the first measure, the worst first. The other measures break ties.
 func (s *Results) Worst(n int) (wrong []int) {
 	shortfalls := make([][]float64, len(s.Records))
-	for i, mark := range s.Records {
+	for i, result := range s.Records {
 		for k, m := range s.Measures {
-			shortfalls[i] = append(shortfalls[i], m.Scale.shortfall(mark.Values[k]))
+			shortfalls[i] = append(shortfalls[i], m.Scale.shortfall(result.Values[k]))
 		}
 		if shortfalls[i][0] > 0 {
 			wrong = append(wrong, i)

@@ -59,16 +59,16 @@ func (retrieval) Score(ctx context.Context, o Output, s Model) (*Results, error)
 	query := 0
 	err := s.Embed(ctx, "queries", c.queries, func(embeddings []float32) {
 		for _, found := range index.Search(embeddings, searchDepth) {
-			c.mark(query, found)
+			c.judge(query, found)
 			query++
 		}
 	})
-	return &Results{Measures: searchMeasures, Records: c.marks, Documents: len(c.documents)}, err
+	return &Results{Measures: searchMeasures, Records: c.results, Documents: len(c.documents)}, err
 }
 
 // A collection holds the distinct queries and documents of some records.
 type collection struct {
-	marks               []RecordResult
+	results             []RecordResult
 	queries, documents  []TextIndex     // where each occurs first
 	queryOf, documentOf map[float32]int // their indices, by the IDs in the labels
 	excerpts            []string        // of the documents
@@ -80,7 +80,7 @@ var notScored = slices.Repeat([]float64{math.NaN()}, len(searchMeasures))
 
 // add adds the next record, whose label is as in nn.RankingLabels.
 func (c *collection) add(o Output, x, label []float32) {
-	record := len(c.marks)
+	record := len(c.results)
 	for j := 1; j < o.texts; j++ {
 		if _, known := c.documentOf[label[j]]; !known && label[j] != pairs.Absent {
 			c.documentOf[label[j]] = len(c.documents)
@@ -96,11 +96,11 @@ func (c *collection) add(o Output, x, label []float32) {
 		c.right = append(c.right, slices.Clone(label[o.texts:]))
 	}
 	c.right[query] = append(c.right[query], label[1])
-	c.marks = append(c.marks, RecordResult{Input: o.excerpt(x, 0), Expected: c.excerpts[c.documentOf[label[1]]], Values: notScored})
+	c.results = append(c.results, RecordResult{Input: o.excerpt(x, 0), Expected: c.excerpts[c.documentOf[label[1]]], Values: notScored})
 }
 
-// mark judges the documents that a query has found, the best first.
-func (c *collection) mark(query int, found []nearest.Hit) {
+// judge judges the documents that a query has found, the best first.
+func (c *collection) judge(query int, found []nearest.Hit) {
 	right := map[int]bool{}
 	for _, id := range c.right[query] {
 		if document, searched := c.documentOf[id]; searched {
@@ -119,6 +119,6 @@ func (c *collection) mark(query int, found []nearest.Hit) {
 			hits++
 		}
 	}
-	m, best, all := &c.marks[c.queries[query].Record], found[0].Index, float64(len(right))
+	m, best, all := &c.results[c.queries[query].Record], found[0].Index, float64(len(right))
 	m.Given, m.Values = c.excerpts[best], []float64{gain / ideal, reciprocal, binaryValue(right[best]) / all, hits / all}
 }

@@ -38,7 +38,7 @@ type Completion struct {
 	Ended  bool
 }
 
-// A Results holds how a model did on each record.
+// Results holds how a model did on each record.
 type Results struct {
 	Model    string    // names the model in the notes of a comparison, as in "base"; may be empty
 	Measures []Measure // the most important one first
@@ -87,11 +87,11 @@ func (o Output) ScoredRecords() int {
 	return math.MaxInt
 }
 
-// scorePredictions implements Kind.Score for the tasks that need one forward pass. mark gets the vectors that a Baseline compares.
-func scorePredictions(ctx context.Context, o Output, s Model, mark func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
+// scorePredictions implements Kind.Score for the tasks that need one forward pass. result gets the vectors that a Baseline compares.
+func scorePredictions(ctx context.Context, o Output, s Model, result func(truth, predicted []float32) RecordResult, measures ...Measure) (*Results, error) {
 	results, b := &Results{Measures: measures}, o.Kind.Baseline(o)
 	return results, s.Predict(ctx, func(x, label, values []float32) {
-		m := mark(b.Truth(label), b.Predicted(values))
+		m := result(b.Truth(label), b.Predicted(values))
 		m.Input = o.text(x)
 		results.Records = append(results.Records, m)
 	})
@@ -120,7 +120,7 @@ func (o Output) text(x []float32) string {
 	return ""
 }
 
-// listed returns a mark whose answers are lists.
+// listed returns a result whose answers are lists.
 func listed(expected, given []string, values ...float64) RecordResult {
 	return RecordResult{Expected: strings.Join(expected, "; "), Given: strings.Join(given, "; "), Values: values}
 }

@@ -20,7 +20,7 @@ type Statistic struct {
 // enoughToResample is the number of records below which the intervals of a bootstrap are much too narrow.
 const enoughToResample = 20
 
-// addStatistics adds the statistics to a card. If base is not nil, it adds those that both sheets have.
+// addStatistics adds the statistics to a card. If base is not nil, it adds those that both models have.
 func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
 	if s.Statistics == nil {
 		return

@@ -55,7 +55,7 @@ func (l Loader) withPlaces(run *Run, jobFile string, open func(Loader, []place) 
 // mayHaveLostPath reports whether j was restored without its file, and names a published dataset that a local path can replace.
 // That dataset is then not downloaded, since the run may have been trained on other files.
 func mayHaveLostPath(j *job.Job) bool {
-	return dataset.Describe(j.Data).Published && j.Given() == nil
+	return dataset.Describe(j.Data).PathOptional && j.Given() == nil
 }
 
 func (l Loader) jobDataIn(ctx context.Context, run *Run, places []place) (*JobData, error) {

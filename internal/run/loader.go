@@ -129,7 +129,7 @@ func (l Loader) verifyBase(ctx context.Context, model string, state *checkpoint.
 }
 
 // TaskWithoutWeights is like Task, but takes only the preprocessing from pretrained weights. If the model doesn't fit the data, the
-// error is an *ConfigError.
+// error is a *ConfigError.
 func (l Loader) TaskWithoutWeights(ctx context.Context, j *job.Job, from *checkpoint.Snapshot) (t *step.Task, err error) {
 	if from != nil {
 		j.Maths = locate.ExpandedAs(ctx, j.Maths, from.Job, l.Env) // a run does not read its published model again

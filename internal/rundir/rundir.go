@@ -52,23 +52,24 @@ const (
 )
 
 const (
-	jobCopyName    = "job-as-started.yaml"
-	workDirName    = "work-dir"
-	rosterName     = "nodes.json"
-	scoresName     = "scores.json"
-	logsName       = "logs"
-	rendezvousName = ".nodes"
-	aboutName      = "about.json"
-	pastName       = "past.json"
-	cacheName      = "cached-blocks" // unlike "data", it is unlikely to be a file of the user, as with "--dir ."
-	searchName     = "search.yaml"
+	jobCopyName      = "job-as-started.yaml"
+	workDirName      = "work-dir"
+	rosterName       = "nodes.json"
+	scoresName       = "scores.json"
+	logsName         = "logs"
+	rendezvousName   = ".nodes"
+	aboutName        = "about.json"
+	pastName         = "past.json"
+	cacheName        = "cached-blocks" // unlike "data", it is unlikely to be a file of the user, as with "--dir ."
+	formerEventsName = "tensorboard"
+	searchName       = "search.yaml"
 )
 
 // Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
 func Names() []string {
 	return []string{
 		LockName, JobPointerName, jobCopyName, workDirName, rosterName, CheckpointsName, scoresName, logsName, rendezvousName,
-		JournalName, aboutName, pastName, SamplesName, cacheName,
+		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName,
 	}
 }
 

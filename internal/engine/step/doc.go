@@ -26,12 +26,14 @@
 // # Files
 //
 //	task.go, identity.go, numerics.go       Task, its run fingerprint, the numerics version
+//	data_use.go                             which data a run uses
 //	start.go, weights.go, extend.go         the initial state; pretrained weights; training a run for longer
 //	state.go, snapshot.go, checksums.go     State, its checkpoint, its comparison between replicas
 //	state_numerics2.go                      how runs of numerics version 2 differ
 //	attempt.go                              Attempt and its retries
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
 //	fuse.go, allotment.go                   several microbatches in one pass; what a node does with its memory
+//	lengths.go, guess.go, progress.go       the longest microbatch; the first grid of a sum; the progress within a step
 //	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large embeddings
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round

@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -356,7 +357,7 @@ func (f *Fleet) show() {
 // saveRoster writes nodes.json, which 'dlnode status' uses to find the nodes. Training continues if that fails.
 func (f *Fleet) saveRoster() {
 	if err := f.roster.write(f.cfg.Dir); err != nil {
-		f.out.Print("%s: %v", f.cfg.Dir.Roster(), err)
+		f.out.Print("%s: %v", filepath.Base(f.cfg.Dir.Roster()), err)
 	}
 }
 

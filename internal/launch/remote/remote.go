@@ -1,4 +1,4 @@
-// Package remote finds checkpoints in buckets, and uploads those of a run. Only the command imports it, so the libraries link no S3 client.
+// Package remote finds checkpoints in buckets, and uploads those of a run. The public packages don't import it, so they link no S3 client.
 package remote
 
 import (
@@ -26,13 +26,19 @@ type TransientError struct{ error }
 // Unwrap returns the cause.
 func (e TransientError) Unwrap() error { return e.error }
 
-// classify returns the error of a bucket as a *run.ConfigError or a TransientError, and nil for nil.
+// DeniedError reports that a bucket rejects the credentials or the request.
+type DeniedError struct{ error }
+
+// Unwrap returns the cause.
+func (e DeniedError) Unwrap() error { return e.error }
+
+// classify returns the error of a bucket as a DeniedError or a TransientError, and nil for nil.
 func classify(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrInvalid):
-		return &run.ConfigError{Err: err}
+		return DeniedError{err}
 	}
 	return TransientError{err}
 }
@@ -58,8 +64,8 @@ func Find(url string) (*locate.Checkpoints, error) {
 		return nil, classify(err)
 	}
 	entries, err := store.List()
-	if err := cmp.Or(failed(), classify(err)); err != nil {
-		return nil, err
+	if err := errors.Join(failed(), err); err != nil {
+		return nil, classify(err)
 	}
 	found := locate.Within(store, entries, url)
 	found.Failed = failed

@@ -86,12 +86,12 @@ func hostAddress(ctx context.Context) string {
 
 // joinGroup makes the node publish its address and find the others.
 func (n *node) joinGroup() {
-	g := n.Group
+	g, name := n.Group, n.Name // the log outlasts the node, so it must not refer to it
 	ownProblems := ui.Handler{Func: func(r slog.Record) {
 		text, kind := ui.RecordText(r)
 		own := r.Level >= slog.LevelError || kind == report.EventUnreachable // the leader logs the rest too
 		if own && !g.Leads() {
-			g.note(n.Name + ": " + text)
+			g.note(name + ": " + text)
 		}
 	}}
 	n.cfg.Log = slog.New(slog.NewMultiHandler(n.log.Handler(), ownProblems))

@@ -221,7 +221,6 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		watcher.Go(func() { j.awaitOtherRun(ctx, n.joined.Run); leave() })
 	}
 	result, err := n.run(ctx)
-	result.Close()
 	run.Dir = n.cfg.Dir
 	run.over = err == nil && result.Finished || errors.As(err, new(*train.FatalError)) || errors.Is(err, agent.ErrTooLate)
 	if run.over {

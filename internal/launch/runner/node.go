@@ -41,6 +41,7 @@ type node struct {
 
 	cfg    train.Config
 	hidden *startup.Options // of cfg
+	page   *livePage        // may be nil
 	task   *train.Task      // nil until the data is open
 	ended  atomic.Bool      // the run is finished, and the node stays
 	result Result
@@ -83,10 +84,15 @@ func (n *node) serve(ctx context.Context) (err error) {
 		}
 		defer n.cfg.Health.Close()
 	}
-	if n.result.page, err = n.openPage(ctx); err != nil {
+	if n.page, err = n.openPage(ctx); err != nil {
 		return err
 	}
-	defer n.result.page.closeExamples()
+	if n.Mode == Solo {
+		n.result.page = n.page
+	} else {
+		defer n.page.close()
+	}
+	defer n.page.closeExamples()
 	defer n.shareComputer()()
 	return n.train(ctx)
 }
@@ -137,7 +143,7 @@ func (n *node) claimDir() (release func() error, err error) {
 	if n.Group != nil {
 		n.joinGroup()
 	}
-	n.result.Node, n.result.Dir, n.result.Checkpoints = n.cfg.Gossip.Name, n.Dir, n.Checkpoints.Dir
+	n.result.Name, n.result.Dir, n.result.Checkpoints = n.cfg.Gossip.Name, n.Dir, n.Checkpoints.Dir
 	return release, nil
 }
 
@@ -180,7 +186,7 @@ func (n *node) train(ctx context.Context) error {
 	}
 	n.Loader.Env = n.cfg.Data
 	n.cfg.Mirror, n.hidden.Loader = uploads.Mirror, new(uploads.Resuming(n.Loader))
-	n.cfg.Observers = append(n.cfg.Observers, describeRun(n.Job, n.cfg.Dir, n.log, n.result.page.describe), n.observer(), train.Observer{Line: n.out.Line})
+	n.cfg.Observers = append(n.cfg.Observers, describeRun(n.Job, n.cfg.Dir, n.log, n.page.describe), n.observer(), train.Observer{Line: n.out.Line})
 	var events *tensorboard.Writer
 	if n.TensorBoard {
 		events = writeEventFiles(&n.cfg, n.Job)
@@ -200,6 +206,7 @@ func (n *node) train(ctx context.Context) error {
 	if err = errors.Join(err, n.out.Close()); err != nil {
 		return err
 	}
+	*bridge.Of(&result) = nil // the final state
 	n.result.Result, n.result.Took = result, time.Since(start)
 	n.finish(ctx)
 	if ctx.Err() != nil && !result.Finished {
@@ -233,7 +240,7 @@ func (n *node) drawCurves() {
 		return
 	}
 	if err := chart.SaveRun(rundir.Dir(n.Dir)); err != nil {
-		n.out.Remark(err.Error())
+		n.Loader.Notify(err.Error())
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"os"
 	"sync"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/sys/panics"
@@ -38,8 +37,7 @@ type livePage struct {
 func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	cfg, past := &n.cfg, n.hidden.Past
 	if n.Page.Addr == "" || n.Page.Addr == "off" {
-		spec, _ := n.Job.Data.(dataset.Spec)
-		chats := dataset.Describe(spec).Modality == "chats"
+		chats := n.Job.Data.Kind() == "chats"
 		if printsAnswers := chats && (n.out.Interactive() || n.Mode == Supervised); !printsAnswers {
 			return nil, nil
 		}

@@ -1,10 +1,10 @@
 // Package runner runs the node of a command, from plain options to a result. It adds to package train what a process needs around the
 // training: its name and run directory, credentials, the live page, health checks, uploads, and the files of the run as a whole.
 //
-//	Options ─► Enter ─► Run ─► Result        dlnode train and dlnode run; Enter does nothing unless nodes share their directory
+//	Options ─► Enter ─► Run ─► Result        dlnode train and dlnode run; Enter is only for nodes that share their directory
 //	JoinOptions ─► Join                      dlnode join: one node after another, for the runs at an address
 //
-// It prints only through a [Reporter]. An error in the options is a *run.ConfigError.
+// It prints only through a [Reporter] and the Loader. An error in the options is a *run.ConfigError.
 package runner
 
 import (
@@ -41,7 +41,7 @@ type Options struct {
 	Dir         string // "" is runs/JOB/NAME
 	Checkpoints remote.Place
 	Data        DataSource
-	Loader      run.Loader
+	Loader      run.Loader // its Notify also receives the remarks that are no part of the log
 
 	Network
 	Access      access.Credentials
@@ -112,8 +112,6 @@ func (s DataSource) Env(env dataset.Env, dir string) dataset.Env {
 type Reporter interface {
 	// Log returns the log, which stays usable after Close.
 	Log() *slog.Logger
-	// Remark shows a line that is no part of the log.
-	Remark(text string)
 	// Interactive reports whether a person reads the log as plain messages.
 	Interactive() bool
 	// Line shows a report of the node.
@@ -128,7 +126,7 @@ type Reporter interface {
 type Result struct {
 	train.Result
 	Job              *job.Job
-	Node             string // its name
+	Name             string // of the node
 	Dir, Checkpoints string // of the run
 	Took             time.Duration
 
@@ -139,13 +137,13 @@ type Result struct {
 	page *livePage
 }
 
-// Close stops the live page, which outlasts the training so that it can show the scores.
+// Close stops the live page of a Solo node, which outlasts the training so that it can show the scores.
 func (r Result) Close() { r.page.close() }
 
 // ErrLeft is the error of a node whose context has ended before its run.
 var ErrLeft = errors.New("left before the end of the run")
 
-// Run trains as one node. It closes the reporter. The caller closes the result, also after an error.
+// Run trains as one node. It closes the reporter. The caller closes the result of a Solo node, also after an error.
 func Run(ctx context.Context, o Options, r Reporter) (Result, error) {
 	return newNode(o, r).run(ctx)
 }

@@ -6,14 +6,17 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train"
 )
@@ -39,7 +42,6 @@ func newRecorder() *recorder {
 }
 
 func (r *recorder) Log() *slog.Logger    { return r.log }
-func (r *recorder) Remark(text string)     { r.log.Warn(text) }
 func (r *recorder) Interactive() bool    { return false }
 func (r *recorder) Line(train.Line)      {}
 func (r *recorder) Close() error         { return nil }
@@ -112,6 +114,31 @@ func TestOptionsDecideWhatANodeLogsAndWrites(t *testing.T) {
 	}
 }
 
+// The scores of a finished run need the memory of its training.
+func TestAResultHoldsNoMemoryOfTraining(t *testing.T) {
+	for _, shared := range []bool{false, true} {
+		dir := t.TempDir()
+		j, err := job.Parse("job.yaml", []byte(smallJob))
+		check(t, err)
+		o := Options{Mode: Solo, Job: j, Name: "host", Dir: dir, Threads: 1, NoCurves: true, Page: access.Page{Addr: "127.0.0.1:0"}}
+		if shared {
+			o.Bind, o.Access.Insecure = "127.0.0.1:0", true
+			o, err = o.Enter(t.Context(), "", func(text string) { t.Log(text) })
+			check(t, err)
+			defer o.Group.Leave(nil, false)
+		}
+		n := newNode(o, newRecorder())
+		r, err := n.run(t.Context())
+		defer r.Close()
+		check(t, err)
+		node, task := weak.Make(n), weak.Make(n.task)
+		runtime.GC()
+		if node.Value() != nil || task.Value() != nil || *bridge.Of(&r.Result) != nil {
+			t.Errorf("shared %t: the result keeps the node %p, its task %p, or its state %p", shared, node.Value(), task.Value(), *bridge.Of(&r.Result))
+		}
+	}
+}
+
 func TestTheChoiceOfASharedDirectory(t *testing.T) {
 	const none = ""
 	tasks, requeued, array := slurm.Task{InJob: true, Tasks: 3}, slurm.Task{InJob: true, Requeued: true}, slurm.Task{InJob: true, Tasks: 2, ArrayIndex: "7"}
@@ -149,7 +176,7 @@ func TestTheChoiceOfASharedDirectory(t *testing.T) {
 			}
 			o, usual, got := c.o, rundir.ForJob("a"), none
 			o.JobFile = "a.yaml"
-			if shares, _ := o.Shares(usual); shares {
+			if o.Shares(usual, func(string) {}) {
 				dir, err := o.openShared(usual)
 				check(t, err)
 				got = filepath.ToSlash(dir.Path)

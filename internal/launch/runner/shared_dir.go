@@ -13,25 +13,25 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Shares reports whether the node meets others in its run directory, whose default is usual. The warning may be empty.
-func (o Options) Shares(usual rundir.Dir) (shares bool, warning string) {
+// Shares reports whether the node meets others in its run directory, whose default is usual. note receives a warning.
+func (o Options) Shares(usual rundir.Dir, note func(text string)) bool {
 	t := o.Slurm
 	switch {
 	case o.Shared != nil:
-		return *o.Shared, ""
+		return *o.Shared
 	case len(o.Join) > 0 || o.EmptyJoin:
-		return false, ""
+		return false
 	case o.Listen || o.Bind != "": // the other tasks may have --join
 		if t.Tasks > 1 {
-			warning = fmt.Sprintf("with --listen or --bind, the %d tasks do not find each other (omit it, or use --bind with --shared)", t.Tasks)
+			note(fmt.Sprintf("warning: with --listen or --bind, the %d tasks do not find each other (omit it, or use --bind with --shared)", t.Tasks))
 		}
-		return false, warning
+		return false
 	case t.Tasks > 1:
-		return true, ""
+		return true
 	}
 	namedAfterHost := o.Mode != Solo && !o.Named && o.Dir == ""
 	wasShared := rendezvous.Exists(cmp.Or(o.Dir, string(o.inArray(usual)))) && (t.ArrayIndex == "" || o.Dir == "")
-	return t.InJob && wasShared || t.Requeued && namedAfterHost, ""
+	return t.InJob && wasShared || t.Requeued && namedAfterHost
 }
 
 // inArray keeps the default directories of an array's jobs apart, unless they are meant to share one.
