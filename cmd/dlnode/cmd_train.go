@@ -86,7 +86,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	ctx, stop := cmd.untilStopped(ctx, false)
 	defer stop()
 	result, err := cmd.trainJob(ctx, file)
-	defer result.Close()
+	defer result.ClosePage()
 	if err == nil && result.Finished && cmd.node.Group.Leads() {
 		cmd.printFinalScores(ctx, result.Saved, result.ModelSHA256, cmd.node.Threads)
 	}
@@ -131,7 +131,7 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 	}, cmd.node.Group.Leads)
 }
 
-// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
+// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the page.
 func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result runner.Result, err error) {
 	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
 	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users

@@ -137,13 +137,13 @@ type Result struct {
 	page *livePage
 }
 
-// Close stops the live page of a Solo node, which outlasts the training so that it can show the scores.
-func (r Result) Close() { r.page.close() }
+// ClosePage stops the live page of a Solo node, which outlasts the training so that it can show the scores.
+func (r Result) ClosePage() { r.page.close() }
 
 // ErrLeft is the error of a node whose context has ended before its run.
 var ErrLeft = errors.New("left before the end of the run")
 
-// Run trains as one node. It closes the reporter. The caller closes the result of a Solo node, also after an error.
+// Run trains as one node. It closes the reporter. The caller closes the page of a Solo node, also after an error.
 func Run(ctx context.Context, o Options, r Reporter) (Result, error) {
 	return newNode(o, r).run(ctx)
 }
