@@ -16,10 +16,10 @@ import (
 )
 
 // ScoreOptions selects the records of [Model.Score], and a model to compare with. The zero value scores the data of the model's own
-// run. Errors and warnings name each field by its flag of dlnode eval, which is in parentheses here.
+// run. Some errors name a field by its flag of dlnode eval, which is in parentheses here.
 type ScoreOptions struct {
-	// Data (--on) is the path of other labeled data, as for [Model.Evaluate]. By default, the data is that of the run's job. It is required for a
-	// model that was not loaded from a run.
+	// Data (--on) is the path of other labeled data, as for [Model.Evaluate], and never a job file. By default, the data is that of the
+	// run's job. It is required for a model that was not loaded from a run.
 	Data string
 	// JobFile (--job) replaces the job file that started the run, which has the paths of its data.
 	JobFile string
@@ -42,6 +42,8 @@ type Scorecard struct {
 	Split string
 	// Records is the number of records that were scored, and Of the number from which they were chosen.
 	Records, Of int
+	// LeftOut is the number of further records that were not eligible, because the model was trained on them.
+	LeftOut int
 	// Scores lists the most important score first.
 	Scores []Score
 	// Notes describes what limits the scores, such as generated answers that were cut.
@@ -116,6 +118,7 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 		return nil, err
 	}
 	card.Split, card.Records, card.Of, card.Notes = r.Card.Split, r.Card.Records, r.Card.Of, r.Card.Notes
+	card.LeftOut = r.LeftOut
 	for _, s := range r.Card.Scores {
 		score := Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: Estimate(s.Tuned)}
 		if s.Base != nil && s.Difference != nil {

@@ -78,10 +78,13 @@ func TestPackageSearchGivesTheResultsOfTheCommand(t *testing.T) {
 // scores MODEL [--on=DATA] [--against=MODEL] checks that package infer computes the scores of dlnode eval --json.
 func sameScoresInGo(ts *testscript.TestScript, args []string) {
 	ts.Check(ts.Exec("dlnode", slices.Concat([]string{"eval", "--json"}, args)...))
-	var printed struct{ Scorecard scorecard.Card }
+	var printed struct {
+		Scorecard scorecard.Card
+		LeftOut   int `json:"left_out"`
+	}
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &printed))
 	card := printed.Scorecard
-	want := &infer.Scorecard{Split: card.Split, Records: card.Records, Of: card.Of, Notes: card.Notes}
+	want := &infer.Scorecard{Split: card.Split, Records: card.Records, Of: card.Of, LeftOut: printed.LeftOut, Notes: card.Notes}
 	for _, s := range card.Scores {
 		score := infer.Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: infer.Estimate(s.Tuned)}
 		if s.Base != nil {
