@@ -4,8 +4,9 @@
     python chat_speed.py DLNODE MODEL CHATS.jsonl [--old DLNODE] [--bfloat16]
 
 CHATS.jsonl has a list of messages in each line, the last of which is the answer, or a prompt and a completion. The programs take turns with
-one step each, while the others are suspended. Ratios are medians over the turns. All train adapters of rank 8 on all projections, with
-batches of eight chats; in a file of eight, all steps have the same ones. Each dlnode trains the job that its own init writes, without validation.
+one step each, while the others are suspended, or with --apart run one after the other. Ratios are medians over the turns. All train adapters
+of rank 8 on all projections, with batches of eight chats; in a file of eight, all steps have the same ones. Each dlnode trains the job that
+its own init writes, without validation.
 """
 import argparse
 import contextlib
@@ -97,14 +98,29 @@ def peer_steps(loss_of: Callable[[Any, list[Chat]], torch.Tensor], dtype: torch.
     optimizer = torch.optim.AdamW([p for p in model.parameters() if p.requires_grad], lr=2e-4, fused=True)
     chats, order = read_chats(args), random.Random(1)
     for step in itertools.count():
-        with torch.autocast("cpu", torch.bfloat16, enabled=dtype == torch.bfloat16):
-            loss = loss_of(model, order.sample(chats, BATCH))
-        loss.backward()
+        batch = order.sample(chats, BATCH)
+        for first in range(0, BATCH, args.peer_microbatch):
+            with torch.autocast("cpu", torch.bfloat16, enabled=dtype == torch.bfloat16):
+                loss = loss_of(model, batch[first : first + args.peer_microbatch])
+            (loss * args.peer_microbatch / BATCH).backward()
         optimizer.step()
         optimizer.zero_grad()
         if step == 0:
             print(f"first {loss_of.__name__} in {dtype}: {loss.item():.5f}", flush=True)
         yield
+
+
+def time_turns(programs: dict[str, Steps], turns: int) -> dict[str, list[float]]:
+    seconds: dict[str, list[float]] = {name: [] for name in programs}
+    with contextlib.ExitStack() as running:
+        for steps in programs.values():
+            next(running.enter_context(contextlib.closing(steps)))
+        for _ in range(turns):
+            for name, steps in programs.items():
+                start = time.perf_counter()
+                next(steps)
+                seconds[name].append(time.perf_counter() - start)
+    return seconds
 
 
 def main() -> None:
@@ -116,6 +132,8 @@ def main() -> None:
     parser.add_argument("--bfloat16", action="store_true", help="also run the peers in bfloat16, which is slow unless the processor has it")
     parser.add_argument("--no-peers", action="store_true")
     parser.add_argument("--no-shared", action="store_true", help="omit the peer that shares the prefix")
+    parser.add_argument("--apart", action="store_true", help="for programs that do not fit into memory together")
+    parser.add_argument("--peer-microbatch", type=int, choices=(1, 2, 4, 8), default=BATCH, help="the peers accumulate gradients")
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--turns", type=int, default=5)
     args = parser.parse_args()
@@ -130,15 +148,9 @@ def main() -> None:
         programs[f"PEFT, {dtype}"] = peer_steps(padded_loss, dtype, args)
         if not args.no_shared:
             programs[f"PEFT with a shared prefix, {dtype}"] = peer_steps(shared_loss, dtype, args)
-    seconds: dict[str, list[float]] = {name: [] for name in programs}
-    with contextlib.ExitStack() as running:
-        for steps in programs.values():
-            next(running.enter_context(contextlib.closing(steps)))
-        for _ in range(args.turns):
-            for name, steps in programs.items():
-                start = time.perf_counter()
-                next(steps)
-                seconds[name].append(time.perf_counter() - start)
+    seconds: dict[str, list[float]] = {}
+    for together in [{name: steps} for name, steps in programs.items()] if args.apart else [programs]:
+        seconds |= time_turns(together, args.turns)
     print("| program | chats per second | dlnode's speedup |\n|---|--:|--:|")
     for name, times in seconds.items():
         ratios = [theirs / ours for theirs, ours in zip(times, seconds["dlnode"])]
