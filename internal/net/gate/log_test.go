@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 )
 
 func TestManyRejectionsMakeFewLines(t *testing.T) {
@@ -22,7 +24,7 @@ func TestManyRejectionsMakeFewLines(t *testing.T) {
 			t.Errorf("%d lines in a minute, want %d", n, maxLines)
 		}
 		out.Reset()
-		time.Sleep(repeatAfter)
+		time.Sleep(repeat.FirstInterval)
 		l.Add("rejected", "10.0.0.1:1", errors.New("garbage"))
 		if want := fmt.Sprintf("more_like_this=%d", 10_000-maxLines); !strings.Contains(out.String(), want) {
 			t.Errorf("the next line is %q, want %s", &out, want)
