@@ -30,7 +30,7 @@ var (
 	errNotDlnode    = errors.New("the peer is not dlnode")
 	errOlder        = errors.New("the peer runs an older release of dlnode than this node: use one release on all nodes")
 	errNewer        = errors.New("the peer runs a newer release of dlnode than this node: use one release on all nodes")
-	errOtherCluster = errors.New("the peer's cluster has a different label")
+	errOtherCluster = errors.New("the peer belongs to another run or cluster")
 )
 
 // explainLabel returns the reason for rejecting a node with a different label.

@@ -192,7 +192,7 @@ func explain(err error) error {
 	case has("i/o timeout"), has("deadline exceeded"):
 		return errors.New("no answer in time")
 	case strings.HasSuffix(text, "EOF"), has("connection reset"), has("broken pipe"), has("invalid msgType"):
-		return errors.New("the connection was closed: not a dlnode gossip port, or a cluster with a different label")
+		return errors.New("the connection was closed: not a dlnode gossip port, or that of another run or cluster")
 	}
 	if i := strings.LastIndex(text, "connect: "); i >= 0 { // from a *net.OpError
 		text = text[i+len("connect: "):]

@@ -3,11 +3,9 @@ package e2e
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
-	"github.com/dlnode/dlnode/train"
 )
 
 // Machine a has the job and the secret that it generates. Machines b and c get one command each. Machine a is killed once they have the
@@ -32,9 +30,7 @@ func TestMachinesJoinWithOneCommand(t *testing.T) {
 	join := func(i int, id string) *process {
 		return on(i, "join", "--stay", "--dir", dir(id), "--secret-file", filepath.Join(dir("a"), "dlnode", "secret"), spaces.IP(0))
 	}
-	hasCopy := func(o rig.Output) bool {
-		return slices.ContainsFunc(o.Events, func(e train.Event) bool { return strings.Contains(e.Text, "has a copy of all data") })
-	}
+	hasCopy := hasEvent("this node has a copy of all data")
 	ends := func(p *process, want rig.Outcome) {
 		p.await("the model "+want.Model, func(o rig.Output) bool { return o.Result != nil && o.Result.ModelSHA256 == want.Model })
 	}
@@ -42,7 +38,7 @@ func TestMachinesJoinWithOneCommand(t *testing.T) {
 	a := listen("a", f.job.file)
 	a.ready()
 	b, c := join(1, "b"), join(2, "c")
-	a.await("a copy of the data", hasCopy)
+	a.await("its release", hasEvent("the run continues if this machine is turned off"))
 	a.awaitWorld(3)
 	a.kill()
 	b.awaitWorld(2)

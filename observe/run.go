@@ -3,6 +3,7 @@ package observe
 import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Update is one line of the stream that the live page reads. The first line is complete; later lines hold only the changes.
@@ -111,6 +112,8 @@ type Node struct {
 	Phases *train.PhaseMillis `json:"phases_ms,omitempty"`   // mean time per step
 	Lag    float64            `json:"lag_seconds,omitempty"` // age of the state of a standby node
 	Self   bool               `json:"self,omitempty"`        // the node that serves the page
+
+	Holding *report.Holding `json:"holding,omitempty"` // what it has, and whether it may be turned off; nil for a single node
 }
 
 // Speedup compares the cluster with its fastest node alone, in the sentences of train.Speedup. Both are empty for a single node.

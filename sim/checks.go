@@ -37,6 +37,9 @@ import (
 //	peace       without faults, no group breaks before the final state
 //	admission   a joining node that a member cannot call ends no group
 //	left-out    a node that was not asked to leave exits with the final state
+//	safe        turning off a node that was declared safe loses no step that it had by then, while the node that it named lives
+//	silent      a node that has heard of a later state recomputes steps only after a warning
+//	stop        nodes that leave or stop exit in time; those that stop together have the same checkpoint
 //	late        while others have the final state, a new node copies it and computes nothing
 //	flip        a bit flip reaches no checkpoint, and the correct node is identified as faulty
 //	leak        no file, request or group stays open, and no temporary file remains: see checks_leaks.go
@@ -174,6 +177,7 @@ func (k *checks) opened(p *process, g *group) {
 		k.fail("members", "%s trains with %d nodes; min_nodes is %d", p.name(), v.World(), k.c.opt.MinNodes)
 	}
 	p.generation, p.viewName = v.Generation, name
+	p.heardAtOpen = p.heard
 	p.donorVersion = 0 // a view ends the copy in the background
 	p.openedAfterRollback, p.faultReported = k.flipped.hasRecovered(), false
 	if !slices.ContainsFunc(v.Members, func(w view.Member) bool { return w.ID == p.id && w.Incarnation == p.incarnation }) {
@@ -220,6 +224,7 @@ func (k *checks) committed(p *process, c replica.Committed) {
 	if c.Version != p.version+1 {
 		k.fail("regress", "%s commits version %d after %d", p.name(), c.Version, p.version)
 	}
+	k.recomputes(p, c.Version)
 	p.commits = append(p.commits, c.Version)
 	p.recovered = p.recovered || p.openedAfterRollback
 	if c.Kind != step.Update && c.Kind != step.Evaluate {
@@ -278,8 +283,11 @@ func (k *checks) donorAnswered(p *process, newest uint64) {
 
 func (k *checks) reported(p *process, e report.Event) {
 	p.faultReported = p.faultReported || e.EventKind() == report.EventFault
+	p.warned = p.warned || e.EventKind() == report.EventRecompute
 	k.flipped.reported(e)
 	switch {
+	case e.EventKind() == report.EventSafe:
+		k.declaredSafe(p, e.Node, e.Step)
 	case e.EventKind() == report.EventCaughtUp && p.state().Transition < p.donorVersion:
 		k.fail("join", "%s reports that it has caught up at version %d, but donors reported %d", p.name(), p.state().Transition, p.donorVersion)
 	case e.EventKind() == report.EventCopyFailed && strings.HasPrefix(e.Text, "copying the state failed"):
@@ -298,6 +306,7 @@ func (k *checks) saved(p *process, s *checkpoint.Snapshot, r checkpoint.Result) 
 	case errors.Is(r.Err, checkpoint.ErrConflict) && k.flipped == nil:
 		k.fail("digest", "%s finds a conflicting checkpoint of version %d: %v", p.name(), s.Transition, r.Err)
 	case r.Err != nil:
+		p.saveFailed = true
 		if !d.full && !d.failing && !d.corrupted {
 			k.fail("error", "%s cannot write version %d on a working disk: %v", p.name(), s.Transition, r.Err)
 		}
@@ -340,7 +349,7 @@ func (k *checks) exited(p *process, e *replica.Exit) {
 
 // explain accepts an exit with an error if a fault of the schedule explains it.
 func (k *checks) explain(p *process, e *replica.Exit) {
-	disk := p.disk.full || p.disk.failing || p.disk.corrupted
+	disk := p.diskHangsIn == 1 || p.saveFailed && p.host.Node().Stopping() != nil || p.disk.full || p.disk.failing || p.disk.corrupted
 	if disk && (strings.Contains(e.Err.Error(), "checkpoint") || strings.Contains(e.Err.Error(), "space")) {
 		return
 	}

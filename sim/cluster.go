@@ -287,7 +287,7 @@ func (c *Cluster) status() (s string) {
 		} else if p.onStandby() {
 			where = "on standby"
 		}
-		_, waits := p.host.Node().Views().Status(p.now())
+		waits := p.host.Node().Waiting(p.now())
 		s += fmt.Sprintf("\n  %s at version %d %s", p.name(), p.state().Transition, where)
 		if waits != "" {
 			s += ", waiting for " + waits

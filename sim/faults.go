@@ -32,6 +32,7 @@ type Options struct {
 	Base       bool // the run begins by validating its initial state
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
+	StateWait time.Duration // how long nodes wait for a later state; 0 means stateWait
 	FormBound time.Duration // time limit from the last fault to a view of all nodes
 	EndBound  time.Duration // time limit from that view to the exit of the last node
 	Trace     bool          // record Result.Trace
@@ -109,6 +110,8 @@ func incidents() []incident {
 		{"slow-link", 0, (*Cluster).slowLinkOfOne},                                                // a node's link makes an all-reduce slower than computing a step, permanently or temporarily
 		{"firewall", 3, (*Cluster).firewallOne},                                                   // some or all nodes cannot call a node, which can call them
 		{"unreachable", 2, (*Cluster).joinUnreachable},                                            // a new node has such a firewall until the faults end
+		{"donor-gone", 0, (*Cluster).loseDonor},                                                   // a node joins, and its donor fails or leaves during the copy
+		{"stop", 0, (*Cluster).stopRun},                                                           // dlnode stop, while the disk of one node may hang
 		{"new-address", 3, (*Cluster).readdressOne},                                               // the address of a node changes
 	}
 }
@@ -198,6 +201,10 @@ func Draw(seed uint64, loads []*Workload) Options {
 	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
 	o.Base = o.Workload.Task.Validation != nil && newRand(seed, 0xba5e).IntN(3) == 0
 	o.sometimesSlow()
+	o.FormBound += stateWait
+	if o.Faults.Weights["kill-all"] > 0 && newRand(seed, 0x570b).IntN(4) == 0 { // the schedule has faults of all kinds
+		o.Faults.Weights["donor-gone"], o.Faults.Weights["stop"] = 12, 12
+	}
 	return o
 }
 
@@ -529,7 +536,10 @@ func (c *Cluster) heal() {
 			p.thaw()
 		}
 	}
-	c.until(time.Minute, func() bool { return !c.anyRunning(func(p *process) bool { return p.leaving }) })
+	if !c.until(stopLimit, func() bool { return !c.anyRunning(func(p *process) bool { return p.leaving }) }) {
+		c.checks.fail("stop", "not all nodes that leave or stop have exited %s after the last fault: %s", stopLimit, c.status())
+	}
+	c.checks.stoppedAlike()
 	c.restartSome()
 }
 

@@ -38,7 +38,10 @@ func (p *process) learn(o *process, f view.Fact, seq uint64) {
 		return
 	}
 	belief.up, belief.seq, belief.unreachableSince = true, seq, 0
-	p.handle(func() { p.host.Up(f) })
+	p.handle(func() {
+		p.heard = max(p.heard, f.Transition)
+		p.host.Up(f)
+	})
 }
 
 // others returns the other live processes.

@@ -15,6 +15,9 @@ var directedTests = map[string]string{
 	"loss-ignored-while-stopping": "TestALossEndsAGroupThatStopsForALearner",
 	"piece-of-a-repeated-attempt": "TestALearnerDiscardsThePiecesOfAFailedAttempt",
 	"serves-missing-log-entries":  "TestANewMemberDoesNotOfferTheLogEntriesThatItCopied",
+	"donor-leaves-at-once":        "TestALeavingDonorHandsItsStateOverOrSaysThatItCouldNot",
+	"stopped-run-resumed":         "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
+	"second-run-ignored":          "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
 }
 
 // mutants lists the rows of mutants.md, in order.
@@ -219,5 +222,30 @@ var mutants = []mutant{
 `,
 		`	s.forgetSilent(now)
 `,
+	}}},
+	{"safe-before-the-copy", "internal/node/replica/holdings.go", []edit{{
+		`all[i].State = all[i].State && all[i].fact.Transition == newest`,
+		`all[i].State = true
+		all[i].version = newest`,
+	}}},
+	{"later-state-dropped", "cluster/view/later.go", []edit{{
+		`return valid && !p.forgone &&`,
+		`return valid && !p.gone && !p.forgone &&`,
+	}}},
+	{"donor-leaves-at-once", "internal/node/replica/handover.go", []edit{{
+		`if nodes, _ := n.successors(); nodes == nil {`,
+		`if len(n.views.Standbys()) == 0 {`,
+	}}},
+	{"stop-waits-for-a-hung-disk", "internal/node/replica/health.go", []edit{{
+		`if !n.snapshots.writing && !fetching {`,
+		`if !n.snapshots.writing {`,
+	}}},
+	{"stopped-run-resumed", "internal/node/joining/joining.go", []edit{{
+		` && (!last.Stopped || resumeStopped):`,
+		`:`,
+	}}},
+	{"second-run-ignored", "internal/node/joining/joining.go", []edit{{
+		`there != nil && there.Fingerprint != current`,
+		`there == nil && current == [32]byte{}`,
 	}}},
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,6 +66,10 @@ type process struct {
 	saving         bool
 	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
 
+	diskHangsIn int  // the disk answers one operation fewer than this; 0 means all
+	copiesData  bool // it does not have all data yet
+	doomsDonor  bool // the first node that serves it a state fails or leaves
+
 	// Groups.
 	groups       []*group  // open ones, in the order of their opening
 	closedGroups []*group  // the last closed ones: they answer late streams with their closing note
@@ -77,6 +82,9 @@ type process struct {
 	viewName            view.Name // of that view
 	acknowledged        uint64    // the newest generation that it knew after its last event, if it waited for a view to start; else 0
 	donorVersion        uint64    // greatest version that a donor has reported to its copy in the background; 0 without one
+	heard, heardAtOpen  uint64    // greatest version that gossip has brought it, and that when it opened its group; 0 after a commit in it
+	saveFailed          bool      // a checkpoint could not be written
+	warned              bool      // it has reported that it recomputes steps
 	closedGracefully    bool      // its last group ended gracefully
 	closedAt            uint64    // version at which that group ended
 	faultReported       bool      // that group ended because of a faulty node: its last gradients were not spot-checked
@@ -139,7 +147,7 @@ func (c *Cluster) start(id string, expect int) *process {
 	p.host = replica.NewHost(replica.HostConfig{
 		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
-		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store,
+		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)
@@ -210,6 +218,7 @@ func (p *process) afterEvent() {
 	if !p.alive {
 		return
 	}
+	p.leaving = p.leaving || p.host.Node().Stopping() != nil
 	if e := p.host.Exit(); e != nil {
 		p.exit = e
 		p.logf("exits: finished %v, %s%v", e.Finished, e.Reason, errorSuffix(e.Err))
@@ -401,6 +410,10 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 	p.call("follow", addr, silence, func(to *process, answer func([]byte, error)) {
 		if r.State && !over {
 			p.c.checks.servesState(p, to, r)
+			if p.doomsDonor {
+				p.doomsDonor = false
+				p.c.doom(to)
+			}
 		}
 		to.host.ServeLearner(r, expectOneAnswer(to, func(got wire.Piece, err error) {
 			if err != nil {
@@ -531,6 +544,9 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	}
 	takes := p.c.between(0, p.c.opt.Faults.Disk) + p.nextSaveHangs
 	p.saving, p.nextSaveHangs = true, 0
+	if p.diskHangs() {
+		return
+	}
 	p.after(takes, func() {
 		debris := p.disk.temporaryPaths()
 		r := checkpoint.WriteOne(p.store, p.task.Job.Checkpoint.Keep, s)

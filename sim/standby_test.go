@@ -28,7 +28,7 @@ var (
 
 func standbyOptions(seed uint64, w *Workload, nodes int) Options {
 	o := quietOptions(seed, w, nodes)
-	o.Standby, o.Compute = true, standbyCompute
+	o.Standby, o.Compute, o.StateWait = true, standbyCompute, 10*time.Minute
 	return o
 }
 

@@ -72,7 +72,7 @@ func fill(pointer any) {
 }
 
 // internalFields are no settings of the API: package startup derives the first two from the job, and the command sets the others.
-var internalFields = []string{"Reopen", "Accepted", "Busy", "Sweeps"}
+var internalFields = []string{"Reopen", "Accepted", "Busy", "Sweeps", "Earlier", "Met", "Scoring"}
 
 // compare checks that each exported field of got is in want too, with the same value.
 func compare(t *testing.T, got, want any) {

@@ -38,7 +38,7 @@ func (c Config) internal() startup.Config {
 		Config: agent.Config{
 			Task: known.engine(c.Task), Dir: c.Dir, Checkpoints: c.Checkpoints, Mirror: c.Mirror, Threads: c.Threads,
 			Gossip: c.Gossip, GRPC: c.GRPC, AdvertiseGRPC: c.AdvertiseGRPC, Zone: c.Zone, TLS: c.TLS,
-			MinNodes: c.MinNodes, Expect: c.Expect, ExpectFor: c.ExpectFor, NoStandby: c.NoStandby, Stay: c.Stay,
+			MinNodes: c.MinNodes, Expect: c.Expect, ExpectFor: c.ExpectFor, WaitForState: c.WaitForState, NoStandby: c.NoStandby, Stay: c.Stay,
 			Log: c.Log, HTTP: c.HTTP, AllLosses: c.AllLosses, Past: cmp.Or(c.Past, agent.NewPast()), Flip: c.Flip, Even: c.Even, Locked: c.Locked,
 		},
 		Loader: run.Loader{Env: c.Data}, Fork: c.Fork, DataFromPeers: c.DataFromPeers, ReserveProc: c.ReserveProc,

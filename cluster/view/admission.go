@@ -49,6 +49,12 @@ func (t *trial) revoke() {
 // Admitted reports whether this node has ever reached the members that a coordinator named, and they have reached it.
 func (m *Machine) Admitted() bool { return m.admitted }
 
+// Unreachable reports whether another node has failed so many probes that it is not about to join.
+func (m *Machine) Unreachable(n Node) bool {
+	p := m.peers.byNode[n]
+	return p != nil && p.marks&unreachable != 0
+}
+
 // --- the coordinator ---
 
 // probeOutsiders sends the probes that are due. The interval doubles after every four that fail, up to 25.6 s by default. A node that has
@@ -134,7 +140,7 @@ func (ps *peers) obstacle(p *peer) string {
 	if other.ID == "" {
 		other = ps.seniority(ps.self)
 	}
-	return fmt.Sprintf("%s (%s) and %s (%s) cannot call each other; the cause is a firewall, NAT, a missing route or overload", p.fact.ID, p.fact.Addr, other.ID, other.Addr)
+	return fmt.Sprintf("%s (%s) and %s (%s) cannot call each other; the cause is a firewall, NAT, a missing route, an MTU that the network does not carry, or overload", p.fact.ID, p.fact.Addr, other.ID, other.Addr)
 }
 
 // --- the node that is probed ---

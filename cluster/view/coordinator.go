@@ -143,7 +143,7 @@ func (c *coordinator) whyWait() string {
 	case c.moreAreJoining() && (here < c.cfg.Expect || c.cfg.Expect == 0):
 		return shortWait
 	}
-	return ""
+	return c.member.awaitLaterState()
 }
 
 // here returns the number of nodes that count for MinNodes and Expect.

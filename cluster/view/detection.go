@@ -13,7 +13,7 @@ func (ps *peers) onUp(f Fact) {
 		p.down, p.unlisted = false, false
 	}
 	if p != nil && p.pinging {
-		ps.hearGeneration(f.Generation)
+		ps.hear(p, f)
 		f = p.newest(f)
 		ps.onAddress(p, f.Addr)
 		p.fact = f
@@ -32,6 +32,7 @@ func (ps *peers) onDown(f Fact, left, bound bool) bool {
 		return false
 	}
 	p.left, p.unlisted = f.Leaving, true
+	ps.hear(p, f)
 	// While a view runs, only its members are worth a ping: when many nodes die at once, each node would ping all of them. In a large
 	// cluster, all nodes would ping one that is merely late; it is enough that the coordinator does, and that all ping the coordinator.
 	watches := ps.count(electable) <= manyNodes || ps.coordinator() == ps.me || ps.coordinator() == n
@@ -149,7 +150,7 @@ func (ps *peers) lose(n Node, reason string) {
 	if p == nil || p.gone {
 		return
 	}
-	if ps.cfg.Await && !ps.hasTrained() && p.fact.Trajectory == ps.self.Trajectory {
+	if ps.cfg.Await && !ps.hasTrained() && !p.unlisted && p.fact.Trajectory == ps.self.Trajectory {
 		ps.unreached[n] = p.fact.Addr
 	}
 	if p.excludedUntil.IsZero() { // else the loss has cost nothing; a node behind a firewall is lost after each of its calls

@@ -30,6 +30,7 @@ type Fact struct {
 	Generation  uint64   // of the last view that it installed, or had accepted when it became busy; 0 if none
 	Entry       uint64   // generation in which this process became a member, 0 if never
 	Transition  uint64   // version of its state
+	Step        uint64   `json:",omitempty"` // steps in that state
 	Speed       float32  // samples per second, 0 if unknown
 	Zone        string   // nodes of one zone are neighbours in the ring
 	Leaving     bool     // it is about to exit
@@ -38,9 +39,25 @@ type Fact struct {
 	MayStandBy  bool     `json:",omitempty"` // it allows standby, for itself and for the other members of its views
 	Standby     bool     `json:",omitempty"` // it is in no view, since the members are faster without it
 	Stopped     bool     `json:",omitempty"` // it has stopped with its whole run, and Transition is its newest checkpoint; a Machine ignores this
+	Scores      bool     `json:",omitempty"` // it takes part in scoring the final model; a Machine ignores this
+	Data        DataCopy `json:",omitempty"` // how much of the training data it has; a Machine ignores this
 	Overload    uint8    `json:",omitempty"` // its machine is overloaded: its timeouts are 1+Overload times the usual ones
 	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
 }
+
+// DataCopy says whether a node needs other nodes to read the training data.
+type DataCopy uint8
+
+// The values of Fact.Data.
+const (
+	OwnData     DataCopy = iota // it reads the data from a source outside the cluster
+	CopiedData                  // it has copied all data from other nodes
+	CopyingData                 // it is doing so
+	RemoteData                  // it keeps reading from other nodes
+)
+
+// Complete reports whether a node can train without reading from others.
+func (d DataCopy) Complete() bool { return d == OwnData || d == CopiedData }
 
 // Reserve holds the measurements of a standby node. Times are in seconds.
 type Reserve struct {
@@ -63,18 +80,18 @@ func (f Fact) Node() Node { return Node{f.ID, f.Incarnation} }
 // MaxFactBytes is the size that gossip allows for one node's fact.
 const MaxFactBytes = 512
 
-const factVersion = 2
+const factVersion = 3
 
 // Append appends the encoded fact to dst.
 func (f Fact) Append(dst []byte) []byte {
-	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4|bit(f.Stopped)<<5)
+	dst = append(dst, factVersion, bit(f.Leaving)|bit(f.Finished)<<1|bit(f.Following)<<2|bit(f.MayStandBy)<<3|bit(f.Standby)<<4|bit(f.Stopped)<<5|bit(f.Scores)<<6)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
 	dst = appendString(dst, f.Zone)
 	dst = append(dst, f.Trajectory[:]...)
-	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition)
+	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step)
 	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
-	dst = append(dst, f.Overload)
+	dst = append(dst, f.Overload, byte(f.Data))
 	if !f.Standby {
 		return dst
 	}
@@ -95,12 +112,12 @@ func ParseFact(b []byte) (Fact, error) {
 		return Fact{}, fmt.Errorf("view: node metadata has version %d, expected %d", b[0], factVersion)
 	}
 	r := reader{b: b[2:]}
-	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0}
+	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0, Scores: b[1]&64 != 0}
 	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
-	f.Incarnation, f.Generation, f.Entry, f.Transition = r.fixed(), r.fixed(), r.fixed(), r.fixed()
+	f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step = r.fixed(), r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()
-	if b := r.take(1); b != nil {
-		f.Overload = b[0]
+	if b := r.take(2); b != nil {
+		f.Overload, f.Data = b[0], DataCopy(b[1])
 	}
 	if f.Standby {
 		for _, t := range f.Reserve.times() {

@@ -10,6 +10,7 @@ import (
 // the highest one that is still valid.
 type StateVersion struct {
 	Transition uint64   // counts the changes of the state since the start of the run
+	Step       uint64   `json:",omitzero"` // steps in the state
 	Digest     [32]byte // of the state
 	Proved     uint64   `json:",omitzero"` // version up to which all gradients in it were verified, or that came from a checkpoint
 	Recall     Rollback `json:",omitzero"` // the last rollback that this state has gone through

@@ -80,6 +80,7 @@
 //	                   that was lost before
 //	Gather     200 ms  batch the nodes that arrive within this time, since each view change pauses training
 //	ExpectFor  10 s    wait for other nodes before the very first view
+//	StateWait  10 min  wait for a later state than the available nodes have: see later.go
 //
 // On an overloaded machine all of them are longer, as are Retry and Patience while many nodes wait for their first view: see overload.go.
 package view
@@ -91,7 +92,7 @@ import (
 
 // Config identifies a node and sets the timeouts of its machine, which the package comment explains.
 type Config struct {
-	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone and MayStandBy
+	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone, MayStandBy, Scores and Data
 	MinNodes  int           // with fewer living nodes, those on standby included, training waits; the coordinator's value counts
 	Expect    int           // number of nodes to wait for before the very first view
 	ExpectFor time.Duration // how long to wait for them
@@ -100,6 +101,8 @@ type Config struct {
 	Retry     time.Duration // between retransmissions of an unanswered message
 	PingAfter time.Duration // how long a ping may take before a node counts as lost
 	Patience  time.Duration // how long an exchange may go without progress
+	StateWait time.Duration // how long to wait for a node that has a later state than all available ones
+	Earlier   Memory        // of an earlier process of this node; may be zero
 	Follow    bool          // this node starts as a learner, until Caught: see Fact.Following
 }
 
@@ -108,7 +111,7 @@ func DefaultConfig(self Fact) Config {
 	return Config{
 		Self: self, MinNodes: 1, ExpectFor: 10 * time.Second,
 		Gather: 200 * time.Millisecond, Retry: 200 * time.Millisecond,
-		PingAfter: time.Second, Patience: 10 * time.Second,
+		PingAfter: time.Second, Patience: 10 * time.Second, StateWait: 10 * time.Minute,
 	}
 }
 
@@ -131,6 +134,7 @@ func New(cfg Config, s StateVersion, now time.Time) *Machine {
 	c := &coordinator{local: l, peers: ps, member: m, started: now}
 	ps.onUnavailable = c.onUnavailable
 	m.setState(s)
+	m.remember(cfg.Earlier)
 	l.self.Following = cfg.Follow
 	l.announce()
 	return &Machine{l, ps, m, &admission{local: l, peers: ps}, c, &standby{local: l, peers: ps, member: m}}
@@ -268,7 +272,23 @@ func (m *Machine) Readdressed(now time.Time, addr string) {
 func (m *Machine) Progress(version uint64) {
 	m.coordinator.onProgress()
 	m.self.Transition = version
+	m.member.onProgress()
 	m.peers.relaxTimeouts()
+}
+
+// Stepped reports the number of steps in the state after [Machine.Progress].
+func (m *Machine) Stepped(step uint64) { m.self.Step = step }
+
+// HasData reports how much of the training data this node has.
+func (m *Machine) HasData(d DataCopy) {
+	m.self.Data = d
+	m.announce()
+}
+
+// Stopped reports that this node has stopped with its whole run, and the version and step of its newest checkpoint.
+func (m *Machine) Stopped(version, step uint64) {
+	m.self.Stopped, m.self.Transition, m.self.Step = true, version, step
+	m.announce()
 }
 
 // Moved reports that the node has copied a newer state. It must not be Bound.

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -18,13 +19,20 @@ type member struct {
 	ackSent  time.Time // when accepted was last acknowledged
 	abandon  string    // why the running group does not finish a long step before accepted starts; "" if it does
 
+	installed    time.Time     // when the last view started
+	startVersion uint64        // the state version that it started from
+	versionTime  time.Duration // see Memory
+	missingSince time.Time     // since when a later state is awaited; zero if none is
+
 	waiting    time.Time // since when this node waits for a proposal or, while it has accepted one, for the start
 	helloSent  time.Time // when it last asked the coordinator for a view
 	lost       Node      // the member by whose loss the last group ended; zero if none was lost, and while a group runs
 	reportLoss bool      // this node noticed that loss and has not reported it to the coordinator yet
 }
 
-func (m *member) setState(s StateVersion) { m.state, m.self.Transition = s, s.Transition }
+func (m *member) setState(s StateVersion) {
+	m.state, m.self.Transition, m.self.Step = s, s.Transition, s.Step
+}
 
 // restartWait restarts the timeouts of the wait for a view.
 func (m *member) restartWait() { m.waiting = m.now }
@@ -97,7 +105,7 @@ func (m *member) awaitProposal() {
 	m.send(n, p.fact.Addr, Msg{Hello: &hello})
 	m.peers.probe(p)
 	if m.since(m.waiting) > patience/2 {
-		m.waitFor(fmt.Sprintf("the coordinator %s to propose a view", n.ID))
+		m.waitFor(cmp.Or(m.awaitLaterState(), fmt.Sprintf("the coordinator %s to propose a view", n.ID)))
 	}
 }
 
@@ -342,7 +350,9 @@ func (m *member) install(s Start) {
 	v := m.accepted
 	rank := v.Rank(m.me)
 	entered := m.self.Entry != v.Members[rank].Entry
+	m.forgoLaterState(v, s)
 	m.peers.enterView(v)
+	m.installed, m.startVersion = m.now, s.Transition
 	m.phase, m.accepted = running, nil
 	m.self.Generation, m.self.Entry, m.self.Following = v.Generation, v.Members[rank].Entry, false
 	m.waitingFor, m.lost, m.reportLoss = "", Node{}, false

@@ -13,6 +13,7 @@ import (
 type peers struct {
 	*local
 	byNode        map[Node]*peer // all other nodes that were heard of, until forgetDead; never this node
+	newest        uint64         // no peer has announced a higher state version
 	counts        [numMarks]int  // of the peers that have each mark; only update changes them
 	lastJoin      time.Time      // when a peer last got the mark joining
 	onUnavailable func(Node)     // called when a peer loses the mark available
@@ -39,9 +40,11 @@ type peers struct {
 type peer struct {
 	fact  Fact
 	marks marks
-	gone  bool // left, or found dead; any later sign of life clears it
-	left  bool // gossip delivered its announcement to leave only together with its exit
-	down  bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
+
+	furthest Fact // of its newest generation, the one with the highest state version: facts may arrive out of order
+	gone     bool // left, or found dead; any later sign of life clears it
+	left     bool // gossip delivered its announcement to leave only together with its exit
+	down     bool // gossip lost it while it was in the group, and this node left it to the coordinator to verify that
 
 	unlisted bool // gossip has reported it dead or left, and will report its return
 
@@ -57,6 +60,7 @@ type peer struct {
 	excludedUntil time.Time // no member until then, since it was lost and might be lost again at once; zero if it may be
 	skippedUntil  time.Time // not chosen as the coordinator or a source until then; zero if it may be
 	expelled      string    // why it is never a member again; "" if it may be
+	forgone       bool      // a view has started without its later state; cleared when it is a member again
 	called        bool      // available though it is a learner: see callLearners
 	reported      bool      // as a node that trains another run
 
@@ -226,12 +230,12 @@ func (ps *peers) learn(f Fact) {
 	if f.Node() == ps.me || f.ID == "" {
 		return
 	}
-	ps.hearGeneration(f.Generation)
 	p := ps.byNode[f.Node()]
 	if p == nil {
 		p = &peer{pingTimeout: ps.cfg.PingAfter, gone: true}
 		ps.byNode[f.Node()] = p
 	}
+	ps.hear(p, f)
 	f = p.newest(f)
 	if !p.gone && !p.pinging && sameMarks(p.fact, f) {
 		p.fact = f
@@ -246,6 +250,15 @@ func (ps *peers) learn(f Fact) {
 	if f.Trajectory != ps.self.Trajectory && !p.reported {
 		p.reported = true
 		ps.emit(Stranger{f, ps.givesWayTo(f)})
+	}
+}
+
+// hear notes the generation and the state version in a fact of p.
+func (ps *peers) hear(p *peer, f Fact) {
+	ps.hearGeneration(f.Generation)
+	ps.newest = max(ps.newest, f.Transition)
+	if cmp.Or(cmp.Compare(f.Generation, p.furthest.Generation), cmp.Compare(f.Transition, p.furthest.Transition)) >= 0 {
+		p.furthest = f
 	}
 }
 
@@ -297,7 +310,7 @@ func (ps *peers) enterView(v *View) {
 			ps.allowMoreTime(p)
 		}
 		p.gone, p.pinging, p.called, p.fact.Following, p.fact.Standby = false, false, false, false, false
-		p.trial, p.excludedUntil = trial{}, time.Time{}
+		p.trial, p.excludedUntil, p.forgone = trial{}, time.Time{}, false
 	}
 	for _, p := range ps.byNode {
 		p.passed, p.due = false, time.Time{} // the nodes that it has to reach have changed
@@ -357,7 +370,12 @@ func (ps *peers) forgetDead() {
 	for len(ps.dead) > 0 && (len(ps.dead) > maxDead || ps.since(ps.dead[0].died) > rememberFor) {
 		d := ps.dead[0]
 		ps.dead = ps.dead[1:]
-		if n := d.peer.fact.Node(); d.peer.gone && d.peer.diedAt.Equal(d.died) && ps.byNode[n] == d.peer {
+		switch p, n := d.peer, d.peer.fact.Node(); {
+		case !p.gone || !p.diedAt.Equal(d.died) || ps.byNode[n] != p:
+		case ps.isAhead(p, ps.self.Transition, Rollback{}) && len(ps.dead) < maxDead: // its state may be awaited for longer
+			p.diedAt = ps.now
+			ps.dead = append(ps.dead, deadPeer{p, ps.now})
+		default:
 			delete(ps.byNode, n)
 		}
 	}

@@ -201,7 +201,7 @@ func TestMessagesSurviveTheirEncoding(t *testing.T) {
 	for _, m := range []Msg{
 		{Hello: &Hello{}}, {Hello: &Hello{v.Name(), Node{"b", 2}}}, {Propose: v}, {Change: reminder(v)}, {Ask: &Ask{v.Name()}},
 		{Propose: crowded(300)}, {Change: changeOf(crowded(300), crowded(200))}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0, 1, 2, 5, 7, 8}, Recall{3, 8}}},
-		{Hold: &Hold{v.Name()}}, {Ack: &Ack{v.Name(), 3, StateVersion{9, [32]byte{1}, 6, Recall{2, 4}}}},
+		{Hold: &Hold{v.Name()}}, {Ack: &Ack{v.Name(), 3, StateVersion{9, 3, [32]byte{1}, 6, Recall{2, 4}}}},
 		{Refuse: &Refuse{v.Name(), 4, true, "no"}}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0}, Recall{}}}, {Stop: &Stop{v.Name(), "x"}}, {Expel: &Expel{7, "odd", true}},
 	} {
 		m.From = Fact{ID: "a", Incarnation: 1 << 63, Trajectory: [32]byte{31: 1}}

@@ -130,6 +130,8 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	switch {
 	case ctx.Err() != nil && !is[run.DataError](err):
 		return errInterrupted
+	case errors.Is(err, run.ErrNoPaths) && !slices.ContainsFunc(computingFlags, cmd.given):
+		return cmd.printStored(req.Model, err)
 	case is[*evaluate.ScoreError](err) && !cmd.given("records") && !cmd.needsRecords():
 		cmd.notef("warning: cannot compute the scores: %v", err)
 	case err != nil:
@@ -146,6 +148,20 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	for _, text := range r.Assessment.Warnings {
 		cmd.notef("warning: %s", text)
 	}
+	return nil
+}
+
+// computingFlags ask for more than the scores that a run has stored.
+var computingFlags = []string{"split", "threshold", "worst", "against", "records", "answers", "plots", "json"}
+
+// printStored prints the stored scores of a model whose data is not on this machine, which is what noData says.
+func (cmd *evalCommand) printStored(model *run.Run, noData error) error {
+	card, err := evaluate.StoredFor(model)
+	if card == nil {
+		return errors.Join(noData, err)
+	}
+	cmd.notef("the data is not on this machine, so these are the scores from the end of the run; to evaluate on other data, use --on")
+	printStoredCard(cmd.stdout, card)
 	return nil
 }
 

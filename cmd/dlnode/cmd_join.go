@@ -16,15 +16,15 @@ import (
 // joinCommand is dlnode join.
 type joinCommand struct {
 	nodeFlags
-	runs string // parent of the run directories
-	stay bool
+	runs         string // parent of the run directories
+	stay, resume bool
 }
 
 // notForJoin lists the flags of dlnode run whose values a joined node takes from the cluster, or doesn't need.
 var notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
 
 func newJoinCommand(m *Main) *cobra.Command {
-	cmd := &joinCommand{nodeFlags: nodeFlags{Main: m}}
+	cmd := &joinCommand{nodeFlags: nodeFlags{Main: m, joins: true}}
 	c := &cobra.Command{
 		Use:   "join ADDRESS",
 		Short: "Add this machine to the run on another machine",
@@ -33,7 +33,8 @@ func newJoinCommand(m *Main) *cobra.Command {
 			"cluster; this node opens no file or URL that the job names.\n\n" +
 			"The cluster secret is read from --secret-file, from DLNODE_SECRET, or from the file dlnode/secret in\n" +
 			"the user's configuration directory. If there is none, the command asks for it and saves it in that file.\n\n" +
-			"The same command resumes an unfinished run, even if ADDRESS no longer responds.",
+			"The node follows the run at ADDRESS, and switches if another one starts there. If ADDRESS does not respond,\n" +
+			"the same command resumes an unfinished run, unless that was stopped with 'dlnode stop'.",
 		RunE: func(c *cobra.Command, args []string) error {
 			cmd.resolve(c.Flags())
 			return cmd.end.exit(cmd.run(c.Context(), args[0]))
@@ -51,7 +52,8 @@ func newJoinCommand(m *Main) *cobra.Command {
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, and of the models that --stay keeps, such as 100GiB (default 16GiB each)"
 	fl.StringVar(&cmd.runs, "dir", rundir.Parent, "`directory` in which each run gets a subdirectory, JOB-FINGERPRINT/NAME")
-	fl.BoolVar(&cmd.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS, and switch to it as soon as it starts")
+	fl.BoolVar(&cmd.stay, "stay", false, "don't exit when the run is finished or stopped: wait for the next run at ADDRESS")
+	fl.BoolVar(&cmd.resume, "resume", false, "resume a run that 'dlnode stop' has stopped, even if ADDRESS does not respond")
 	return m.withBackground(c)
 }
 
@@ -59,7 +61,7 @@ func (cmd *joinCommand) run(ctx context.Context, address string) (err error) {
 	if err := cmd.check(); err != nil {
 		return err
 	}
-	o := runner.JoinOptions{Runs: rundir.Joins(cmd.runs), Persists: cmd.stay}
+	o := runner.JoinOptions{Runs: rundir.Joins(cmd.runs), Persists: cmd.stay, Resume: cmd.resume, Finished: cmd.printFinalScores}
 	if o.Addr, err = access.NodeAddress(address); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -27,6 +28,7 @@ type nodeFlags struct {
 	*Main
 	node               runner.Options // without those of the process: see options
 	shared, supervised bool
+	joins              bool // the command is dlnode join
 	end                endFlags
 
 	events, logFormatSet bool
@@ -82,6 +84,7 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	fl.IntVar(&f.node.MinNodes, "min-nodes", 0, minNodesUsage)
 	fl.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes to wait for before the first step")
 	fl.DurationVar(&f.node.ExpectFor, "expect-for", runner.DefaultExpectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
+	fl.DurationVar(&f.node.WaitForState, "wait-for-state", 10*time.Minute, "how long to wait for an absent node that has a later state than all others, before its steps are recomputed")
 	fl.BoolVar(&f.node.NoStandby, "no-standby", false, noStandbyUsage)
 	fl.StringVar(&f.node.Fork, "fork", "", forkUsage)
 	addDataFlags(c, &f.node.Data, "the other nodes")
@@ -106,6 +109,7 @@ func (f *nodeFlags) resolve(fl *pflag.FlagSet) {
 	} else {
 		f.node.ExpectFor = 0 // wait for --join without a limit
 	}
+	f.node.WaitForState = cmp.Or(f.node.WaitForState, -1) // package train takes 0 for the default
 	f.node.EmptyJoin = fl.Changed("join") && len(f.node.Join) == 0
 	f.node.Named, f.logFormatSet = fl.Changed("name"), fl.Changed("log-format")
 	if fl.Changed("shared") {
@@ -161,7 +165,8 @@ func runNode(ctx context.Context, f *nodeFlags, jobFile string) (err error) {
 			return err
 		}
 	}
-	_, err = f.train(ctx)
+	result, err := f.train(ctx)
+	result.Close(ctx)
 	return err
 }
 

@@ -187,6 +187,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	}
 	w.lines("")
 	printMembers(w, s)
+	printHoldings(w, s.Holdings)
 	printCosts(w, s)
 	printEvents(w, s.Events, events)
 	printConfusions(w, s.History, s.ClassNames)
@@ -215,6 +216,24 @@ func printMembers(w *printer, s *train.Status) {
 			w.printf("%s is on standby: its state is %.1f s behind, and is refreshed when it is about %.1f s behind\n", m.Node, m.Lag, m.MaxLag)
 		}
 	}
+}
+
+// printHoldings prints what each node has, and whether its machine may be turned off.
+func printHoldings(w *printer, all []report.Holding) {
+	if len(all) < 2 {
+		return
+	}
+	t := table{{"NODE", "DATA", "BASE", "STATE", "MAY BE TURNED OFF"}}
+	word := map[bool]string{true: "yes", false: "no"}
+	for _, h := range all {
+		verdict := "yes"
+		if !h.MayTurnOff {
+			verdict = "no: " + h.Reason
+		}
+		t.add(h.Node, word[h.Data], word[h.Base], word[h.State], verdict)
+	}
+	w.lines("")
+	w.table(t)
 }
 
 // printCosts prints where the time of a step goes on the node that was asked, and its counters.

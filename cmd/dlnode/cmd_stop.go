@@ -67,7 +67,7 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		return fmt.Errorf("the node at %s is %s, and in no run: specify a node that trains", addr, s.State)
 	}
 	nodes := slices.Concat(s.Members, s.Others)
-	if s.State == "stopping" { // it lists no members, but waits for them
+	if s.State == "stopping" { // it waits for the others
 		nodes = []train.MemberStatus{{Node: s.Node, Self: true}}
 		cmd.notef("%s is already stopping; waiting for %s", ui.Clean(s.Job), ui.Clean(s.Node))
 	} else {
@@ -79,14 +79,15 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		if n.Self {
 			n.Addr = addr // it may be a forwarded port
 		}
-		requests.Go(func() { replies[i], failures[i] = agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run)) })
+		remind := func(text string) { cmd.notef("%s is %s", ui.Clean(n.Node), ui.Clean(text)) }
+		requests.Go(func() { replies[i], failures[i] = agent.RequestStop(ctx, client.Client, n.Addr, [32]byte(run), remind) })
 	}
 	requests.Wait()
 	for i, n := range nodes {
 		if failures[i] == nil {
 			cmd.stdout.printf("%s: stopped at step %d\n", ui.Clean(n.Node), replies[i].Step)
 		} else if r := replies[i]; r.Error != "" {
-			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but its newest checkpoint is from step %d: %s", n.Node, r.Step, r.Error)))
+			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s has stopped, but lacks the newest checkpoint: %s", n.Node, r.Error)))
 		} else {
 			failures[i] = errors.New(ui.Clean(fmt.Sprintf("%s at %s has not confirmed the stop: %s", n.Node, n.Addr, wire.Reason(failures[i]))))
 		}

@@ -23,7 +23,7 @@ type trainCommand struct {
 // The flags that train shares with init and with run.
 var (
 	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
-	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
+	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "wait-for-state", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
 )
 
 func newTrainCommand(m *Main) *cobra.Command {
@@ -86,9 +86,9 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	ctx, stop := cmd.untilStopped(ctx, false)
 	defer stop()
 	result, err := cmd.trainJob(ctx, file)
-	defer result.ClosePage()
+	defer result.Close(ctx)
 	if err == nil && result.Finished && cmd.node.Group.Leads() {
-		cmd.printFinalScores(ctx, result.Saved, result.ModelSHA256, cmd.node.Threads)
+		cmd.printFinalScores(ctx, result)
 	}
 	return err
 }
@@ -131,7 +131,7 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 	}, cmd.node.Group.Leads)
 }
 
-// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the page.
+// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
 func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result runner.Result, err error) {
 	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
 	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users

@@ -96,6 +96,8 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
 	m.meter.end()
+	m.stdout.flush()
+	defer m.stderr.flush()
 	if err = cmp.Or(err, m.stdout.failure()); err == nil {
 		return codeDone
 	}

@@ -27,7 +27,7 @@ type outcome struct {
 	resume string        // shell command that resumes the run
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
-	solo       bool              // of dlnode train
+	solo       bool              // of dlnode train or join
 }
 
 // print prints the result of a run, or how to resume it. On a terminal, and for dlnode train, it ends with the commands that use the model.

@@ -8,35 +8,53 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 )
 
-// printFinalScores prints the stored scores of a finished run that has held-out records, or computes them. The training has succeeded, so no
-// failure is more than a warning.
-func (m *Main) printFinalScores(ctx context.Context, saved *run.Saved, modelSHA256 string, threads int) {
+// printFinalScores prints the scores of a finished run that has held-out records. The training has succeeded, so no failure is more than a
+// warning.
+func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) {
+	saved, out := result.Saved, f.messages()
 	if saved == nil || saved.HeldOut == "" {
 		return
 	}
-	card, err := evaluate.Stored(saved, modelSHA256)
+	waiting := func(node string) {
+		out.messagef("\n%s is scoring the saved model; Ctrl-C skips this.\n", ui.Clean(node))
+	}
+	card, err := result.Scores(ctx, waiting, func() *scorecard.Card { return f.computeScores(ctx, out, result) })
 	if err != nil {
-		m.stderr.messagef("warning: %v\n", err)
+		out.messagef("warning: %v\n", err)
 	}
+	if card != nil {
+		printStoredCard(out, card)
+	}
+}
+
+// computeScores returns nil if the model can't be scored, and says why.
+func (f *nodeFlags) computeScores(ctx context.Context, out *printer, result runner.Result) *scorecard.Card {
+	out.messagef("\nScoring the saved model; Ctrl-C skips this.\n")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(f.node.Threads))
+	req := f.evaluation()
+	req.Loader.Env.KeepBytes = f.node.Data.CacheBytes
+	card, err := evaluate.Final(ctx, result.Saved, result.ModelSHA256, req)
 	if card == nil {
-		m.stderr.messagef("\nScoring the saved model; Ctrl-C skips this.\n")
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(threads))
-		if card, err = evaluate.Final(ctx, saved, modelSHA256, m.evaluation()); card == nil {
-			m.stderr.messagef("The model is saved, but not scored: %v. To score it:\n  %s\n", cmp.Or(context.Cause(ctx), err), scoreCommand(saved, err))
-			return
-		}
-		if err != nil {
-			m.stderr.messagef("warning: cannot store the scores: %v\n", err)
-		}
+		out.messagef("The model is saved, but not scored: %v. To score it:\n  %s\n", cmp.Or(context.Cause(ctx), err), scoreCommand(result.Saved, err))
+	} else if err != nil {
+		out.messagef("warning: cannot store the scores: %v\n", err)
 	}
+	return card
+}
+
+// printStoredCard prints the scores that end a run.
+func printStoredCard(out *printer, card *scorecard.Card) {
 	if card.Base != "" {
-		printCard(m.stderr, card, "tuned")
+		printCard(out, card, "tuned")
 	} else {
-		printCard(m.stderr, card, "model")
+		printCard(out, card, "model")
 	}
 }
 

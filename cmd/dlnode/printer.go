@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -10,11 +11,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"text/tabwriter"
+	"time"
 
 	"golang.org/x/term"
 
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/internal/sys/spool"
 )
 
 // A printer is standard output or standard error. It records the first error of writing, which fails the command when it has ended,
@@ -25,8 +28,11 @@ type printer struct {
 	look     ui.Config // of a terminal
 	meter    *progressMeter
 
-	mu      sync.Mutex        // orders the calls of w
-	onError func(error) error // see handleErrors; guarded by mu
+	mu      sync.Mutex                                     // orders the calls of w
+	onError func(error) error                              // see detach; guarded by mu, as are the next two
+	spool   *spool.Writer                                  // takes the place of w after detach
+	hurried func() bool                                    // reports whether the user has asked the process to stop
+	notice  atomic.Pointer[func(w io.Writer, text string)] // see formatNotices
 	err     atomic.Pointer[error]
 }
 
@@ -62,7 +68,11 @@ func (p *printer) Write(b []byte) (int, error) {
 func (p *printer) write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	n, err := p.w.Write(b)
+	w := p.w
+	if p.spool != nil {
+		w = p.spool
+	}
+	n, err := w.Write(b)
 	if err != nil && p.onError != nil && (p.interactive() || p.onError(err) == nil) {
 		return len(b), nil
 	}
@@ -70,12 +80,49 @@ func (p *printer) write(b []byte) (int, error) {
 	return n, err
 }
 
-// handleErrors passes each error of writing to f, which must not print. If f returns nil, the output is dropped without an error.
-// So is the output to a terminal that has closed, which may fail before its signal arrives.
-func (p *printer) handleErrors(f func(error) error) {
+// detach keeps a reader that stalls from stalling the process: see package spool. It passes each error of writing to f, which must not print.
+// If f returns nil, the output is dropped without an error. So is the output to a terminal that has closed, which may fail before its signal
+// arrives.
+func (p *printer) detach(f func(error) error, hurried func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.onError = f
+	p.onError, p.hurried = f, hurried
+	if p.spool == nil {
+		p.spool = spool.New(p.w, p.droppedNotice)
+	}
+}
+
+// formatNotices sets how a stream with a fixed format says that lines were dropped.
+func (p *printer) formatNotices(format func(w io.Writer, text string)) { p.notice.Store(&format) }
+
+func (p *printer) droppedNotice(lines int) []byte {
+	var b bytes.Buffer
+	text := "dropped " + ui.Plural(lines, "line") + " of output, since nobody read them"
+	if format := p.notice.Load(); format != nil {
+		(*format)(&b, text)
+	} else {
+		fmt.Fprintf(&b, "dlnode: %s\n", text)
+	}
+	return b.Bytes()
+}
+
+// flushAfterStop is how long a process that was asked to stop waits for the reader of its output.
+const flushAfterStop = 2 * time.Second
+
+// flush waits until a detached stream has taken the last output, which has the result.
+func (p *printer) flush() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.spool == nil {
+		return
+	}
+	var limit time.Duration
+	if p.hurried() {
+		limit = flushAfterStop
+	}
+	if err := p.spool.Flush(limit); err != nil && !p.interactive() && p.onError(err) != nil {
+		p.record(err)
+	}
 }
 
 func (p *printer) record(err error) {

@@ -1,12 +1,19 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"errors"
+	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // fullDisk fails its first write.
@@ -51,5 +58,38 @@ func TestAPanicInAnOptionalChartIsOnlyReported(t *testing.T) {
 	NewMain(nil, nil, &stderr, nil).drawOptional("the chart", func() error { panic("no axis") })
 	if got := stderr.String(); !strings.HasPrefix(got, "dlnode: the chart could not be drawn: internal error: no axis\n") || !strings.Contains(got, t.Name()) {
 		t.Errorf("want the panic and its stack, got:\n%s", got)
+	}
+}
+
+func TestTrainingDoesNotWaitForTheReaderOfItsOutput(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file := filepath.Join(dir, "job.yaml")
+	check(t, os.WriteFile(file, []byte(`name: unread
+data: {synthetic: {samples: 64, features: 4, classes: 2}}
+model: [dense: {units: 2, activation: softmax}]
+loss: sparse_categorical_crossentropy
+batch: {global: 16, microbatch: 8}
+epochs: 3
+`), 0o666))
+	reader, stream := io.Pipe()
+	m := NewMain(nil, io.Discard, stream, nil)
+	m.noCurves = true
+	go func() {
+		defer stream.Close()
+		if code := m.Run(t.Context(), []string{"run", "--dir", dir, file}); code != codeDone {
+			t.Errorf("exit code %d", code)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for journal := []byte{}; !bytes.Contains(journal, []byte(`"t":"end"`)); {
+		if !notify.Wait(ctx, nil, 10*time.Millisecond) {
+			t.Fatalf("the run has not ended:\n%s", journal)
+		}
+		journal, _ = os.ReadFile(rundir.Dir(dir).Journal()) // it need not exist yet
+	}
+	if log, err := io.ReadAll(reader); err != nil || !strings.Contains(string(log), "msg=finished") {
+		t.Errorf("the output lacks the result (%v):\n%s", err, log)
 	}
 }

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -29,21 +31,42 @@ func (f *nodeFlags) checkLogging() error {
 // newReporter returns the reporter that the flags choose: for a person, for a log, or with JSON lines on standard output.
 func (f *nodeFlags) newReporter() runner.Reporter {
 	solo := f.node.Mode == runner.Solo
-	if watched := solo || f.stderr.interactive(); watched && !f.events && !f.logFormatSet {
-		r := &personReporter{stderr: f.stderr, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo, resume: f.resumeCommand()}
+	if f.isWatched() {
+		r := &personReporter{stderr: f.stderr, display: f.stderr.display(), loaded: f.meter.loading(), solo: solo || f.joins, resume: f.resumeCommand()}
 		r.log = slog.New(ui.Handler{Level: f.level, Func: r.show})
 		r.alone.Store(solo && f.node.Group == nil)
 		return r
 	}
-	options := &slog.HandlerOptions{Level: f.level}
-	log := slog.New(slog.NewTextHandler(f.stderr, options))
-	if f.logFormat == "json" {
-		log = slog.New(slog.NewJSONHandler(f.stderr, options))
-	}
+	log := f.newLog(f.stderr)
+	f.stderr.formatNotices(func(w io.Writer, text string) { f.newLog(w).Warn(text) })
 	if f.events {
+		f.stdout.formatNotices(func(w io.Writer, text string) {
+			f.newPrinter(w).jsonLine(train.Line{Event: &train.Event{Time: time.Now(), Kind: string(report.EventDropped), Text: text}})
+		})
 		return eventReporter{logReporter{log: log}, f.stdout}
 	}
-	return logReporter{log, plainDisplay(logLines{log})}
+	return logReporter{log, plainDisplay(&logLines{log: log})}
+}
+
+// isWatched reports whether a person reads the output.
+func (f *nodeFlags) isWatched() bool {
+	return (f.node.Mode == runner.Solo || f.stderr.interactive()) && !f.events && !f.logFormatSet
+}
+
+func (f *nodeFlags) newLog(w io.Writer) *slog.Logger {
+	options := &slog.HandlerOptions{Level: f.level}
+	if f.logFormat == "json" {
+		return slog.New(slog.NewJSONHandler(w, options))
+	}
+	return slog.New(slog.NewTextHandler(w, options))
+}
+
+// messages returns standard error or, if that is a log, a printer whose lines become its records.
+func (f *nodeFlags) messages() *printer {
+	if f.isWatched() {
+		return f.stderr
+	}
+	return f.newPrinter(&logLines{log: f.newLog(f.stderr)})
 }
 
 // personReporter prints plain messages, and on a terminal a progress bar, as launch does.
@@ -132,14 +155,22 @@ func (r logReporter) Result(result runner.Result) {
 	r.log.Info(result.Reason, "step", result.Step, "model_sha256", result.ModelSHA256, "waited_for_data", percent(result.Phases.Waiting()))
 }
 
-// logLines turns each line that a display writes into a log record.
-type logLines struct{ log *slog.Logger }
+// logLines turns each line that is not empty into a log record.
+type logLines struct {
+	log  *slog.Logger
+	rest []byte // an incomplete line
+}
 
-func (l logLines) Write(lines []byte) (int, error) {
-	for line := range strings.Lines(string(lines)) {
-		l.log.Info(strings.TrimSpace(line))
+func (l *logLines) Write(b []byte) (int, error) {
+	text := append(l.rest, b...)
+	end := bytes.LastIndexByte(text, '\n') + 1
+	for line := range strings.Lines(string(text[:end])) {
+		if line = strings.TrimRight(line, " \n"); line != "" {
+			l.log.Info(line)
+		}
 	}
-	return len(lines), nil
+	l.rest = text[end:]
+	return len(b), nil
 }
 
 // eventReporter is like logReporter, but prints the reports of the node as JSON lines.

@@ -168,9 +168,11 @@ func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.Ca
 
 // untilStopped returns a context that ends when the process has to save its work and exit: at a request to stop, when the pipe of its
 // output breaks or, if it is supervised, at the end of its supervisor. From then on, output that can't be written is no error.
+// The process never waits for the reader of its output, until it has ended.
 func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Context, context.CancelFunc) {
-	ctx, stop := untilInterrupted(ctx)
-	ctx, cancel := context.WithCancel(ctx)
+	signaled, stop := untilInterrupted(ctx)
+	ctx, cancel := context.WithCancel(signaled)
+	hurried := func() bool { return context.Cause(signaled) != nil && context.Cause(signaled) != context.Canceled }
 	onError := func(err error) error {
 		if ctx.Err() != nil {
 			return nil
@@ -181,8 +183,8 @@ func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Conte
 		}
 		return err
 	}
-	m.stdout.handleErrors(onError)
-	m.stderr.handleErrors(onError)
+	m.stdout.detach(onError, hurried)
+	m.stderr.detach(onError, hurried)
 	interrupt.SurviveBrokenPipes()
 	if m.restorePriority != nil {
 		context.AfterFunc(ctx, m.restorePriority) // at a logoff, the CPUs are busy and time is short

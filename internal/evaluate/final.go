@@ -2,12 +2,15 @@ package evaluate
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
@@ -54,4 +57,10 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 		}
 	}
 	return card, jsonfile.WriteIndented(saved.Dir.Scores(), card, "  ")
+}
+
+// StoredFor returns the scores that [Final] has stored beside the checkpoints of a model, or nil if there are none.
+func StoredFor(model *run.Run) (*scorecard.Card, error) {
+	saved := &run.Saved{Dir: rundir.Dir(filepath.Dir(rundir.StoreOf(model.Path)))}
+	return Stored(saved, fmt.Sprintf("%x", checkpoint.Describe(model.Snapshot.Widened()).ModelDigest()))
 }

@@ -72,7 +72,7 @@ func (r *Run) jobs(file string, load func(path string) (*job.Job, error)) (all [
 	case unusable != nil:
 		return nil, fmt.Errorf("the job file that started the run can't be used; specify another one with --job: %w", unusable)
 	}
-	return nil, Invalid("%s does not store the paths of its data files: specify the job file with --job", r.Path)
+	return nil, Invalid("%s %w: specify the job file with --job", r.Path, ErrNoPaths)
 }
 
 // jobFrom loads a job file. It must match the job of the checkpoint in all fields that affect the result, except for when the

@@ -38,6 +38,10 @@ func (l Loader) OpenJobData(ctx context.Context, run *Run, jobFile string) (data
 
 // withPlaces calls open with the places where the data of a run may be.
 func (l Loader) withPlaces(run *Run, jobFile string, open func(Loader, []place) error) error {
+	if j, dir := run.copiedData(); j != nil && jobFile == "" {
+		l.copied = dir
+		return open(l, []place{{j, "."}})
+	}
 	places, err := run.places(jobFile, l.LoadJob)
 	if err != nil {
 		return err

@@ -34,7 +34,8 @@ type Loader struct {
 	// Skipped receives the error of each corrupt checkpoint that Notify has reported.
 	Skipped func(error)
 
-	stateless bool // tasks are built by step.WithoutState
+	stateless bool   // tasks are built by step.WithoutState
+	copied    string // the directory from which all data is read: see Run.copiedData
 }
 
 func (l Loader) notify(format string, args ...any) {
@@ -66,7 +67,12 @@ func (l Loader) OpenData(ctx context.Context, j *job.Job) (train, test dataset.D
 	if err := l.checkFits(ctx, *j); err != nil {
 		return nil, nil, DataError{Err: err}
 	}
-	if train, test, err = task.OpenData(ctx, j, l.Env); err != nil {
+	if l.copied != "" {
+		train, test, err = dataset.OpenPeers(ctx, j.Data.(dataset.Spec), dataset.Env{Peers: noPeers{}, KeepDir: l.copied, KeepBytes: l.copiedLimit()})
+	} else {
+		train, test, err = task.OpenData(ctx, j, l.Env)
+	}
+	if err != nil {
 		return nil, nil, DataError{Err: err}
 	}
 	return train, test, nil

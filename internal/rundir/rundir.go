@@ -7,6 +7,7 @@
 //	    job-as-started.yaml     its content
 //	    work-dir                the working directory of that start
 //	    nodes.json              the addresses of the running nodes
+//	    peers.json              the machines that have joined an unfinished run
 //	    checkpoints/            FINGERPRINT/VERSION/, and the ledger
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
@@ -55,6 +56,7 @@ const (
 	jobCopyName      = "job-as-started.yaml"
 	workDirName      = "work-dir"
 	rosterName       = "nodes.json"
+	peersName        = "peers.json"
 	scoresName       = "scores.json"
 	logsName         = "logs"
 	rendezvousName   = ".nodes"
@@ -68,7 +70,7 @@ const (
 // Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
 func Names() []string {
 	return []string{
-		LockName, JobPointerName, jobCopyName, workDirName, rosterName, CheckpointsName, scoresName, logsName, rendezvousName,
+		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, CheckpointsName, scoresName, logsName, rendezvousName,
 		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName,
 	}
 }
@@ -83,6 +85,9 @@ func (d Dir) Checkpoints() string { return d.path(CheckpointsName) }
 
 // Roster returns the file that lists the running nodes.
 func (d Dir) Roster() string { return d.path(rosterName) }
+
+// Peers returns the file in which the first machine of a run remembers the others.
+func (d Dir) Peers() string { return d.path(peersName) }
 
 // Curves returns the plot of the learning curves, without its extension.
 func (d Dir) Curves() string { return d.path(CurvesName) }

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, and their step times by phase. Each node is polled
@@ -174,6 +175,9 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 			reported.state, reported.phases = s.State, &s.Phases
 		}
 		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: reported.state, Phases: reported.phases, Lag: m.Lag}
+		if i := slices.IndexFunc(s.Holdings, func(h report.Holding) bool { return h.Node == m.Node }); i >= 0 && len(s.Holdings) > 1 {
+			n.Holding = &s.Holdings[i]
+		}
 		if m.Rank >= 0 && total > 0 {
 			n.Share = m.Speed / total
 		}

@@ -26,7 +26,7 @@ const (
 	EventView   EventKind = "view"   // the first view, or one that no failure, departure or join has caused
 	EventLost   EventKind = "lost"   // a node failed or was expelled
 	EventLeft   EventKind = "left"   // a node left gracefully
-	EventJoined EventKind = "joined" // a node joined
+	EventJoined EventKind = "joined" // a node joined, and has copied the state
 	EventLink   EventKind = "link"   // the connection between two live nodes broke
 )
 
@@ -38,6 +38,9 @@ const (
 	EventViewRejected EventKind = "refused"     // a node rejected a proposed view, which is a normal part of the protocol
 	EventUnreachable  EventKind = "unreachable" // no node answers at the join addresses, or none has the dataset
 	EventIncompatible EventKind = "stranger"    // a node with a different job, dataset or program tried to join
+	EventRecompute    EventKind = "recompute"   // a later state is not available, so steps are computed again
+	EventSafe         EventKind = "safe"        // this machine may be turned off; Node has the data and the state
+	EventNeeded       EventKind = "needed"      // that no longer holds, or this node leaves although no other has its state
 	EventStuck        EventKind = "stuck"       // the node makes no progress
 )
 
@@ -65,6 +68,9 @@ const (
 	EventExpelled    EventKind = "expelled"   // the other nodes continue without this one
 	EventRollback    EventKind = "recall"     // the nodes rolled back to an earlier step because a gradient was incorrect
 )
+
+// EventDropped takes the place of lines of "dlnode run --events" that were dropped, since nobody read them.
+const EventDropped EventKind = "dropped"
 
 // Checkpoint events.
 const (

@@ -11,6 +11,7 @@ type Status struct {
 	View       string         `json:"view"`                     // name of the current view, in hex; "" between views
 	Members    []MemberStatus `json:"members"`                  // nodes in the current view
 	Others     []MemberStatus `json:"others"`                   // live nodes outside the view
+	Holdings   []Holding      `json:"holdings,omitempty"`       // what each live node has; absent while no nodes train
 	Rate       float64        `json:"samples_per_second"`       // throughput of the whole cluster, as in Progress
 	Speedup    *Speedup       `json:"speedup,omitempty"`        // relative to the fastest node alone; absent for one node, and in the first second
 	LR         Number         `json:"learning_rate"`            // learning rate of the last step
@@ -48,6 +49,16 @@ type MemberStatus struct {
 	Incarnation uint64  `json:"incarnation"`               // random number that changes each time the node starts
 	Lag         float64 `json:"lag_seconds,omitempty"`     // on standby: age of its state, which is the training time lost if all members fail
 	MaxLag      float64 `json:"max_lag_seconds,omitempty"` // on standby: the lag at which it expects a newer state
+}
+
+// Holding says which parts of a run a node has, and whether the run depends on its machine.
+type Holding struct {
+	Node       string `json:"node"`             // name of the node
+	Data       bool   `json:"data"`             // it reads no data from other nodes
+	Base       bool   `json:"base"`             // it has the model with its initial weights
+	State      bool   `json:"state"`            // it has the current training state
+	MayTurnOff bool   `json:"may_turn_off"`     // without its machine, the run continues from the current step
+	Reason     string `json:"reason,omitempty"` // why MayTurnOff is false
 }
 
 // Counters holds a node's totals since its process started.

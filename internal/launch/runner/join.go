@@ -14,9 +14,11 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/joining"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/notify"
@@ -28,8 +30,12 @@ type JoinOptions struct {
 	Node       Options // without the job, the directories and the other nodes
 	Addr       string  // host:port of the gRPC server that invites this node
 	Runs       rundir.Joins
-	Persists   bool // the node waits for the next run at Addr, and switches to it
+	Persists   bool // after a run, the node waits for the next one at Addr
+	Resume     bool // it resumes a stopped run even if no node answers at Addr
 	SaveSecret bool // Node.Access.Secret becomes the user's once the cluster has accepted it
+
+	// Finished is called with the result of each finished run, before its copy of the data is deleted. It is optional.
+	Finished func(context.Context, Result)
 }
 
 // joiner is a call of Join.
@@ -93,8 +99,10 @@ func (j *joiner) serve(ctx context.Context) error {
 			}
 		}
 		err = j.train(ctx, run)
-		last, pause = run, askInterval
+		last, pause, j.Resume = run, askInterval, false
 		switch {
+		case run.replaced && errors.Is(err, ErrLeft) && ctx.Err() == nil:
+			pause = 0
 		case !j.Persists, ctx.Err() != nil, errors.As(err, new(*train.ExpelledError)):
 			return err
 		case errors.Is(err, agent.ErrTooLate):
@@ -122,23 +130,23 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 	}
 	for ; ctx.Err() == nil; notify.Wait(ctx, nil, askInterval) {
 		inv, err := j.ask(ctx)
-		switch {
+		switch choice := joining.Choose(last.facts(), factsOf(inv), j.Resume); {
 		case ctx.Err() != nil:
 			continue
 		case wire.KindOf(err) == wire.Refused:
 			return nil, j.rejection(err)
-		case err != nil && j.resumes(last):
+		case choice == joining.Resume:
 			j.log.Info(fmt.Sprintf("no node responds at %s (%s); resuming the last run with the other nodes", j.Addr, wire.Reason(err)))
 			last.resumed, last.Stopped = true, false
 			return last, nil
-		case err == nil && !last.endedAs(inv):
+		case choice == joining.Join:
 			j.saveSecret()
 			return invitedRun(inv, access.HostOf(j.Addr), last)
 		case err == nil:
 			err = errors.New("the run there is finished")
 		}
 		if text := fmt.Sprintf("a run at %s (%s)", j.Addr, wire.Reason(err)); waiting.Swap(text) != text {
-			j.log.Info("waiting for " + text + "; start one there with: dlnode train --listen JOB")
+			j.log.Info("waiting for " + text + "; start one there with: dlnode train --listen JOB" + j.stoppedHint(last))
 		}
 	}
 	if j.Persists {
@@ -147,14 +155,12 @@ func (j *joiner) awaitRun(ctx context.Context, last *joinedRun, pause time.Durat
 	return nil, ErrLeft
 }
 
-// resumes reports whether the node resumes its last run, which may be nil, if the inviting node does not respond.
-func (j *joiner) resumes(last *joinedRun) bool {
-	return last != nil && !last.over && !(last.Stopped && j.Persists)
-}
-
-// endedAs reports whether r, which may be nil, is over, and is the finished run of an invitation.
-func (r *joinedRun) endedAs(inv *agent.Invitation) bool {
-	return r != nil && r.over && inv.Finished && inv.Run == r.Run
+// stoppedHint says how to resume the last run, which may be nil, if that was stopped.
+func (j *joiner) stoppedHint(last *joinedRun) string {
+	if last == nil || !last.Stopped || j.Persists {
+		return ""
+	}
+	return ". The last run was stopped; to resume it without that machine, add --resume"
 }
 
 // idleAddr returns where this node answers between runs. It leaves the usual port to a run that is to start on this machine.
@@ -171,16 +177,25 @@ func (j *joiner) ask(ctx context.Context) (*agent.Invitation, error) {
 	if call, ok := errors.AsType[*wire.Error](err); ok && call.Kind == wire.Unreachable && !strings.HasPrefix(call.Message, "dial ") { // as at a gossip port
 		host, ok := strings.CutSuffix(j.Addr, ":"+access.GossipPort)
 		if !ok {
-			return nil, errors.New("the connection was closed: join needs the port of --grpc, not that of --bind")
+			return nil, errors.New("the connection was closed; if this lasts, note that join needs the port of --grpc, not that of --bind")
 		}
 		j.Addr = host + ":" + access.GRPCPort
 		j.log.Info("port " + access.GossipPort + " is for run --join; trying the usual port of --grpc, " + j.Addr)
 		return j.ask(ctx)
 	}
+	if wire.KindOf(err) == wire.Timeout && connects(ctx, j.Addr) { // the TLS handshake has the first large packets
+		return nil, errors.New("it accepts connections, but does not answer: that process hangs, or " + agent.MTUAdvice)
+	}
 	if err != nil && wire.KindOf(err) != wire.Rejected { // only an authenticated call is rejected
 		return nil, err
 	}
 	return agent.AskToJoin(ctx, j.client, j.Addr)
+}
+
+// connects reports whether an address accepts a TCP connection.
+func connects(ctx context.Context, addr string) bool {
+	conn, err := (&net.Dialer{Timeout: askInterval}).DialContext(ctx, "tcp", addr)
+	return err == nil && conn.Close() == nil
 }
 
 // train runs a node until it has finished the run, or has to leave it.
@@ -193,53 +208,74 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		return err
 	}
 	o := j.Node
-	o.Job, o.Join, o.Label, o.Data.From = job, run.Seeds, run.Label, Peers
+	o.Job = job
+	o.Join = run.Seeds
 	if run.resumed { // the others may have finished and exited
 		o.ExpectFor = DefaultExpectFor
 	}
 	o.findPorts()
-	parent := j.Runs.Run(job.Name, run.Run)
-	j.log.Info(fmt.Sprintf("joining the run %s of %s", job.Name, j.Addr), "dir", string(parent))
-	n := newNode(o, j.newReporter())
-	n.parent, n.probes = parent, j.probes
-	n.joined = &agent.Joined{Invitation: run.Invitation, Met: func(addrs []string) {
-		run.Dir = n.cfg.Dir
-		run.met(addrs)
+	guest := Guest{Invitation: run.Invitation, Parent: j.Runs.Run(o.Job.Name, run.Run), Memory: run.Memory, Probes: j.probes}
+	guest.Claimed = func(dir string) {
+		run.Dir = dir
+		j.log.Info(fmt.Sprintf("joining the run %s of %s", o.Job.Name, j.Addr), "dir", dir)
+	}
+	guest.Met = func(p agent.Peers) {
+		run.Memory = p.Memory
+		run.met(p.Addrs)
 		if err := j.record.write(run); err != nil {
 			j.log.Warn("cannot record the addresses of the other nodes", "error", err)
 		}
-	}}
+	}
 	if j.Persists {
-		n.joined.Cache.Dir = j.Runs.Bases()
+		guest.Bases = j.Runs.Bases()
 	}
 
 	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
-	if j.Persists {
-		watcher.Go(func() { j.awaitOtherRun(ctx, n.joined.Run); leave() })
+	training, leave := context.WithCancel(ctx)
+	replaced := false
+	watcher.Go(func() {
+		replaced = j.awaitOtherRun(training, guest.Run)
+		leave()
+	})
+	result, err := RunGuest(training, o, guest, j.newReporter())
+	leave()
+	watcher.Wait()
+	run.replaced = replaced
+	if err == nil && result.Finished {
+		j.finish(ctx, result)
 	}
-	result, err := n.run(ctx)
-	run.Dir = n.cfg.Dir
+	result.Close(ctx)
 	run.over = err == nil && result.Finished || errors.As(err, new(*train.FatalError)) || errors.Is(err, agent.ErrTooLate)
 	if run.over {
 		return errors.Join(err, j.record.remove())
 	}
-	if run.Stopped = err == nil; run.Stopped {
-		return j.record.write(run)
+	if run.Stopped = err == nil || result.Stopped; run.Stopped {
+		run.Memory = view.Memory{}
+		return errors.Join(err, j.record.write(run))
 	}
 	return err
 }
 
-// awaitOtherRun returns when the node at the address trains a different run, or ctx ends.
-func (j *joiner) awaitOtherRun(ctx context.Context, current [32]byte) {
+// finish reports a finished run, and deletes its copy of the data.
+func (j *joiner) finish(ctx context.Context, result Result) {
+	if j.Finished != nil {
+		j.Finished(ctx, result)
+	}
+	if err := startup.RemoveCopiedData(result.Dir); err != nil {
+		j.log.Warn("cannot remove the copy of the data", "error", err)
+	}
+}
+
+// awaitOtherRun returns true when the node at the address trains a different run, and false when ctx ends.
+func (j *joiner) awaitOtherRun(ctx context.Context, current [32]byte) bool {
 	for notify.Wait(ctx, nil, askInterval) {
-		if inv, err := agent.AskToJoin(ctx, j.client, j.Addr); err == nil && inv.Run != current {
+		inv, _ := agent.AskToJoin(ctx, j.client, j.Addr) // that machine may be off
+		if joining.Leaves(current, factsOf(inv)) {
 			j.log.Info("another run has started at " + j.Addr + "; switching to it")
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // invitedRun returns the run of an invitation from a host. earlier may be nil.
@@ -250,7 +286,7 @@ func invitedRun(inv *agent.Invitation, host string, earlier *joinedRun) (*joined
 	}
 	run := &joinedRun{Invitation: *inv, Seeds: []string{net.JoinHostPort(host, port)}}
 	if earlier != nil && earlier.Run == inv.Run {
-		run.Dir = earlier.Dir
+		run.Dir, run.Memory = earlier.Dir, earlier.Memory
 		run.met(earlier.Seeds)
 	}
 	return run, nil

@@ -5,7 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/joining"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
@@ -16,10 +18,29 @@ type joinedRun struct {
 	Seeds []string // gossip addresses: that of the inviting node, then others, the most recently seen first
 	Dir   string   `json:",omitempty"` // the run directory of this node, once it has started
 
-	Stopped bool `json:",omitempty"` // by dlnode stop, so a node with --stay doesn't resume it by itself
+	Memory view.Memory `json:",omitzero"` // of the last process
 
-	over    bool // it is finished or has failed, and has no joinRecord
-	resumed bool // it comes from a joinRecord, since the inviting node does not respond
+	Stopped bool `json:",omitempty"` // by dlnode stop
+
+	over     bool // it is finished or has failed, and has no joinRecord
+	replaced bool // the node has left it for another run at its address
+	resumed  bool // it comes from a joinRecord, since the inviting node does not respond
+}
+
+// facts returns what package joining needs to know of r, or nil if r is nil.
+func (r *joinedRun) facts() *joining.Run {
+	if r == nil {
+		return nil
+	}
+	return &joining.Run{Fingerprint: r.Run, Over: r.over, Stopped: r.Stopped}
+}
+
+// factsOf is like facts for the run of an invitation.
+func factsOf(inv *agent.Invitation) *joining.Run {
+	if inv == nil {
+		return nil
+	}
+	return &joining.Run{Fingerprint: inv.Run, Over: inv.Finished}
 }
 
 // maxSeeds limits joinedRun.Seeds.

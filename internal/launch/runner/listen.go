@@ -8,6 +8,10 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
@@ -29,7 +33,11 @@ func (n *node) logHowToJoin(grpc string) {
 	if host, port, err := net.SplitHostPort(grpc); err == nil && port == access.GRPCPort {
 		grpc = host
 	}
-	n.log.Info("to add a machine to this run, run there: " + shell.Local().Join([]string{"dlnode", "join", grpc}))
+	command := shell.Local().Join([]string{"dlnode", "join", grpc})
+	if other := n.earlier.Memory.Ahead; other.ID != "" && n.invites() {
+		n.log.Info(other.ID + " may have continued this run. If it has finished, this machine gets the result when you repeat there: " + command)
+	}
+	n.log.Info("to add a machine to this run, run there: " + command)
 	if n.Access.SecretFile != "" {
 		n.log.Info("that command asks for the secret in " + n.Access.SecretFile)
 	}
@@ -60,4 +68,34 @@ func usualOrFree(host, port string) string {
 		port = "0"
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// invites reports whether the node is the first machine of a run.
+func (n *node) invites() bool { return n.Listen && n.joined == nil }
+
+// rememberPeers lets the node learn from its last process, and tell the next one, that other machines have a later state.
+func (n *node) rememberPeers() {
+	if n.invites() {
+		file := rundir.Dir(n.Dir).Peers()
+		var err error
+		if n.earlier, err = jsonfile.ReadOptional[agent.Peers](file); err != nil {
+			n.log.Warn("cannot read which machines have joined this run", "error", err)
+		}
+		n.met = func(p agent.Peers) {
+			if err := jsonfile.Write(file, p); err != nil {
+				n.log.Warn("cannot record which machines have joined this run", "error", err)
+			}
+		}
+	}
+	n.hidden.Earlier, n.hidden.Met = n.earlier, n.met
+}
+
+// forgetPeers follows the end or the stop of a run, after which no other machine is ahead.
+func (n *node) forgetPeers() {
+	if !n.invites() {
+		return
+	}
+	if err := files.IgnoreMissing(files.Remove(rundir.Dir(n.Dir).Peers())); err != nil {
+		n.log.Warn("cannot remove the list of the machines that have joined this run", "error", err)
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -31,13 +32,17 @@ import (
 // A node is a call of Run. It has its own copy of the options, in which it fills in the defaults.
 type node struct {
 	Options
-	out Reporter
-	log *slog.Logger // of out
+	out      Reporter
+	log      *slog.Logger // of out
+	flushLog func()       // logs the warnings that were only counted
 
 	// These are set for a joined node.
 	joined *agent.Joined
-	parent rundir.Dir    // of its default directory
-	probes *train.Health // answers health checks between runs too; may be nil
+	guest  Guest
+
+	// These are set if machines join by invitation: see agent.Config.
+	earlier agent.Peers
+	met     func(agent.Peers)
 
 	cfg    train.Config
 	hidden *startup.Options // of cfg
@@ -48,7 +53,8 @@ type node struct {
 }
 
 func newNode(o Options, r Reporter) *node {
-	n := &node{Options: o, out: r, log: r.Log(), result: Result{Job: o.Job}}
+	n := &node{Options: o, out: r, result: Result{Job: o.Job}}
+	n.log, n.flushLog = repeat.Logger(r.Log())
 	n.hidden = bridge.Of(&n.cfg)
 	return n
 }
@@ -76,9 +82,12 @@ func (n *node) serve(ctx context.Context) (err error) {
 		return err
 	}
 	defer release() // also released when the process exits
+	if n.guest.Claimed != nil {
+		n.guest.Claimed(n.Dir)
+	}
 	defer n.announce(ctx)()
-	n.cfg.Health = n.probes
-	if n.Health != "" && n.probes == nil {
+	n.cfg.Health = n.guest.Probes
+	if n.Health != "" && n.cfg.Health == nil {
 		if n.cfg.Health, err = serveHealth(n.Health, n.log); err != nil {
 			return err
 		}
@@ -108,14 +117,14 @@ func (n *node) configure() error {
 	if err != nil {
 		return err
 	}
-	gossip := cluster.Config{Name: n.Name, Bind: n.Bind, Advertise: n.Advertise, Insecure: n.Access.Insecure, Label: n.Label, Join: n.Join}
+	gossip := cluster.Config{Name: n.Name, Bind: n.Bind, Advertise: n.Advertise, Insecure: n.Access.Insecure, Label: n.Label, Join: n.Join, Discover: n.guest.Discover}
 	if len(secrets) > 0 {
 		gossip.Secret, gossip.Accept = secrets[0], secrets[1:]
 	}
 	n.cfg = train.Config{
 		Job: n.Job, DataFromPeers: n.Data.From == Peers, Fork: n.Fork, Gossip: gossip, TLS: certificates,
 		GRPC: n.GRPC, AdvertiseGRPC: n.AdvertiseGRPC, Zone: n.Zone, Threads: n.Threads, ReserveProc: n.ReserveProc,
-		MinNodes: n.MinNodes, Expect: n.Expect, ExpectFor: n.ExpectFor, Stay: n.Stay, NoStandby: n.NoStandby, Log: n.log,
+		MinNodes: n.MinNodes, Expect: n.Expect, ExpectFor: n.ExpectFor, WaitForState: n.WaitForState, Stay: n.Stay, NoStandby: n.NoStandby, Log: n.log,
 	}
 	*n.hidden = startup.Options{Joined: n.joined, LabelByRun: n.Listen && n.Label == "", Past: agent.NewPast(), Faults: n.Faults}
 	return nil
@@ -124,7 +133,7 @@ func (n *node) configure() error {
 // claimDir sets the directories and the final name of the node. release unlocks a default directory; package train locks any other.
 func (n *node) claimDir() (release func() error, err error) {
 	release = func() error { return nil }
-	parent := cmp.Or(n.parent, rundir.ForJob(n.Job.Name))
+	parent := cmp.Or(n.guest.Parent, rundir.ForJob(n.Job.Name))
 	if !n.Named && n.Dir == "" {
 		if release, err = n.lockDefaultDir(parent); err != nil {
 			return nil, err
@@ -194,6 +203,8 @@ func (n *node) train(ctx context.Context) error {
 	if n.Mode == Solo {
 		n.narrate()
 	}
+	n.rememberPeers()
+	n.takePartInScoring()
 	start := time.Now()
 	result, err := train.Run(ctx, n.cfg)
 	if n.Data.From == "" && errors.As(err, new(run.DataError)) && dataset.Missing(err) {
@@ -203,6 +214,7 @@ func (n *node) train(ctx context.Context) error {
 		events.Close(result.Finished)
 	}
 	uploadErr := uploads.Close(ctx, result.Finished, bucketLog)
+	n.flushLog()
 	if err = errors.Join(err, n.out.Close()); err != nil {
 		return err
 	}
@@ -222,6 +234,9 @@ func (n *node) finish(ctx context.Context) {
 			n.Group.member.Await(ctx, rendezvous.Ended) // the leader may have died
 		}
 		n.drawCurves()
+	}
+	if n.result.Finished || n.result.Stopped {
+		n.forgetPeers()
 	}
 	if n.task != nil && !n.cfg.DataFromPeers {
 		n.result.Data = new(n.task.Train.Info())
@@ -262,6 +277,8 @@ func (n *node) observer() train.Observer {
 			case l.Result != nil && n.Group.Leads():
 				unrecorded = nil
 				_ = files.Remove(rundir.Dir(n.Dir).Roster()) // a killed node leaves it behind too
+			case l.Event != nil && l.Event.EventKind() == report.EventStopped:
+				n.result.Stopped = true
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
 				if n.Stay { // otherwise finish draws them

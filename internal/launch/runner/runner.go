@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
+	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
@@ -50,7 +51,7 @@ type Options struct {
 	TensorBoard bool
 
 	Threads, MinNodes, Expect int
-	ExpectFor                 time.Duration
+	ExpectFor, WaitForState   time.Duration
 	NoStandby, Stay           bool
 	Background                bool // the node goes on standby while the computer is busy
 	ReserveProc               bool // as in train.Config
@@ -132,18 +133,26 @@ type Result struct {
 
 	Built bool          // the data was opened, and the model fits it
 	Data  *dataset.Info // of the training set; nil unless the node has read that itself
-	Saved *run.Saved    // set for a Solo node that has started or resumed the run
+	Saved *run.Saved    // set for a Solo or joined node that has started or resumed the run
 
-	page *livePage
+	Stopped bool // the whole run was stopped, even if this node has failed meanwhile
+
+	page    *livePage
+	scoring *agent.Scoring // nil unless the run is finished
 }
 
-// ClosePage stops the live page of a Solo node, which outlasts the training so that it can show the scores.
-func (r Result) ClosePage() { r.page.close() }
+// Close stops what outlasts the training for the sake of the scores: the live page of a Solo node, and the server for the other nodes.
+func (r Result) Close(ctx context.Context) {
+	if r.scoring != nil {
+		r.scoring.Close(ctx)
+	}
+	r.page.close()
+}
 
 // ErrLeft is the error of a node whose context has ended before its run.
 var ErrLeft = errors.New("left before the end of the run")
 
-// Run trains as one node. It closes the reporter. The caller closes the page of a Solo node, also after an error.
+// Run trains as one node. It closes the reporter. The caller closes the result, also after an error.
 func Run(ctx context.Context, o Options, r Reporter) (Result, error) {
 	return newNode(o, r).run(ctx)
 }

@@ -98,7 +98,7 @@ func TestOptionsDecideWhatANodeLogsAndWrites(t *testing.T) {
 			o.Job, err = job.Load(o.JobFile)
 			check(t, err)
 			r, err := Run(t.Context(), o, out)
-			r.ClosePage()
+			r.Close(t.Context())
 			check(t, err)
 			if !r.Finished || len(out.results) != 1 || filepath.ToSlash(r.Dir) != c.dir {
 				t.Errorf("finished: %t, with %d reported results, in %s; want one in %s", r.Finished, len(out.results), r.Dir, c.dir)
@@ -129,7 +129,7 @@ func TestAResultHoldsNoMemoryOfTraining(t *testing.T) {
 		}
 		n := newNode(o, newRecorder())
 		r, err := n.run(t.Context())
-		defer r.ClosePage()
+		defer r.Close(t.Context())
 		check(t, err)
 		node, task := weak.Make(n), weak.Make(n.task)
 		runtime.GC()

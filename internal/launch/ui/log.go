@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -30,8 +31,8 @@ func (h Handler) Handle(_ context.Context, r slog.Record) error {
 }
 
 // RecordText returns the line for a log record, and the kind of its event if it has one.
-func RecordText(r slog.Record) (string, report.EventKind) {
-	text, details := r.Message, ""
+func RecordText(r slog.Record) (text string, kind report.EventKind) {
+	text, details, count := r.Message, "", ""
 	if r.Level >= slog.LevelError {
 		text = "error: " + text
 	} else if r.Level >= slog.LevelWarn {
@@ -39,13 +40,18 @@ func RecordText(r slog.Record) (string, report.EventKind) {
 	}
 	for a := range r.Attrs {
 		switch a.Key {
-		case "event": // its text is complete
-			return text, report.EventKind(a.Value.String())
+		case "event":
+			kind = report.EventKind(a.Value.String())
+		case repeat.CountKey:
+			count = fmt.Sprintf(" (and %v more like this)", a.Value)
 		case "error", "err", "url":
 			text += fmt.Sprintf(": %v", a.Value)
 		default:
 			details += " " + a.String()
 		}
 	}
-	return text + details, ""
+	if kind != "" { // the text of an event is complete
+		details = ""
+	}
+	return text + details + count, kind
 }

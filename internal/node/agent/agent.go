@@ -52,8 +52,16 @@ type Config struct {
 	Sweeps func() bool
 
 	Threads, MinNodes, Expect int
-	ExpectFor                 time.Duration
+	ExpectFor, WaitForState   time.Duration
 	Stay, NoStandby           bool
+
+	// Earlier is what the last process of this node has passed to Met. Met is called from time to time, on a goroutine of its own, once
+	// there are other nodes. Both are optional.
+	Earlier Peers
+	Met     func(Peers)
+
+	// Scoring makes the node take part in scoring the final model. It is called when the run is finished. It is optional.
+	Scoring func(*Scoring)
 
 	// Busy reports whether other programs need this node's CPUs: see replica.Node.Busy. It is optional, and must not block.
 	Busy func() bool
@@ -206,6 +214,10 @@ type agent struct {
 	runIsOver atomic.Bool             // a node has left the joined run with its final state
 	stopCopy  *checkpoint.Snapshot    // see describeCopy
 
+	fetching atomic.Bool                 // Fetch is copying a checkpoint
+	memory   atomic.Pointer[view.Memory] // for Config.Met
+	scorers  []view.Fact                 // see noteScorers
+
 	named    atomic.Bool   // see checkName
 	overload atomic.Uint32 // see watchLoad
 
@@ -251,7 +263,9 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 			return a.endWithoutData(err)
 		}
 	}
+	loaded := a.remindOf(func() string { return "the checkpoints in " + a.cfg.Checkpoints + " to be read" })
 	state, err := a.load(ctx)
+	loaded()
 	if err == nil {
 		err = a.start(state)
 	}
@@ -260,8 +274,8 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 		return report.Result{}, err
 	}
 	defer a.cfg.Health.gone()
-	a.loop(training)
-	if context.Cause(training) == errRunStopped {
+	a.loop(training, ctx)
+	if context.Cause(training) == errRunStopped || a.host.Node().Stopping() != nil {
 		a.completeStop(ctx)
 	}
 	if exit := a.host.Exit(); context.Cause(training) == ErrTooLate && !exit.Finished {
@@ -273,8 +287,9 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 // tickInterval is the time between two calls of Host.Tick.
 const tickInterval = 50 * time.Millisecond
 
-// loop passes events to the Host until it exits. When ctx ends, the node leaves after the current step.
-func (a *agent) loop(ctx context.Context) {
+// loop passes events to the Host until it exits. When ctx ends, the node leaves after the current step, or stops with its run.
+// When its parent ends during such a stop, the node no longer waits for the others.
+func (a *agent) loop(ctx, parent context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	defer a.cfg.Health.loopEnded()
@@ -300,8 +315,13 @@ func (a *agent) loop(ctx context.Context) {
 			}
 		case <-leave:
 			a.turn.Lock()
-			leave = nil
-			a.host.Leave()
+			if leave != parent.Done() && context.Cause(ctx) == errRunStopped {
+				leave = parent.Done()
+				a.host.Stop()
+			} else {
+				leave = nil
+				a.host.Leave()
+			}
 		}
 		a.endTurn()
 	}
@@ -311,6 +331,7 @@ func (a *agent) loop(ctx context.Context) {
 func (a *agent) endTurn() {
 	a.server.setPong(a.host.Pong(), a.group)
 	a.cfg.Health.turn(a.host.Node())
+	a.noteScorers()
 	if now := time.Now(); now.Sub(a.progressAt) >= progressInterval && !a.endReported {
 		a.sendProgress(now)
 	}
@@ -348,6 +369,9 @@ func (a *agent) tick(now time.Time) {
 	}
 	if c := &a.report.activity; now.Sub(c.measured) >= time.Second {
 		c.measured = now
+		if a.cfg.Met != nil {
+			a.memory.Store(new(a.host.Node().Views().Memory()))
+		}
 		a.host.Measured(float32(c.share * c.forecast.Rate()))
 	}
 	a.report.flushJournal()

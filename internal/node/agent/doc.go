@@ -31,5 +31,5 @@
 //
 // Other files: payloads.go serves what other nodes copy, peerdata.go reads the dataset from other nodes, saver.go writes checkpoints,
 // reporter.go writes log and journal, epochs.go calls Config.Epoch, status.go computes the status and the progress, health.go answers health
-// checks, and past.go and losses.go backfill the history of a late node.
+// checks, waits.go reports waits, scoring.go shares the final scores, and past.go and losses.go backfill the history of a late node.
 package agent

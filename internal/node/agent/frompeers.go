@@ -60,6 +60,9 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	}
 	if err == nil {
 		a.setState("starting", "the "+from.wanted()+" to be copied")
+		a.self.Data = view.CopyingData // a node that leaves waits for this one
+		a.gossip.Update(a.self)
+		defer a.remindOf(a.peers.waiting)()
 		opening, opened := context.WithCancel(ctx)
 		a.calls.Go(func() { a.followJob(opening) })
 		others := &peerSource{Source: a.peers, agent: a}

@@ -23,7 +23,7 @@ type Health struct {
 	addr   string
 	began  time.Time
 	turned atomic.Int64 // time of the last loop iteration, as a time.Duration since began; 0 while there is no loop
-	member atomic.Bool  // the node trains with the others, is on standby, or has the final state
+	member atomic.Bool  // see replica.Node.IsReady
 }
 
 // Services of grpc.health.v1. The empty name, which stands for the whole program, means ready.
@@ -67,14 +67,13 @@ func (h *Health) Live() bool {
 	return turned == 0 || time.Since(h.began)-time.Duration(turned) < StuckLimit
 }
 
-// Ready reports whether the node trains with the others, is on standby, or has the final state.
+// Ready reports whether the node has completed its copies, and trains with the others, is on standby, or has the final state.
 func (h *Health) Ready() bool { return h.member.Load() && h.Live() }
 
 // turn is called by the loop after each event.
 func (h *Health) turn(n *replica.Node) {
 	h.turned.Store(int64(time.Since(h.began)))
-	state := stateName(n)
-	h.member.Store(state != "waiting" && state != "copying")
+	h.member.Store(n.IsReady())
 }
 
 // loopEnded is called when the loop has ended; it keeps running while a node stays up after the run. The node remains ready during the

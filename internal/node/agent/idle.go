@@ -16,6 +16,11 @@ import (
 // ServeIdle answers "dlnode status" at cfg.GRPC until stop is called, for a process in which no node runs: it loads its data, or waits
 // for a run. It rejects all other calls. Of cfg it uses the name, the address, the credentials and the log.
 func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(), err error) {
+	return serveIdle(cfg, job, state, waiting, nil)
+}
+
+// serveIdle is like ServeIdle, but also serves the payloads for which answer, unless it is nil, reports ok.
+func serveIdle(cfg Config, job, state string, waiting func() string, answer func(name string) (_ []byte, ok bool)) (stop func(), err error) {
 	if cfg, err = cfg.withTLS(); err != nil {
 		return nil, err
 	}
@@ -32,7 +37,12 @@ func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(
 		Status: func(context.Context) ([]byte, error) {
 			return json.Marshal(report.Status{Ready: self, Job: job, State: state, Since: since, Progress: report.Progress{Node: self.Node, Waiting: waiting()}})
 		},
-		Part: func(context.Context, rpc.PartRequest) ([]byte, error) {
+		Part: func(_ context.Context, r rpc.PartRequest) ([]byte, error) {
+			if answer != nil {
+				if payload, ok := answer(r.Name); ok {
+					return payload, nil
+				}
+			}
 			return nil, fmt.Errorf("the node there is %s", state)
 		},
 	}}).Close, nil

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/swarm"
-	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
 // Invitation is what a node tells a machine that wants to join its run and has nothing but the secret. It names no file, URL or
@@ -58,6 +56,9 @@ func (s *server) encodedInvitation() ([]byte, error) {
 	if status == nil {
 		return nil, errStarting
 	}
+	if status.State == "stopping" {
+		return nil, errRunStopped
+	}
 	inv := s.invitation()
 	inv.Finished, inv.Gossip = status.State == "finished", status.Gossip
 	nodes, limit := s.agent.expectation()
@@ -81,9 +82,6 @@ func (s *server) firstInvitation() Invitation {
 // Joined describes a node that was started from an Invitation.
 type Joined struct {
 	Invitation
-	// Met is called with the gossip addresses of the other live nodes when they change, so that the next process of this node can find
-	// them. It is optional.
-	Met func(addrs []string)
 	// Cache keeps the pretrained weights for later runs. It is optional.
 	Cache swarm.Cache
 }
@@ -111,19 +109,4 @@ func (a *agent) expectedNodes() int {
 		nodes = max(nodes, j.Nodes)
 	}
 	return nodes
-}
-
-// metInterval is the minimum time between two calls of Joined.Met.
-const metInterval = time.Second
-
-// reportPeers calls met until ctx ends.
-func (a *agent) reportPeers(ctx context.Context, met func(addrs []string)) {
-	var last []string
-	for ctx.Err() == nil {
-		if addrs := a.gossip.Others(); !slices.Equal(addrs, last) {
-			last = addrs
-			met(addrs)
-		}
-		notify.Wait(ctx, nil, metInterval)
-	}
 }

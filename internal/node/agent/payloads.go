@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"io/fs"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -15,13 +14,16 @@ import (
 // onPart serves the payloads of package pull.
 func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) {
 	p, name := pull.Of(r.Name)
+	if p == pull.Large {
+		return largePayload, nil
+	}
 	if state := s.copying.Load(); state != nil && p == pull.Start {
 		return state.Answer(name, r.Offset)
 	}
 	if err := s.running(); err != nil {
 		return nil, err
 	}
-	if s.exited.Load() && p != pull.History && p != pull.Checkpoints { // nodes that end together still copy these from each other
+	if s.exited.Load() && p != pull.History && p != pull.Checkpoints && p != pull.Scores { // nodes that end together still copy these from each other
 		if s.stopped.Load() != nil {
 			return nil, errRunStopped
 		}
@@ -32,11 +34,8 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 		return s.encodedInvitation()
 	case pull.Callback:
 		return s.callBack(ctx, name)
-	case pull.Copied:
-		if !s.copied.Load() {
-			return nil, fs.ErrNotExist
-		}
-		return nil, nil
+	case pull.Scores:
+		return nil, nil // not yet
 	case pull.Start:
 		return s.start().Answer(name, r.Offset)
 	case pull.Features:

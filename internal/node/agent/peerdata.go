@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
@@ -32,6 +33,10 @@ type peerData struct {
 	run    [32]byte // only nodes with this run fingerprint are asked; zero is all that have one
 	stuck  int      // number of reads that no node has answered so far
 	reason string   // why the last of them was not answered
+
+	pending  int       // requests for data or for pieces of the model
+	received uint64    // bytes, as of the last call of waiting
+	movedAt  time.Time // when these last grew, or the first of the pending requests began
 }
 
 var _ dataset.Source = (*peerData)(nil)
@@ -51,7 +56,8 @@ const (
 	maxBackoff   = 5 * time.Second
 	minPause     = 50 * time.Millisecond // between two rounds in which no node had the data
 	maxPause     = 2 * time.Second
-	warnAfter    = time.Second // a read that waits longer is logged
+	stallAfter   = 5 * time.Second // without a byte, a copy counts as stalled
+	warnAfter    = time.Second     // a read that waits longer is logged
 )
 
 func newPeerData(client *rpc.Client, log *slog.Logger) *peerData {
@@ -117,10 +123,30 @@ func (p *peerData) lost() bool {
 func (p *peerData) waiting() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stuck == 0 {
-		return ""
+	if received := p.client.Received(); received != p.received {
+		p.received, p.movedAt = received, time.Now()
 	}
-	return "data: " + p.reason
+	switch {
+	case p.stuck > 0:
+		return "data: " + p.reason
+	case p.pending > 0 && time.Since(p.movedAt) >= stallAfter:
+		return "a copy that makes no progress: the other node is still preparing the data, or is down, or " + MTUAdvice
+	}
+	return ""
+}
+
+// request counts a request as pending until done is called.
+func (p *peerData) request() (done func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.pending++; p.pending == 1 {
+		p.movedAt = time.Now()
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.pending--
+	}
 }
 
 // addStuck adds n to the number of waiting reads. reason says why the last of them waits.
@@ -251,7 +277,9 @@ func (p *peerData) round(ctx context.Context, file string, limit time.Duration, 
 	last := fmt.Errorf("cannot find a node that has %s", file)
 	for _, f := range p.candidates(time.Now()) {
 		call, cancel := context.WithTimeout(ctx, limit)
+		done := p.request()
 		err := get(call, f.Addr)
+		done()
 		cancel()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -265,6 +293,8 @@ func (p *peerData) round(ctx context.Context, file string, limit time.Duration, 
 			last = fmt.Errorf("%s sent %w", f.ID, err)
 		case errors.Is(err, fs.ErrNotExist):
 			last = fmt.Errorf("%s does not have %s", f.ID, file)
+		case wire.KindOf(err) == wire.Timeout:
+			last = fmt.Errorf("the copy of %s from %s makes no progress: that node is down or overloaded, or %s", file, f.ID, MTUAdvice)
 		default:
 			p.log.Debug("reading data from a node failed", "peer", f.ID, "addr", f.Addr, "file", file, "error", err)
 			last = fmt.Errorf("reading %s from %s: %w", file, f.ID, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/sys/firewall"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
@@ -31,6 +32,7 @@ type callback struct {
 	Seen    netip.Addr // source address of the request; invalid within a machine
 	Failed  string     // the address that did not answer; "" if both did
 	Reason  string     // why
+	Small   bool       // small packets arrive from the node, but large ones don't
 	Members []string   // gRPC addresses of the other members, at most allreduce.MaxMesh
 }
 
@@ -54,6 +56,7 @@ func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
 	} else {
 		_ = conn.Close() // nothing was written
 	}
+	c.Small = c.Failed == "" && s.agent.dropsLargePackets(s.agent.ctx, grpc)
 	if status := s.status.Load(); status != nil {
 		for _, m := range status.Members[:min(len(status.Members), allreduce.MaxMesh)] {
 			if !m.Self {
@@ -63,6 +66,17 @@ func (s *server) callBack(ctx context.Context, request string) ([]byte, error) {
 	}
 	return json.Marshal(c)
 }
+
+var largePayload = make([]byte, replica.LargePacket)
+
+// dropsLargePackets reports whether a node that has just answered fails to get a large packet to this one.
+func (a *agent) dropsLargePackets(ctx context.Context, addr string) bool {
+	_, err := pull.Large.Get(ctx, a.client, addr, 0, 0)
+	return wire.KindOf(err) == wire.Timeout
+}
+
+// MTUAdvice follows the finding that data does not arrive on a working connection.
+const MTUAdvice = "the MTU of the machines is probably larger than that of a switch or a VPN between them; lower it on both, as with 'ip link set eth0 mtu 1280'"
 
 // reachCheck repeats the callbacks of a node that is looking for data, less and less often. The zero value is ready.
 type reachCheck struct {
@@ -140,6 +154,8 @@ func (a *agent) requestCallback(ctx context.Context, addr string) (members []str
 		a.log.Debug("a node did not call back", "addr", addr, "error", err)
 	case c.Failed != "":
 		return nil, fmt.Sprintf("the node at %s cannot connect to this machine at %s (%s). %s", addr, c.Failed, c.Reason, likelyCause(c, grpc, gossip, firewall.Local))
+	case c.Small || a.dropsLargePackets(ctx, addr):
+		return nil, fmt.Sprintf("large packets do not get through between this machine and %s, although small ones do: %s", addr, MTUAdvice)
 	}
 	return c.Members, ""
 }

@@ -43,7 +43,7 @@ func (r *reporter) event(e report.Event) {
 	switch e.EventKind() {
 	case report.EventPace, report.EventStandbySync:
 		level = slog.LevelDebug
-	case report.EventCorrupt, report.EventUnreachable:
+	case report.EventCorrupt, report.EventUnreachable, report.EventRecompute, report.EventNeeded, report.EventCheckpointFailed:
 		level = slog.LevelWarn
 	}
 	r.write(e, level)

@@ -54,13 +54,13 @@ func TestACheckpointIsInTheLogAndInTheLines(t *testing.T) {
 	}
 }
 
-func TestAWaitWithoutALimitIsReportedWithItsRemedy(t *testing.T) {
+func TestALongWaitIsReportedWithItsRemedy(t *testing.T) {
 	r, _, sent := testReporter(t)
 	now := time.Now()
 	for _, w := range []struct {
 		text    string
 		seconds int
-	}{{"a moment", 60}, {"2 nodes (min_nodes), 1 so far (a)", 25}, {"data: no node has it", 5}, {"", 1}, {"data: no node has it", 11}} {
+	}{{"work, on standby", 60}, {"b to copy the state", 11}, {"2 nodes (min_nodes), 1 so far (a)", 25}, {"data: no node has it", 5}, {"", 1}, {"data: no node has it", 11}} {
 		for range w.seconds {
 			now = now.Add(time.Second)
 			r.remind(now, report.Progress{Waiting: w.text})
@@ -68,7 +68,7 @@ func TestAWaitWithoutALimitIsReportedWithItsRemedy(t *testing.T) {
 	}
 	r.close()
 	const few = "still waiting for 2 nodes (min_nodes), 1 so far (a). To continue, start more nodes, or restart the remaining ones with --min-nodes 1; the model is the same"
-	if want := []string{few, few, "still waiting for data: no node has it. To continue, start a node that has the data"}; !slices.Equal(*sent, want) {
+	if want := []string{"still waiting for b to copy the state", few, few, "still waiting for data: no node has it. To continue, start a node that has the data"}; !slices.Equal(*sent, want) {
 		t.Errorf("got %q, want %q", *sent, want)
 	}
 }

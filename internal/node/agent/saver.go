@@ -92,9 +92,7 @@ func (s *saver) written(r checkpoint.Result) {
 		s.mirror.Offer(s.store, r.Snapshot.Trajectory, r.Snapshot.Transition)
 	}
 	s.queue.post(func() {
-		if r.Err != nil {
-			s.log.Error("the checkpoint could not be written; training continues", "step", r.Snapshot.Step, "error", r.Err)
-		} else {
+		if r.Err == nil {
 			s.newest, s.saved = r.Saved.Path, time.Now()
 		}
 		if r.PruneErr != nil {

@@ -37,7 +37,6 @@ type server struct {
 
 	invitation func() Invitation // see firstInvitation
 	invited    chan struct{}     // closed when the first machine asks to join
-	copied     atomic.Bool       // this node has joined by invitation, and has copied all data
 }
 
 // pong is the answer to pings, as of the last event.

@@ -144,10 +144,12 @@ func (a *agent) start(s *step.State) error {
 	a.pool = step.NewPool(a.engine)
 	a.saver.start(a.task.Job.Checkpoint.Keep)
 	a.self = a.newFact()
-	a.self.Trajectory, a.self.Transition = a.task.Trajectory, s.Transition
+	a.self.Trajectory, a.self.Transition, a.self.Step = a.task.Trajectory, s.Transition, s.Step
+	a.self.Scores, a.self.Data = a.cfg.Scoring != nil, a.firstDataCopy()
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
+		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
 	}, s, a)
@@ -166,8 +168,8 @@ func (a *agent) start(s *step.State) error {
 		a.calls.Go(func() { a.copyFeatures(a.ctx) })
 	}
 	a.calls.Go(func() { a.replicateData(a.ctx) })
-	if j := a.joined(); j != nil && j.Met != nil {
-		a.calls.Go(func() { a.reportPeers(a.ctx, j.Met) })
+	if a.cfg.Met != nil {
+		a.calls.Go(func() { a.reportPeers(a.ctx) })
 	}
 	a.report.journal.Write(journal.Record{
 		T: "start", Time: time.Now(), Node: a.self.ID, Incarnation: a.self.Incarnation, Transition: s.Transition, Step: s.Step,
@@ -202,9 +204,9 @@ func (a *agent) listen() error {
 			return errors.Join(err, l.Close())
 		}
 	}
-	a.server.serve(l, a.cfg.TLS, a.log)
 	a.client = rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil, Log: a.log})
 	a.peers = newPeerData(a.client, a.log)
+	a.server.serve(l, a.cfg.TLS, a.log)
 	return nil
 }
 
@@ -295,10 +297,7 @@ func (a *agent) onGossip(e cluster.Event) {
 	if up && e.Fact.Stopped && e.Fact.ID != a.cfg.Gossip.Name {
 		a.server.stopIfIn(e.Fact.Trajectory)
 	}
-	switch {
-	case e.Fact.Trajectory == ([32]byte{}):
-		return // that node has no data yet and can't train
-	case up && e.Fact.ID == a.cfg.Gossip.Name:
+	if up && e.Fact.ID == a.cfg.Gossip.Name {
 		return // an earlier process of this node, or one that checkName will end: neither counts as a node to train with
 	}
 	a.queue.post(func() {

@@ -39,6 +39,7 @@ func (a *agent) copyStart(ctx context.Context, cfg swarm.Config, job string) (*c
 	a.server.copying.Store(state)
 	defer a.server.copying.Store(nil) // the task keeps only what it needs
 	cfg.Log, cfg.Get = a.log, func(ctx context.Context, addr, name string, i int64) ([]byte, error) {
+		defer a.peers.request()()
 		return pull.Start.Join(name).Get(ctx, a.client, addr, i, swarm.PieceBytes)
 	}
 	return state.Copy(ctx, cfg)

@@ -37,8 +37,8 @@ func (a *agent) updateStatus(now time.Time) {
 	progress := a.progress(now)
 	status := &report.Status{
 		Ready: a.ready(), Job: a.task.Job.Name, State: stateName(a.host.Node()), Progress: progress, Rate: progress.Rate,
-		Speedup: a.host.Node().Speedup(),
-		LR:      report.Number(step.LearningRate(a.task, s)), Phases: phaseMeans(a.phaseTotals()), Totals: a.phaseTotals(),
+		Speedup: a.host.Node().Speedup(), Holdings: a.host.Node().Holdings(),
+		LR: report.Number(step.LearningRate(a.task, s)), Phases: phaseMeans(a.phaseTotals()), Totals: a.phaseTotals(),
 		Ahead: "updates wait for the whole gradient", Counters: a.host.Counters(),
 		CPUSeconds: cputime.Used().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
@@ -65,6 +65,7 @@ func (a *agent) updateStatus(now time.Time) {
 func (a *agent) setState(state, waiting string) {
 	s := *cmp.Or(a.server.status.Load(), &report.Status{Since: a.started})
 	s.Ready, s.State, s.View, s.Members, s.Others, s.Events = a.ready(), state, "", nil, nil, slices.Clip(a.report.events)
+	s.Holdings = nil
 	s.Progress.Node, s.Progress.Waiting, s.Progress.World, s.Progress.Activity, s.Rate = a.self.ID, waiting, 0, report.Activity{}, 0
 	if a.host == nil {
 		s.Job = a.cfg.FromPeers.Job.Name
@@ -82,14 +83,18 @@ func (s *server) onStatus(ctx context.Context) ([]byte, error) {
 	if status == nil {
 		return nil, errStarting
 	}
-	return json.Marshal(s.completeStatus(ctx, *status))
+	own := *status
+	if own.State == "starting" { // no loop renews it
+		own.Progress.Waiting = cmp.Or(s.agent.peers.waiting(), own.Progress.Waiting)
+	}
+	return json.Marshal(s.completeStatus(ctx, own))
 }
 
 // completeStatus adds the view and the progress of the run, as the coordinator reports them, to the status of a node that is in no view.
 // It asks for one caller at a time, so two nodes that take each other for the coordinator don't ask in a circle.
 func (s *server) completeStatus(ctx context.Context, own report.Status) report.Status {
 	i := slices.IndexFunc(own.Others, func(m report.MemberStatus) bool { return m.Role == "coordinator" && !m.Self })
-	if own.View != "" || i < 0 || !s.relaying.TryLock() {
+	if own.View != "" || own.State == "stopping" || i < 0 || !s.relaying.TryLock() {
 		return own
 	}
 	defer s.relaying.Unlock()
@@ -102,7 +107,7 @@ func (s *server) completeStatus(ctx context.Context, own report.Status) report.S
 	}
 	run.Progress.Node, run.Progress.Waiting = own.Node, own.Progress.Waiting
 	own.Progress, own.View, own.Members, own.Others = run.Progress, run.View, run.Members, run.Others
-	own.Rate, own.Speedup, own.LR, own.History = run.Rate, run.Speedup, run.LR, run.History
+	own.Rate, own.Speedup, own.LR, own.History, own.Holdings = run.Rate, run.Speedup, run.LR, run.History, run.Holdings
 	for _, nodes := range [][]report.MemberStatus{own.Members, own.Others} {
 		for i := range nodes {
 			nodes[i].Self = nodes[i].Incarnation == own.Incarnation
@@ -121,7 +126,8 @@ func (a *agent) sendProgress(now time.Time) {
 func (a *agent) progress(now time.Time) report.Progress {
 	n := a.host.Node()
 	s := n.State()
-	coordinator, waiting := n.Views().Status(now)
+	coordinator, _ := n.Views().Status(now)
+	waiting := n.Waiting(now)
 	if waiting == view.ForOthers && a.unanswered != "" {
 		waiting += " at " + a.unanswered
 	}
@@ -129,12 +135,6 @@ func (a *agent) progress(now time.Time) report.Progress {
 		Node: a.self.ID, Coordinator: coordinator.ID, Generation: n.Views().Fact().Generation, Transition: s.Transition,
 		Step: s.Step, Epochs: a.task.Job.Epochs, Samples: samplesTrained(s), Values: currentValues(a.task, s),
 		Waiting: cmp.Or(waiting, a.peers.waiting()), Tokens: a.task.PredictsTokens(),
-	}
-	if n.OnStandby() {
-		p.Waiting = "work, on standby"
-		if n.Views().IsBusy() {
-			p.Waiting = "this computer to be idle, on standby"
-		}
 	}
 	p.Epoch, p.Steps = step.Progress(a.task, s)
 	if v, _ := n.View(); v != nil {
@@ -173,6 +173,8 @@ func currentValues(t *step.Task, s *step.State) (all []report.Value) {
 func stateName(n *replica.Node) string {
 	v, _ := n.View()
 	switch {
+	case n.Stopping() != nil && !n.Ended():
+		return "stopping"
 	case n.State().Next == step.Done:
 		return "finished"
 	case n.OnStandby():

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/pull"
@@ -20,14 +20,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// "dlnode stop" stops a whole run. It asks every node, and each one then
-//
-//  1. leaves as on Ctrl-C, which saves its state,
-//  2. announces Fact.Stopped with the version of its newest checkpoint, which also stops the nodes that the command has not reached,
-//  3. waits until the others have done so, and copies the newest of their checkpoints if it is behind, as a standby node is,
-//  4. waits until no other node is behind, and leaves gossip, so that the run can be resumed.
-//
-// No node has a special role, so any of them may die meanwhile: gossip reports it, and the others stop waiting for it.
+// "dlnode stop" asks every node of a run to stop. Package replica has the protocol among the nodes; this file has the request, and the
+// copy of a checkpoint.
 
 // stopMessage is the payload of the request. It is no valid view.Msg.
 const stopMessage = "stop"
@@ -37,19 +31,22 @@ var errRunStopped = errors.New("the run was stopped")
 const (
 	stopPoll     = 100 * time.Millisecond // between two requests to a node
 	stopLinger   = time.Second            // for which a stopped node still answers them
-	stopPatience = 10 * time.Second       // for the answer to a request, and for a node to begin leaving
+	stopPatience = 10 * time.Second       // for the answer to a request
 )
 
 // StopReply is the progress of a node that was asked to stop.
 type StopReply struct {
-	Done  bool   // it has left the cluster
-	Stays bool   // it idles instead of exiting
-	Step  uint64 // of its newest checkpoint; 0 if it has none
-	Error string // why its last state, or the newer one of another node, is not saved
+	Done    bool   // it has left the cluster
+	Stays   bool   // it idles instead of exiting
+	Step    uint64 // of its newest checkpoint; 0 if it has none
+	Waiting string // what it waits for until it is done
+	Error   string // why its last state, or the newer one of another node, is not saved
 }
 
-// RequestStop stops the node at addr if that trains the given run, and returns when the node has exited or idles.
-func RequestStop(ctx context.Context, client *rpc.Client, addr string, run [32]byte) (reply StopReply, err error) {
+// RequestStop stops the node at addr if that trains the given run, and returns when the node has exited or idles. It calls
+// remind while the node waits for something.
+func RequestStop(ctx context.Context, client *rpc.Client, addr string, run [32]byte, remind func(text string)) (reply StopReply, err error) {
+	var w wait
 	for ; !reply.Stays; notify.Wait(ctx, nil, stopPoll) {
 		call, cancel := context.WithTimeout(ctx, stopPatience)
 		receipt, err := client.Deliver(call, addr, wire.Envelope{Trajectory: run, Payload: []byte(stopMessage)})
@@ -59,6 +56,9 @@ func RequestStop(ctx context.Context, client *rpc.Client, addr string, run [32]b
 		}
 		if err = cmp.Or(err, json.Unmarshal(receipt, &reply)); err != nil {
 			return reply, err
+		}
+		if text, due := w.reminder(time.Now(), reply.Waiting); due {
+			remind(text)
 		}
 	}
 	if reply.Error != "" {
@@ -72,7 +72,11 @@ func (s *server) onStop(run [32]byte) ([]byte, error) {
 	if !s.stopIfIn(run) {
 		return nil, errors.New("this node trains another run")
 	}
-	return json.Marshal(cmp.Or(s.stopped.Load(), &StopReply{}))
+	if !s.agent.cfg.Health.Live() {
+		return nil, fmt.Errorf("its main loop has been blocked for %s", StuckLimit)
+	}
+	status := cmp.Or(s.status.Load(), &report.Status{})
+	return json.Marshal(cmp.Or(s.stopped.Load(), &StopReply{Waiting: status.Progress.Waiting}))
 }
 
 // stopIfIn begins the stop unless this node belongs to another run. A node that still looks for the data belongs to any.
@@ -87,17 +91,23 @@ func (s *server) stopIfIn(run [32]byte) bool {
 // completeStop follows the exit of the Host. It returns early if ctx ends.
 func (a *agent) completeStop(ctx context.Context) {
 	a.server.exited.Store(true)
-	a.setState("stopping", "the other nodes to save their checkpoints")
 	reply := StopReply{Done: true, Stays: a.cfg.Stay}
-	reply.Step, reply.Error = a.shareCheckpoint(ctx)
+	if s := a.host.Node().Stopping(); s != nil {
+		reply.Step, reply.Error = s.Step, s.Failure
+	} else { // the run has finished first
+		reply.Step = a.host.Node().State().Step
+	}
 	if exit := a.host.Exit(); exit.Err != nil {
-		reply.Error = exit.Err.Error()
+		reply.Error = strings.TrimSuffix(exit.Err.Error()+"; "+reply.Error, "; ")
 	} else if !exit.Finished {
 		exit.Reason = "stopped"
 	}
 	a.leaveGossip()
 	a.gossip.Close()
 	text, linger := fmt.Sprintf("the run was stopped at step %d", reply.Step), stopLinger
+	if reply.Error != "" {
+		text = "the run was stopped, but this node lacks its newest checkpoint: " + reply.Error
+	}
 	if a.cfg.Stay {
 		text, linger = text+"; this node idles, and resumes it when it is restarted", 0
 	}
@@ -108,71 +118,36 @@ func (a *agent) completeStop(ctx context.Context) {
 	notify.Wait(ctx, nil, linger)
 }
 
-// shareCheckpoint returns when all nodes that can have the newest checkpoint have it, and returns the step of this node's. If that
-// is not the newest, failure says why.
-func (a *agent) shareCheckpoint(ctx context.Context) (saved uint64, failure string) {
-	began := time.Now()
-	own := a.announceCheckpoint()
-	a.awaitNone(ctx, func(f view.Fact) bool { return !f.Stopped && (f.Leaving || time.Since(began) < stopPatience) })
-	if !a.host.Node().Ended() {
-		a.retireEngine() // makes room for a copy
+// Fetch implements World.
+func (a *agent) Fetch(addr string, done func(version, step uint64, err error)) {
+	if addr != "" && !a.host.Node().Ended() {
+		a.retireEngine() // makes room for the copy
 	}
-	others := a.others()
-	slices.SortFunc(others, func(f, g view.Fact) int { return cmp.Compare(g.Transition, f.Transition) })
-	var newest uint64
-	for _, f := range others {
-		if f.Stopped && f.Transition > own.Transition && ctx.Err() == nil {
-			newest = max(newest, f.Transition)
-			if err := a.copyCheckpoint(ctx, f.Addr); err != nil {
-				a.log.Warn("cannot copy the newer checkpoint of another node", "peer", f.ID, "error", err)
-				failure = cmp.Or(failure, fmt.Sprintf("cannot copy the newer checkpoint of %s: %v", f.ID, err))
-			}
-			own = a.announceCheckpoint()
+	a.fetching.Store(true)
+	a.calls.Go(func() {
+		var err error
+		if addr != "" {
+			err = a.copyCheckpoint(addr)
 		}
-	}
-	a.awaitNone(ctx, func(f view.Fact) bool { return f.Stopped && f.Transition < own.Transition })
-	if own.Transition >= newest { // another node had it too
-		failure = ""
-	}
-	return own.Manifest.Step, failure
-}
-
-// announceCheckpoint announces that this node has stopped, and returns its newest checkpoint, or zero.
-func (a *agent) announceCheckpoint() (newest checkpoint.Entry) {
-	versions, err := a.saver.store.Versions(a.task.Trajectory)
-	if err != nil {
-		a.log.Warn("cannot list the checkpoints", "error", err)
-	} else if len(versions) > 0 {
-		newest = a.saver.store.Find(a.task.Trajectory, slices.Max(versions))
-	}
-	f := a.host.Node().Views().Fact()
-	f.Stopped, f.Leaving, f.Transition = true, true, newest.Transition
-	a.gossip.Update(f)
-	return newest
-}
-
-// awaitNone waits until the condition holds for no live node of this run, including those that still look for the data.
-func (a *agent) awaitNone(ctx context.Context, condition func(view.Fact) bool) {
-	for {
-		changed := a.peers.changed.Next()
-		awaited := slices.ContainsFunc(a.peers.all(), func(f view.Fact) bool {
-			return f.ID != a.self.ID && (f.Trajectory == a.task.Trajectory || f.Trajectory == [32]byte{}) && condition(f)
-		})
-		if !awaited || !notify.Wait(ctx, changed, time.Second) {
-			return
+		var newest checkpoint.Entry
+		versions, listErr := a.saver.store.Versions(a.task.Trajectory)
+		if len(versions) > 0 {
+			newest = a.saver.store.Find(a.task.Trajectory, slices.Max(versions))
 		}
-	}
+		a.fetching.Store(false)
+		a.queue.post(func() { done(newest.Transition, newest.Manifest.Step, errors.Join(err, listErr)) })
+	})
 }
 
 // copyCheckpoint saves the newest checkpoint of the node at addr.
-func (a *agent) copyCheckpoint(ctx context.Context, addr string) error {
-	snap, _, err := pull.Newest(ctx, a.client, addr, a.task.Trajectory, a.saver.store)
+func (a *agent) copyCheckpoint(addr string) error {
+	snap, _, err := pull.Newest(a.ctx, a.client, addr, a.task.Trajectory, a.saver.store)
 	if err != nil {
 		return err
 	}
 	r := checkpoint.WriteOne(a.saver.store, a.task.Job.Checkpoint.Keep, snap)
 	if r.Err == nil {
-		a.saver.newest, a.saver.saved, a.stopCopy = r.Saved.Path, time.Now(), snap
+		a.queue.post(func() { a.saver.newest, a.saver.saved, a.stopCopy = r.Saved.Path, time.Now(), snap })
 	}
 	return errors.Join(r.Err, r.PruneErr)
 }

@@ -60,10 +60,10 @@ func TestAStopReachesAllNodesAndLeavesThemOneCheckpoint(t *testing.T) {
 
 	client := rpc.NewClient(rpc.ClientConfig{})
 	defer client.Close()
-	if _, err := RequestStop(ctx, client, addr.Load().(string), [32]byte{1}); err == nil {
+	if _, err := RequestStop(ctx, client, addr.Load().(string), [32]byte{1}, func(string) {}); err == nil {
 		t.Error("the request for another run was accepted")
 	}
-	reply := must(RequestStop(ctx, client, addr.Load().(string), task.Trajectory))(t)
+	reply := must(RequestStop(ctx, client, addr.Load().(string), task.Trajectory, func(string) {}))(t)
 	<-b
 	<-c
 	if s := askStatus(t, addr.Load().(string)); s.State != "stopped" || !a.Health.Live() {
@@ -110,7 +110,7 @@ func TestAStopReportsANodeThatCannotCopyTheCheckpoint(t *testing.T) {
 
 	client := rpc.NewClient(rpc.ClientConfig{})
 	defer client.Close()
-	if _, err := RequestStop(ctx, client, addr.Load().(string), task.Trajectory); err == nil || !strings.Contains(err.Error(), "cannot copy the newer checkpoint of b") {
+	if _, err := RequestStop(ctx, client, addr.Load().(string), task.Trajectory, func(string) {}); err == nil || !strings.Contains(err.Error(), "cannot copy the newer checkpoint of b") {
 		t.Errorf("got %v, want the failure of the copy", err)
 	}
 }

@@ -1,14 +1,17 @@
 package agent
 
 import (
+	"context"
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// remedies lists the waits that have no time limit, by a part of their text in Progress.Waiting, each with what ends it. Waiting for
-// the first answer at --join has a report of its own.
+// remedies lists the waits that the user can end, by a part of their text in Progress.Waiting.
 var remedies = []struct{ wait, remedy string }{
 	{"(min_nodes)", "start more nodes, or restart the remaining ones with --min-nodes 1; the model is the same"},
 	{"gRPC port is unreachable", "open that port, or stop that node"},
@@ -16,34 +19,57 @@ var remedies = []struct{ wait, remedy string }{
 	{"admission: ", "let the other nodes connect to that address, or set --advertise to one that they can reach"},
 	{"belongs to another run", "stop that node, or open its gRPC port"},
 	{"data: ", "start a node that has the data"},
+	{" has, for at most ", "start that node again with its command. To recompute the steps instead, restart this one with --wait-for-state 0"},
 }
 
-// The remedy for a wait is first reported after firstReminder. The interval then doubles, up to maxReminder.
+// A wait is first reported after firstReminder. The interval then doubles, up to maxReminder.
 const firstReminder, maxReminder = 10 * time.Second, 10 * time.Minute
 
-// wait is the current wait without a time limit.
+// wait is what a node waits for.
 type wait struct {
-	remedy      string // "" if there is no such wait
+	subject     string // its text without numbers; "" if the node does not wait
 	since, next time.Time
 }
 
-// remind reports what a node is waiting for and what ends the wait, if that is due.
-func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
-	remedy := ""
-	for _, w := range remedies {
-		if strings.Contains(p.Waiting, w.wait) {
-			remedy = w.remedy
+// reminder returns the text that reports a wait, if that is due. waiting is as in report.Progress.
+func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
+	subject, text := repeat.WithoutNumbers(waiting), "still waiting for "+waiting
+	for _, r := range remedies {
+		if strings.Contains(waiting, r.wait) {
+			subject, text = r.wait, "still waiting for "+waiting+". To continue, "+r.remedy
 		}
 	}
-	if remedy != r.wait.remedy {
-		r.wait = wait{remedy, now, now.Add(firstReminder)}
+	if subject != w.subject {
+		*w = wait{subject, now, now.Add(firstReminder)}
 	}
-	if due = remedy != "" && !now.Before(r.wait.next); due {
-		r.wait.next = now.Add(min(now.Sub(r.wait.since), maxReminder))
-		r.event(report.Event{
-			Time: now, Kind: string(report.EventWaiting), Node: r.node, Generation: p.Generation, Step: p.Step,
-			Text: "still waiting for " + p.Waiting + ". To continue, " + remedy,
-		})
+	if due = subject != "" && !now.Before(w.next); due {
+		w.next = now.Add(min(now.Sub(w.since), maxReminder))
+	}
+	return text, due
+}
+
+// remind reports what a running node is waiting for, if that is due. Standby is no wait, and that for --join has a report of its own.
+func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
+	if strings.HasSuffix(p.Waiting, "on standby") || strings.HasPrefix(p.Waiting, view.ForOthers) {
+		p.Waiting = ""
+	}
+	text, due := r.wait.reminder(now, p.Waiting)
+	if due {
+		r.event(report.Event{Time: now, Kind: string(report.EventWaiting), Node: r.node, Generation: p.Generation, Step: p.Step, Text: text})
 	}
 	return due
+}
+
+// remindOf logs a wait of a node whose loop does not run yet, until stop is called.
+func (a *agent) remindOf(waiting func() string) (stop func()) {
+	ctx, stop := context.WithCancel(a.ctx)
+	a.calls.Go(func() {
+		var w wait
+		for ok := true; ok; ok = notify.Wait(ctx, nil, time.Second) {
+			if text, due := w.reminder(time.Now(), waiting()); due {
+				a.log.Warn(text)
+			}
+		}
+	})
+	return stop
 }

@@ -26,9 +26,13 @@ func (a *agent) Now() time.Time { return time.Now() }
 
 // Signs implements World. After start, any goroutine may call it.
 func (a *agent) Signs() replica.Signs {
-	return replica.Signs{
+	s := replica.Signs{
 		Work: a.engine.WorkDone() + a.client.Received(), Doing: cmp.Or(a.peers.waiting(), a.engine.WaitingFor()), Disk: a.saver.disk.Load(),
 	}
+	if a.fetching.Load() {
+		s.Disk += a.client.Received()
+	}
+	return s
 }
 
 // Soon implements World.

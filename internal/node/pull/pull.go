@@ -25,9 +25,11 @@ var (
 	// Invitation is an agent.Invitation as JSON.
 	Invitation = Payload{"invitation", 64 << 20, 3 * time.Second}
 	// Callback makes the node connect to the addresses in the rest of the name, and describes the outcome as JSON.
-	Callback = Payload{"callback/", 1 << 16, 5 * time.Second}
-	// Copied is empty. It exists once a node that has joined by invitation has copied all data.
-	Copied = Payload{"data-copied", 1, 3 * time.Second}
+	Callback = Payload{"callback/", 1 << 16, 6 * time.Second}
+	// Large has no meaning. It fills packets of the largest size, and so tests the MTU of a path.
+	Large = Payload{"large", 1 << 16, 2 * time.Second}
+	// Scores holds the scores of the final model as JSON, under the hexadecimal run fingerprint. They are empty until they are computed.
+	Scores = Payload{"scores/", 16 << 20, 10 * time.Second}
 	// Start holds the initial state of a fork: see swarm.State.Answer. Offsets count pieces.
 	Start = Payload{"start/", 256 << 20, 30 * time.Second}
 	// Features are the cached features of a frozen backbone. Offsets count samples.
@@ -42,7 +44,7 @@ var (
 
 // Of returns the payload that a request names and, if that is a directory, the rest of the name.
 func Of(name string) (p Payload, rest string) {
-	for _, p := range []Payload{Invitation, Callback, Copied, Start, Features, History, Checkpoints} {
+	for _, p := range []Payload{Invitation, Callback, Large, Scores, Start, Features, History, Checkpoints} {
 		if rest, ok := strings.CutPrefix(name, p.Name); ok && (rest == "" || strings.HasSuffix(p.Name, "/")) {
 			return p, rest
 		}

@@ -102,7 +102,7 @@ func TestOnlyCheckpointsAreServed(t *testing.T) {
 // Nodes of different releases train together, so the names must not change.
 func TestRequestsNameTheirPayloads(t *testing.T) {
 	for name, want := range map[string]Payload{
-		"invitation": Invitation, "data-copied": Copied, "start/index": Start, "features": Features, "past/losses": History,
+		"invitation": Invitation, "large": Large, "scores/ab": Scores, "start/index": Start, "features": Features, "past/losses": History,
 		"checkpoints/": Checkpoints, "pack/index.json": Data, "features.npy": Data,
 	} {
 		if got, rest := Of(name); got != want || got.Join(rest).Name != name {

@@ -40,7 +40,9 @@
 //	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback
 //	When is a checkpoint written?             cadence.go and snapshots.go; load.go reads it at the start
-//	What happens on Ctrl-C?                   leave.go
+//	What happens on Ctrl-C?                   leave.go and handover.go; stop.go if all nodes stop
+//	May this machine be turned off?           holdings.go
+//	What does a node wait for?                waiting.go
 //	What happens after the end of the run?    end.go
 //	What is reported about a new view?        viewchange.go
 //	What do other nodes ask this one?         requests.go

@@ -60,6 +60,8 @@ type (
 	CancelFollow struct{ Number uint64 }
 	// Save writes a snapshot. Saved answers it.
 	Save struct{ Snapshot *checkpoint.Snapshot }
+	// Fetch copies the newest checkpoint of another node to the disk, unless From is zero. Fetched answers it.
+	Fetch struct{ From view.Fact }
 	// Committed reports a state change.
 	Committed struct {
 		Version    uint64 // version of the state after it

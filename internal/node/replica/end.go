@@ -72,6 +72,9 @@ func (n *Node) tryExit(now time.Time) {
 	if n.exiting == nil || n.snapshots.writing || n.snapshots.due || n.isNeeded(now) {
 		return
 	}
+	if n.stop != nil && !n.shareCheckpoint(now) {
+		return
+	}
 	n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
 	n.exit(*n.exiting)
 }

@@ -22,6 +22,10 @@ type generation struct {
 	start view.Start // the state that the view starts from, and which members have it
 	large bool       // the state is large: see large.go
 
+	news      *viewNews // the report of its start; nil once that is made
+	reduced   bool      // an all-reduce is complete, so all members have the state
+	confirmed uint64    // all members that have the state have at least this version
+
 	costs    stepCosts
 	pace     *shard.Pace // how many microbatches each rank gets
 	members  []memberHealth
@@ -67,7 +71,7 @@ type generation struct {
 func (n *Node) install(now time.Time, in view.Install) {
 	g := &generation{
 		view: in.View, name: in.View.Name(), rank: in.Rank, start: in.Start, open: true, stop: n.leaving, large: n.snapshots.large(),
-		pace: shard.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion,
+		pace: shard.NewPace(in.View.World()), members: make([]memberHealth, in.View.World()), spotCheckedAt: noVersion, confirmed: in.Start.Transition,
 	}
 	for i, m := range in.View.Members {
 		g.members[i].pingedAt = now
@@ -78,6 +82,7 @@ func (n *Node) install(now time.Time, in view.Install) {
 	}
 	n.gen = g
 	n.emit(OpenGroup{in.View, in.Rank})
+	n.describeView()
 	n.reportView(now)
 	if n.standby.computing { // the engine is busy until Computed
 		n.stopLearning()
@@ -112,6 +117,7 @@ func (n *Node) hasStartState() bool {
 func (n *Node) enter(now time.Time) {
 	g := n.gen
 	n.proof.rollback = g.start.Recall
+	n.reportView(now)
 	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
 	n.begin(now, n.firstAttempt())
 }
@@ -256,6 +262,9 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		return
 	}
 	vd := step.Judge(n.task, g.attempt, g.view, g.ranges, headers, total)
+	if vd.OutOfSync == nil {
+		n.confirm(now)
+	}
 	n.learnPace(now, vd)
 	if vd.SpotChecked && vd.Retry == nil {
 		g.spotCheckedAt = g.attempt.Step
@@ -287,6 +296,15 @@ func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte,
 		n.commit(now, vd, headers, total)
 	}
 	n.drain(now)
+}
+
+// confirm follows an all-reduce, which shows that all members have the state of this node.
+func (n *Node) confirm(now time.Time) {
+	n.gen.reduced, n.gen.confirmed = true, n.state.Transition
+	n.reportView(now)
+	if n.safety.unsure {
+		n.reportSafety(now)
+	}
 }
 
 // learnPace rebalances the shares of the ranks by their compute times.
@@ -332,6 +350,7 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, headers [][]byte, total ui
 	step.Commit(n.task, s, a, vd, n.mean, n.parallel)
 	n.donor.current = nil
 	n.views.Progress(s.Transition)
+	n.views.Stepped(s.Step)
 	n.learnStepTime(now)
 	n.measure(now, vd)
 	g.learnCosts(vd)
@@ -488,6 +507,7 @@ func (n *Node) settle(now time.Time) {
 	}
 	n.donor.partial.end()
 	n.stopLearning()
+	n.reportShortView(now)
 	n.assess(g)
 	g.lastStep = n.state.Step
 	n.gen, n.previous = nil, g

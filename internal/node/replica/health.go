@@ -139,7 +139,7 @@ func (g *generation) answered(now time.Time, rank int, p view.Pong) {
 type Signs struct {
 	Work  uint64 // operations of the model, samples read, bytes copied
 	Doing string // its current activity, if that can be slow: "it is waiting for samples"
-	Disk  uint64 // file operations of checkpoints
+	Disk  uint64 // file operations of checkpoints, and bytes that a Fetch has received
 }
 
 // computing is what a node does if Signs.Doing is empty.
@@ -186,7 +186,7 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	passed := min(max(now.Sub(o.checkedAt), 0), maxTick)
 	o.checkedAt = now
 	worked := passed
-	if n.views.IsBusy() {
+	if n.views.IsBusy() && n.stop == nil { // the others wait for a stop
 		worked /= busySlowdown
 	}
 	o.work.update(s.Work, worked)
@@ -205,8 +205,12 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 		n.exit(Exit{Err: fmt.Errorf("the computation did not stop within %s after its group was closed: %s", HangLimit, doing)})
 		return
 	}
-	if !n.snapshots.writing {
+	fetching := n.stop != nil && n.stop.fetching != nil
+	if !n.snapshots.writing && !fetching {
 		o.disk = standstill{number: s.Disk}
+	}
+	if n.stop != nil {
+		n.stop.waited += passed
 	}
 	switch limit := n.stuckLimit(); {
 	case o.work.since > limit+HangLimit && g != nil && g.view.World() == 1 && len(n.views.Standbys()) > 0: // no other member can remove it
@@ -219,7 +223,10 @@ func (n *Node) CheckOwnWork(now time.Time, s Signs) {
 	if o.disk.since <= saveLimit {
 		return
 	}
-	if n.exiting != nil {
+	if fetching {
+		n.exiting.Err = errors.Join(n.exiting.Err, fmt.Errorf("no progress for %s while waiting for %s", saveLimit, n.stop.waiting()))
+		n.exit(*n.exiting)
+	} else if n.exiting != nil {
 		n.snapshots.err = errors.Join(n.snapshots.err, fmt.Errorf("the last checkpoint was not written: the disk has made no progress for %s", saveLimit))
 		n.exiting.Err = errors.Join(n.exiting.Err, n.snapshots.err)
 		n.exit(*n.exiting)

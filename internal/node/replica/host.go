@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -50,6 +51,8 @@ type HostConfig struct {
 	MinNodes  int              // training pauses while there are fewer nodes; 0 means the job's value
 	Expect    int              // nodes to wait for before the first step
 	ExpectFor time.Duration    // time limit for Expect; 0 means the default of package view
+	StateWait time.Duration    // time limit for a later state; 0 means the default of package view, and less than 0 no wait
+	Earlier   view.Memory      // of an earlier process
 	Await     bool             // no time limit until Joined
 	Each      step.ParallelFor // runs vector work on several threads; nil means one
 	Sums      step.Sums        // memory for gradients; without it an all-reduce starts when its sum is complete
@@ -90,6 +93,7 @@ func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
+	vc.StateWait, vc.Earlier = max(cmp.Or(cfg.StateWait, vc.StateWait), 0), cfg.Earlier
 	vc.Await, vc.Follow = cfg.Await, !cfg.CopyInView && !large
 	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
@@ -173,6 +177,12 @@ func (h *Host) Abort(err error) { h.event(func(time.Time) { h.node.Abort(err) })
 
 // Leave starts an orderly exit.
 func (h *Host) Leave() { h.event(h.node.Leave) }
+
+// Stop starts an orderly exit together with all other nodes.
+func (h *Host) Stop() { h.event(h.node.Stop) }
+
+// HasData reports how much of the training data this node has.
+func (h *Host) HasData(d view.DataCopy) { h.event(func(now time.Time) { h.node.HasData(now, d) }) }
 
 // Measured reports the speed of this node in samples per second.
 func (h *Host) Measured(speed float32) {
@@ -271,6 +281,10 @@ func (h *Host) do(e Effect) {
 		h.cancelPiece(e.Number)
 	case Save:
 		h.save(e)
+	case Fetch:
+		h.world.Fetch(e.From.Addr, func(version, step uint64, err error) {
+			h.event(func(now time.Time) { h.node.Fetched(now, version, step, err) })
+		})
 	case Committed:
 		h.counters.Steps++
 		h.world.Committed(e)
@@ -298,8 +312,17 @@ func (h *Host) end(e Exit) {
 	}
 }
 
+// LargePacket is more than a jumbo frame holds. A message of this size shows whether the network carries packets of the full MTU.
+const LargePacket = 10_000
+
+// padding makes the messages of admission that large. They are JSON, which may end in spaces.
+var padding = bytes.Repeat([]byte(" "), LargePacket)
+
 func (h *Host) send(e view.Send) {
 	envelope := wire.Envelope{Trajectory: h.task.Trajectory, From: h.self.String(), Payload: e.Msg.Encode()}
+	if e.Msg.Knock != nil || e.Msg.Echo != nil {
+		envelope.Payload = append(envelope.Payload, padding...)
+	}
 	h.world.Deliver(e.Addr, envelope, func(error) {
 		h.event(func(now time.Time) { h.node.Undelivered(now, e.To) })
 	})

@@ -372,3 +372,7 @@ func TestANodeThatHasRestartedInThisRunIsNotRejected(t *testing.T) {
 		t.Errorf("it ends with %v", e.Err)
 	}
 }
+
+func (w *stageWorld) Fetch(string, func(version, step uint64, err error)) {
+	panic("no run is stopped here")
+}

@@ -29,9 +29,12 @@ type Node struct {
 		requests uint64 // sent so far
 	}
 
-	standby  standby  // this node's part while it is on standby
-	handover handover // of the state to a node on standby, before this one leaves
-	measured measured // how fast the cluster is
+	standby  standby                 // this node's part while it is on standby
+	handover handover                // of the state or the data to other nodes, before this one leaves
+	safety   safety                  // whether this machine may be turned off
+	stop     *runStop                // nil unless the whole run is being stopped
+	starting map[view.Node]view.Fact // the live nodes that have no run fingerprint yet, since they are copying the data or the base
+	measured measured                // how fast the cluster is
 
 	sums step.Sums // memory for gradients, so that an all-reduce can start before its sum is complete; may be empty
 	mean []float32 // mean gradient of the running attempt; memory of the engine
@@ -42,6 +45,7 @@ type Node struct {
 	clock    func(f func()) time.Duration // calls f and measures it
 	copying  time.Duration                // time spent on copies of the state
 	copies   int
+	minNodes int
 	evenPace bool // see HostConfig.Even
 	base     Base
 
@@ -69,14 +73,14 @@ type Phases struct {
 // NewNode returns a node with state s, which belongs to the node from then on. It never copies a large state.
 func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.Time) *Node {
 	n := &Node{
-		task: t, state: s,
+		task: t, state: s, minNodes: cfg.MinNodes, starting: map[view.Node]view.Fact{},
 		proof:     proof{compared: noVersion, sound: noVersion, proved: s.Transition, auditStep: s.Step},
 		snapshots: snapshots{policy: newCadence(t, now), version: noVersion},
 		health:    health{stuck: map[view.Node]bool{}},
 		parallel:  step.Sequential, clock: func(f func()) time.Duration { f(); return 0 },
 	}
 	sums := step.ChecksumsOf(s, step.Sequential)
-	n.views = view.New(cfg, view.StateVersion{Transition: s.Transition, Digest: step.FastDigest(s, sums), Proved: n.proof.proved}, now)
+	n.views = view.New(cfg, view.StateVersion{Transition: s.Transition, Step: s.Step, Digest: step.FastDigest(s, sums), Proved: n.proof.proved}, now)
 	if !large {
 		n.snapshots.spare = step.NewState(t)
 	}
@@ -140,7 +144,16 @@ func (n *Node) Pong(now time.Time) view.Pong {
 
 // Up reports a fact about another node that gossip has received.
 func (n *Node) Up(now time.Time, f view.Fact) {
+	if f.Trajectory == ([32]byte{}) {
+		n.starting[f.Node()] = f
+		return
+	}
+	delete(n.starting, f.Node())
 	n.views.Up(now, f)
+	if f.Stopped && f.Trajectory == n.task.Trajectory {
+		n.Stop(now)
+	}
+	n.reportView(now)
 	if n.learner != nil && n.gen == nil {
 		n.learner.updateAddresses()
 		n.learner.addDonors()
@@ -150,6 +163,7 @@ func (n *Node) Up(now time.Time, f view.Fact) {
 
 // Down reports that another node left, or that gossip considers it dead.
 func (n *Node) Down(now time.Time, gone view.Fact, left bool) {
+	delete(n.starting, gone.Node())
 	n.views.Down(now, gone, left)
 	if l := n.learner; l != nil {
 		if i := slices.IndexFunc(l.donors, func(d donor) bool { return d.Node() == gone.Node() }); i >= 0 {
@@ -191,6 +205,9 @@ func (n *Node) Measured(now time.Time, speed float32) { n.views.Measured(speed);
 // Overloaded reports how much longer than usual this node's timeouts must be: see view.Fact.
 func (n *Node) Overloaded(now time.Time, overload uint8) { n.views.Overloaded(overload); n.drain(now) }
 
+// HasData reports how much of the training data this node has.
+func (n *Node) HasData(now time.Time, d view.DataCopy) { n.views.HasData(d); n.drain(now) }
+
 // Ready reports that gossip has found the other nodes, or that there are none.
 func (n *Node) Ready(now time.Time) { n.views.Ready(now); n.drain(now) }
 
@@ -216,6 +233,9 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 	}
 	n.donor.recent.forgetSilent(now)
 	n.announceReserve(now)
+	if now.Sub(n.safety.checkedAt).Abs() >= checkSafetyEvery {
+		n.reportSafety(now)
+	}
 	if n.gen != nil && n.gen.computing {
 		n.copyForLearners()
 	}
@@ -315,7 +335,7 @@ func (n *Node) exitCause(e Exit) view.Cause {
 
 // stateVersion describes the state to other nodes.
 func (n *Node) stateVersion() view.StateVersion {
-	return view.StateVersion{Transition: n.state.Transition, Digest: n.digest(), Proved: n.proof.proved, Recall: n.proof.rollback}
+	return view.StateVersion{Transition: n.state.Transition, Step: n.state.Step, Digest: n.digest(), Proved: n.proof.proved, Recall: n.proof.rollback}
 }
 
 // replaceState installs a state that was copied from other nodes. The node's own snapshot stays usable for a rollback if other nodes have

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func Admit(t *step.Task, e wire.Envelope) (view.Msg, error) {
 	if e.Trajectory != t.Trajectory {
 		return view.Msg{}, wrongRun(e.Trajectory, t)
 	}
-	return view.DecodeMsg(e.Payload)
+	return view.DecodeMsg(bytes.TrimSuffix(e.Payload, padding))
 }
 
 func wrongRun(sender [32]byte, t *step.Task) error {

@@ -11,16 +11,18 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// reportView reports the new view, what changed since the previous one, and how long training was paused.
-func (n *Node) reportView(now time.Time) {
+// viewNews says what has changed since the previous view.
+type viewNews struct {
+	kind        report.EventKind
+	about, what string    // both empty for the first view of a node
+	paused      time.Time // when the previous view ended
+}
+
+// describeView compares the new view with the previous one.
+func (n *Node) describeView() {
 	g, old := n.gen, n.previous
-	n.previous = nil
-	nodes, goOn, start := fmt.Sprintf("%d nodes (%s)", g.view.World(), strings.Join(g.view.IDs(), ", ")), "continue", "start"
-	if g.view.World() == 1 {
-		nodes, goOn, start = "1 node ("+g.view.Members[0].ID+")", "continues", "starts"
-	}
+	n.previous, g.news = nil, &viewNews{kind: report.EventView}
 	if old == nil {
-		n.report(now, report.EventView, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
 		return
 	}
 	c := old.membersTo(g.view, n.views.StandsBy, n.views.Leaves)
@@ -28,9 +30,42 @@ func (n *Node) reportView(now time.Time) {
 		g.meter.before, g.meter.rested = old.meter.all.price(), c.resting
 	}
 	n.changes = memberChanges{n.changes.lost + uint64(len(c.lost)), n.changes.left + uint64(len(c.left)), n.changes.joined + uint64(len(c.joined))}
-	kind, about, what := old.changeTo(g.view, c)
-	took := now.Sub(old.ended)
-	n.report(now, kind, about, fmt.Sprintf("%s; %s %s with step %d after %d ms", what, nodes, goOn, n.state.Step, took.Milliseconds()), took)
+	g.news.kind, g.news.about, g.news.what = old.changeTo(g.view, c)
+	g.news.paused = old.ended
+}
+
+// reportView reports the new view and how long training was paused, once this node and those that have joined have the state.
+func (n *Node) reportView(now time.Time) {
+	g := n.gen
+	if g == nil || g.news == nil || n.state.Transition != g.start.Transition || g.news.kind == report.EventJoined && n.copiers() != nil {
+		return
+	}
+	news := g.news
+	g.news = nil
+	nodes, goOn, start := fmt.Sprintf("%d nodes (%s)", g.view.World(), strings.Join(g.view.IDs(), ", ")), "continue", "start"
+	if g.view.World() == 1 {
+		nodes, goOn, start = "1 node ("+g.view.Members[0].ID+")", "continues", "starts"
+	}
+	if news.what == "" {
+		n.report(now, news.kind, "", fmt.Sprintf("generation %d: %s %s with step %d", g.view.Generation, nodes, start, n.state.Step), 0)
+		return
+	}
+	took := now.Sub(news.paused)
+	n.report(now, news.kind, news.about, fmt.Sprintf("%s; %s %s with step %d after %d ms", news.what, nodes, goOn, n.state.Step, took.Milliseconds()), took)
+}
+
+// reportShortView reports a view that has ended before reportView could.
+func (n *Node) reportShortView(now time.Time) {
+	news := n.gen.news
+	if news == nil {
+		return
+	}
+	text := fmt.Sprintf("generation %d ended before all its nodes had copied the state", n.gen.view.Generation)
+	if news.what == "" || news.kind == report.EventJoined {
+		n.report(now, report.EventView, "", text, 0)
+	} else {
+		n.report(now, news.kind, news.about, news.what+"; "+text, 0)
+	}
 }
 
 // memberChanges counts nodes that were lost, left or joined, from one view of this node to the next.

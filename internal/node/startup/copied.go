@@ -10,17 +10,16 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-const peersCache = 16 << 30 // the default limit, in bytes, of the data from other nodes that a node caches
-
 // DataEnv returns env with the defaults of a node that has the given run directory.
-func DataEnv(env dataset.Env, run string, fromPeers bool) dataset.Env {
-	env.KeepDir = cmp.Or(env.KeepDir, rundir.Dir(run).Cache())
+func DataEnv(env dataset.Env, dir string, fromPeers bool) dataset.Env {
+	env.KeepDir = cmp.Or(env.KeepDir, rundir.Dir(dir).Cache())
 	if fromPeers {
-		env.KeepBytes = cmp.Or(env.KeepBytes, peersCache)
+		env.KeepBytes = cmp.Or(env.KeepBytes, run.PeersCache)
 	}
 	return env
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
@@ -52,6 +53,9 @@ type Options struct {
 	Locked     bool
 	Sweeps     func() bool
 	Busy       func() bool
+	Earlier    agent.Peers
+	Met        func(agent.Peers)
+	Scoring    func(*agent.Scoring)
 	Past       *agent.Past         // replaces the default one
 	SharePast  []func(*agent.Past) // each registers a payload that nodes exchange
 	Faults     Faults
@@ -70,6 +74,7 @@ func (c Config) With(o Options) (Config, error) {
 		c.Loader = *o.Loader
 	}
 	c.Joined, c.LabelByRun, c.BaseName, c.Sweeps, c.Busy = o.Joined, o.LabelByRun, o.BaseName, o.Sweeps, o.Busy
+	c.Earlier, c.Met, c.Scoring = o.Earlier, o.Met, o.Scoring
 	c.Locked, c.Past = c.Locked || o.Locked, cmp.Or(o.Past, c.Past)
 	for _, share := range o.SharePast {
 		share(c.Past)
@@ -97,6 +102,9 @@ type node struct {
 // Run is like agent.Run, but first builds the task of Config.Job, if that is set. It restarts the node if the other nodes train the
 // job under a different numerics version, or if its default name is taken.
 func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
+	log, flush := repeat.Logger(cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)))
+	defer flush()
+	cfg.Log = log
 	if cfg.Job == nil {
 		return cfg.train(ctx)
 	}
@@ -104,9 +112,9 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	defer func() {
 		_ = dataset.Close(n.opened...) // they were only read
 		var left error
-		if n.Joined != nil && result.Finished || n.DataFromPeers && isFinal(err) {
+		if n.DataFromPeers && isFinal(err) {
 			left = files.RemoveAll(rundir.Dir(n.Dir).Cache())
-		} else if n.DataFromPeers && result.Finished {
+		} else if n.DataFromPeers && n.Joined == nil && result.Finished { // a joined node scores the model first
 			left = removeSamples(n.Dir)
 		}
 		if left != nil {
@@ -172,7 +180,6 @@ func (n *node) setDefaults() error {
 		n.Gossip.Name, _ = os.Hostname() // agent.Run rejects an empty name
 		n.BaseName = n.Gossip.Name
 	}
-	n.Log = cmp.Or(n.Log, slog.New(slog.DiscardHandler))
 	if n.Loader.Notify == nil {
 		n.Loader.Notify = func(text string) { n.Log.Info(text) }
 	}

@@ -52,7 +52,7 @@ var layers = map[string]string{
 	"infer":           belowEngine + "internal/engine internal/run internal/evaluate",
 	"train":           belowTrain,
 	"observe":         belowTrain + "train infer",
-	"internal/launch": belowTrain + "train observe internal/draft",
+	"internal/launch": belowTrain + "train observe internal/draft internal/evaluate",
 	"tune/search":     belowTrain + "train internal/launch",
 	"cmd":             belowTrain + "train infer observe internal/launch internal/evaluate internal/draft tune/search examples",
 
@@ -107,7 +107,7 @@ var testLibraries = []string{
 
 // pure lists the pure packages, and the pure files of packages that have others.
 var pure = []string{
-	"internal/compute/rng/", "internal/compute/fmath/", "internal/compute/kernel/", "internal/format/field/", "internal/node/speedup/",
+	"internal/compute/rng/", "internal/compute/fmath/", "internal/compute/kernel/", "internal/format/field/", "internal/node/speedup/", "internal/node/joining/",
 	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
 	"dataset/picture/jpeg/", "dataset/picture/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",

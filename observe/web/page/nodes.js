@@ -65,8 +65,11 @@ function updateNode(e, n) {
   e.classList.toggle('gone', isLost);
   write(who.firstChild, n.name);
   const lag = n.role === 'standby' && `${Math.round(n.lag_seconds ?? 0)} s behind`;
-  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone].filter(Boolean).join(', '));
-  e.title = n.self ? 'This node serves the page.' : '';
+  const holding = isLost ? null : n.holding;
+  const needed = holding && !holding.may_turn_off && 'keep on';
+  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone, needed].filter(Boolean).join(', '));
+  const verdict = holding && (needed ? `The run depends on this machine: ${holding.reason}.` : 'This machine may be turned off.');
+  e.title = [n.self && 'This node serves the page.', verdict].filter(Boolean).join(' ');
   write(share, isLost || n.rank < 0 ? '' : percent(n.share));
   write(speed, isLost || n.rank < 0 ? '' : si(n.samples_per_second));
   const p = isLost || lag ? null : n.phases_ms;

@@ -1,0 +1,34 @@
+package runner
+
+import (
+	"context"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/train"
+)
+
+// A Guest is a node that has only an invitation to its run. It gets the data and the weights from other nodes. Its functions are optional.
+type Guest struct {
+	agent.Invitation
+	Parent rundir.Dir    // of its default directory
+	Bases  string        // the directory that keeps pretrained weights for later runs; "" is none
+	Memory view.Memory   // of its last process
+	Probes *train.Health // answers health checks between runs too; may be nil
+
+	Claimed  func(dir string)  // receives its run directory
+	Met      func(agent.Peers) // as in agent.Config
+	Discover func() []string   // as in cluster.Config
+}
+
+// RunGuest is like [Run]. The job of the options must be startup.JoinedJob of the invitation. The caller deletes the copy of the data once
+// the run is finished.
+func RunGuest(ctx context.Context, o Options, g Guest, r Reporter) (Result, error) {
+	o.Label, o.Data.From = g.Label, Peers
+	n := newNode(o, r)
+	n.guest, n.joined = g, &agent.Joined{Invitation: g.Invitation}
+	n.joined.Cache.Dir = g.Bases
+	n.earlier.Memory, n.met = g.Memory, g.Met
+	return n.run(ctx)
+}

@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+)
+
+// Waiting returns what keeps the node from training or from exiting, or "". docs/design/reliability.md lists all waits and their limits.
+func (n *Node) Waiting(now time.Time) string {
+	g := n.gen
+	_, forView := n.views.Status(now)
+	switch {
+	case n.snapshots.writing && (n.exiting != nil || g != nil && g.paused != nil):
+		return "the disk to write a checkpoint"
+	case n.stop != nil:
+		return n.stop.waiting()
+	case !n.handover.began.IsZero() && !n.leaving:
+		nodes, what := n.successors()
+		return fmt.Sprintf("%s to copy %s before this node leaves, for at most %s", idsOf(nodes), what, handoverLimit)
+	case n.standby.on && n.views.IsBusy():
+		return "this computer to be idle, on standby"
+	case n.standby.on:
+		return "work, on standby"
+	case g == nil:
+		return forView
+	case g.computing || g.attempt == nil:
+		return ""
+	}
+	if nodes := n.copiers(); nodes != nil {
+		return idsOf(nodes) + " to copy the state"
+	}
+	for rank, m := range g.members {
+		if m.doing != "" && m.pingedAt.After(g.started) {
+			return g.view.Members[rank].ID + " (" + m.doing + ")"
+		}
+	}
+	return ""
+}
+
+// idsOf lists the names of some nodes, or counts them if they are many.
+func idsOf(nodes []view.Fact) string {
+	if len(nodes) > 8 {
+		return fmt.Sprintf("%s and %d other nodes", nodes[0].ID, len(nodes)-1)
+	}
+	var ids []string
+	for _, f := range nodes {
+		ids = append(ids, f.ID)
+	}
+	return strings.Join(ids, ", ")
+}

@@ -1,0 +1,52 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/job"
+)
+
+// ErrNoPaths matches the error about a run that does not know where its data is, as that of a joined node.
+var ErrNoPaths = errors.New("does not store the paths of its data files")
+
+// PeersCache is the default limit, in bytes, of the data from other nodes that a node caches.
+const PeersCache = 16 << 30
+
+// copiedData returns the job of a joined node's run and the directory with its copy of the data, or nil if it has none. Such a job has no
+// paths, and nothing else is read for it.
+func (r *Run) copiedData() (*job.Job, string) {
+	maths, err := r.Maths()
+	if err != nil || rundir.Of(r.Path) != "" {
+		return nil, ""
+	}
+	spec, ok := maths.Data.(dataset.Spec)
+	for _, d := range rundir.Around(r.Path) {
+		if ok && dataset.KeptFromPeers(d.Cache(), spec) {
+			j := job.Default()
+			j.Maths = *maths
+			return j, d.Cache()
+		}
+	}
+	return nil, ""
+}
+
+func (l Loader) copiedLimit() int64 { return cmp.Or(l.Env.KeepBytes, PeersCache) }
+
+// noPeers is the source of what such a copy lacks.
+type noPeers struct{}
+
+var errIncompleteCopy = errors.New("this machine has not copied all of it")
+
+func (noPeers) String() string { return "the data of the run" }
+
+func (noPeers) Whole(context.Context, string, int64, func([]byte) error) ([]byte, error) {
+	return nil, errIncompleteCopy
+}
+
+func (noPeers) Part(context.Context, string, int64, []byte, func(int) error) (int, error) {
+	return 0, errIncompleteCopy
+}
