@@ -3,8 +3,11 @@ package slurm
 
 import (
 	"cmp"
+	"os"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
 // Task describes a process and its share of an allocation. Outside Slurm it is zero.
@@ -12,14 +15,16 @@ type Task struct {
 	InJob      bool
 	Requeued   bool
 	ArrayIndex string // "" outside a job array
-	Tasks      int    // of the job step; 0 in a batch script, which runs once however many tasks the job has
+	Tasks      int    // of the job step; 0 in a batch script or an interactive shell, which run once however many tasks there are
 	OnHost     int    // tasks of the step on this host, at least 1
 	CPUs       int    // 0 if unknown
 	Memory     int64  // bytes; 0 if unknown
 }
 
 // Read returns the Task of an environment.
-func Read(getenv func(string) string) Task {
+func Read(getenv func(string) string) Task { return read(getenv, os.Getpid(), proc.HasTerminal) }
+
+func read(getenv func(string) string, pid int, hasTerminal func() bool) Task {
 	if getenv("SLURM_JOB_ID") == "" {
 		return Task{}
 	}
@@ -27,6 +32,11 @@ func Read(getenv func(string) string) Task {
 	t := Task{
 		InJob: true, Requeued: number("RESTART_COUNT") > 0, ArrayIndex: getenv("SLURM_ARRAY_TASK_ID"), Tasks: number("STEP_NUM_TASKS"),
 		OnHost: max(1, countAt(getenv("SLURM_STEP_TASKS_PER_NODE"), number("NODEID"))),
+	}
+	// The shell of srun --pty has the variables of all tasks, but the others have exited. A step that is started from that shell
+	// inherits PTY_PORT, but not the terminal.
+	if number("PTY_PORT") > 0 && number("TASK_PID") != pid && hasTerminal() {
+		t.Tasks, t.OnHost = 0, 1
 	}
 	if all := number("CPUS_ON_NODE"); all > 0 {
 		t.CPUs = max(1, all/t.OnHost)
