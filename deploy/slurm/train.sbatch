@@ -21,14 +21,28 @@ case $1 in
 *) set -- --machines "${MACHINES:-4}" "$@" ;;
 esac
 
-# The other tasks continue if one dies. srun returns the highest of their exit codes.
-unfinished=75
-srun --cpus-per-task="$SLURM_CPUS_PER_TASK" --no-kill --kill-on-bad-exit=0 --wait=0 dlnode train --left-code $unfinished "$@"
-code=$?
+# The other tasks continue if one dies, but the exit code of srun then hides theirs. So each task creates a file named after its own.
+# Slurm may signal only this wrapper, which therefore passes signals on.
+unfinished=75 state=.dlnode-$SLURM_JOB_ID
+task='trap "signaled=1; kill \$! 2>/dev/null" TERM USR1 USR2
+dlnode train "$@" &
+while signaled=; wait $!; code=$?; [ "$signaled" ]; do :; done
+touch "$0/$code"
+exit $code'
+rm -rf "$state/codes" && mkdir -p "$state/codes" || exit
+srun --cpus-per-task="$SLURM_CPUS_PER_TASK" --no-kill --kill-on-bad-exit=0 --wait=0 sh -c "$task" "$state/codes" --left-code $unfinished "$@"
 
-# A task that was killed or has crashed hides the result of the others. If they have finished, the next start ends at once.
-# It may also die every time, so that case has a limit.
-if [ $code = $unfinished ] || { [ $code -gt 128 ] && [ "${SLURM_RESTART_COUNT:-0}" -lt "${MAX_RESTARTS:-10}" ]; }; then
+# One task that has saved or finished the run decides. Otherwise the highest code does; a task without one was killed.
+codes=$(ls "$state/codes" | sort -n)
+code=$(echo "$codes" | grep -x $unfinished || echo "$codes" | grep -x 0 || echo "${codes:-137}" | tail -n 1)
+
+# All tasks may be killed or crash every time, so such restarts in a row have a limit.
+if [ "$code" -gt 128 ] && echo "$code" >>"$state/crashes" && [ "$(wc -l <"$state/crashes")" -le "${MAX_RESTARTS:-10}" ]; then
+	scontrol requeue "$SLURM_JOB_ID"
+	exit "$code"
+fi
+rm -rf "$state"
+if [ "$code" = $unfinished ]; then
 	scontrol requeue "$SLURM_JOB_ID"
 fi
-exit $code
+exit "$code"
