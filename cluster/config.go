@@ -88,7 +88,7 @@ type Config struct {
 
 	// A silent node fails a probe after about ProbeInterval and is suspected one ProbeInterval later. It counts as failed
 	// when it has not refuted the suspicion for SuspicionMult·ProbeInterval, or twice as long if few nodes suspect it: after 3 to
-	// 5 s with the defaults.
+	// 5 s with the defaults. With N > 10 nodes, memberlist multiplies the time to refute by log₁₀ N.
 	ProbeInterval  time.Duration // between probes; each probes one node: 500 ms
 	ProbeTimeout   time.Duration // for the UDP reply, before TCP and other nodes are tried: 250 ms
 	SuspicionMult  int           // 4

@@ -17,6 +17,7 @@ const (
 	firstRetry = 100 * time.Millisecond // pause after the first round that found no node; then twice as long each time
 	lastRetry  = 2 * time.Second        // the longest of these pauses before the first node is found
 	maxSeeds   = 16                     // addresses of seeds that are tried in one round, drawn at random
+	firstSeeds = 2                      // of these, how many are tried first
 	maxRetried = 8                      // lost nodes that are tried in one round
 )
 
@@ -95,7 +96,7 @@ func (s *search) pause(ctx context.Context, d time.Duration) bool {
 // foundBy is called when another node has found this one. It does not block.
 func (s *search) foundBy() { s.met.Send() }
 
-// round tries all targets once, at the same time.
+// round tries all targets once.
 func (s *search) round(ctx context.Context) {
 	targets, tries := s.targets(ctx)
 	tries = append(tries, s.attempt(targets)...)
@@ -177,20 +178,38 @@ func (s *search) resolve(ctx context.Context, seed seed) ([]netip.AddrPort, erro
 	return seed.resolve(ctx, s.cfg.Resolve)
 }
 
-// attempt tries all targets at once and returns the failed attempts.
+// attempt tries the targets and returns the failed attempts. The first few usually introduce all other nodes, which then need no
+// attempt. That spares the seeds of a large cluster: memberlist rejects joins while 128 are in progress.
 func (s *search) attempt(targets []Try) (failed []Try) {
-	var wg sync.WaitGroup
+	var first, rest sync.WaitGroup
+	headStart, end := context.WithTimeout(context.Background(), s.cfg.ProbeInterval) // the first ones may be stale
+	defer end()
 	for i := range targets {
-		wg.Go(func() {
-			if err := s.join(targets[i].Addr); err != nil {
-				targets[i].Err = explain(err)
-			} else {
-				s.record(true, nil) // wait need not wait for the slower ones
+		t := &targets[i]
+		if i < firstSeeds || t.Seed == "" {
+			first.Go(func() { s.try(t) })
+			continue
+		}
+		rest.Go(func() {
+			<-headStart.Done()
+			if !s.peers.at(t.Addr) {
+				s.try(t)
 			}
 		})
 	}
-	wg.Wait()
+	first.Wait()
+	end()
+	rest.Wait()
 	return slices.DeleteFunc(targets, func(t Try) bool { return t.Err == nil })
+}
+
+// try joins the node at t.Addr, and sets t.Err if that fails.
+func (s *search) try(t *Try) {
+	if err := s.join(t.Addr); err != nil {
+		t.Err = explain(err)
+	} else {
+		s.record(true, nil) // wait need not wait for the slower ones
+	}
 }
 
 func (s *search) record(joined bool, tries []Try) {

@@ -160,6 +160,9 @@ func (g *Gossip) begin(at netip.AddrPort) error {
 
 var errClosed = errors.New("cluster: closed")
 
+// maxPacketBytes fits the 1,280-byte MTU of Tailscale, which is also IPv6's minimum, so packets are not fragmented.
+const maxPacketBytes = 1200
+
 // settings returns memberlist's configuration: its defaults for a local network with our changes.
 func (g *Gossip) settings(at netip.AddrPort) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
@@ -176,6 +179,7 @@ func (g *Gossip) settings(at netip.AddrPort) *memberlist.Config {
 	c.GossipInterval, c.GossipToTheDeadTime = g.cfg.GossipInterval, g.cfg.GhostFor
 	c.DeadNodeReclaimTime = time.Nanosecond // a failed node may return at another address
 	c.TCPTimeout = g.cfg.StreamTimeout
+	c.UDPBufferSize = maxPacketBytes
 	c.PushPullInterval = min(30*g.cfg.ProbeInterval, 15*time.Second) // repairs announcements that were lost
 	c.EnableCompression = false                                      // a fact is mostly a hash
 	c.Logger = g.log.logger()
