@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dlnode/dlnode/internal/net/iface"
 )
 
 // BindIP returns the address of Bind, on which the node's gRPC server can listen too. It is 0.0.0.0 for all addresses.
@@ -23,7 +25,11 @@ func (c Config) BindIP() (netip.Addr, error) {
 // bind returns the address to listen on. Without a secret it has to be a loopback address, since any program that reaches
 // the port could join the cluster.
 func (c Config) bind() (netip.AddrPort, error) {
-	s, err := parseSeed(c.Bind)
+	text, err := iface.Resolve(c.Bind)
+	if err != nil {
+		return netip.AddrPort{}, fmt.Errorf("bind address %q: %w", c.Bind, err)
+	}
+	s, err := parseSeed(text)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("bind address %q: %w", c.Bind, err)
 	}
@@ -33,7 +39,7 @@ func (c Config) bind() (netip.AddrPort, error) {
 		defer cancel()
 		addrs, err := s.resolve(ctx, c.Resolve)
 		if err != nil {
-			return netip.AddrPort{}, fmt.Errorf("bind address %q: %w", c.Bind, err)
+			return netip.AddrPort{}, fmt.Errorf("bind address %q: no interface has that name: %w", c.Bind, err)
 		}
 		addr = firstLocal(addrs)
 	}

@@ -34,7 +34,8 @@ type Config struct {
 	Incarnation uint64 // random per process, and not 0: see NewIncarnation
 
 	// Bind is the address to listen on, UDP and TCP: "ip:port", "ip", "host:port" or ":port". The port is DefaultPort if
-	// it is missing, and chosen by the system if it is 0. Empty: the loopback address, port 0.
+	// it is missing, and chosen by the system if it is 0. Empty: the loopback address, port 0. In place of the host, an interface
+	// ("ib0") or a subnet ("10.1.0.0/16") selects this machine's address there.
 	Bind string
 
 	// Advertise is the address at which other nodes reach this node, "ip:port" or "ip"; set it behind NAT. The default is the

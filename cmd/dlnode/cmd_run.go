@@ -69,7 +69,7 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	fl.StringVar(&f.node.Name, "name", host, "`name` of this node, unique in the cluster and stable across restarts; a number is appended to the default if it is in use")
 	fl.BoolVar(&f.node.Listen, "listen", false, "let other machines join with 'dlnode join': listen on ports 7946 and 7947 of all interfaces, and generate a secret if there is none")
 	fl.BoolVar(&f.shared, "shared", false, sharedUsage)
-	fl.StringVar(&f.node.Bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); port 0 selects a free one")
+	fl.StringVar(&f.node.Bind, "bind", "127.0.0.1:0", "`host:port` for gossip (UDP and TCP); the host may be an interface or a subnet, such as ib0 or 10.1.0.0/16; port 0 selects a free one")
 	fl.StringVar(&f.node.GRPC, "grpc", "", "`host:port` of the gRPC server for other nodes and 'dlnode status' (default a free port on the host of --bind)")
 	fl.StringVar(&f.node.Advertise, "advertise", "", "`host` or host:port at which other nodes reach --bind, if different")
 	fl.StringVar(&f.node.AdvertiseGRPC, "advertise-grpc", "", "`host:port` at which other nodes reach --grpc, if different")
@@ -130,10 +130,13 @@ const (
 	forkUsage        = "start a new run from the weights and optimizer state of a checkpoint, or of the latest one in a run `directory`"
 )
 
-// check checks the flags that need no job.
+// check checks the flags that need no job, and resolves network interfaces.
 func (f *nodeFlags) check() error {
 	if f.shared && (f.node.Listen || len(f.node.Join) > 0) {
 		return usage("--shared cannot be combined with --listen or --join: the nodes find each other in the run directory")
+	}
+	if err := f.node.ResolveInterfaces(); err != nil {
+		return err
 	}
 	return invalid(checkCount("--threads", f.node.Threads, "the default"), checkCount("--min-nodes", f.node.MinNodes, "the default"),
 		checkCount("--expect", f.node.Expect, "the default"), f.end.check(), f.checkLogging())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,7 @@ type trainCommand struct {
 // The flags that train shares with init and with run.
 var (
 	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
-	trainNodeFlags = []string{"dir", "threads", "fork", "http", "tensorboard", "listen", "expect", "expect-for", "wait-for-state", "bind", "grpc", "advertise", "secret-file", "shared", "left-code"}
+	trainNodeFlags = strings.Fields("dir threads fork http tensorboard listen expect expect-for wait-for-state bind grpc advertise advertise-grpc secret-file shared left-code")
 )
 
 func newTrainCommand(m *Main) *cobra.Command {

@@ -51,6 +51,8 @@ func (o Options) Enter(ctx context.Context, usual rundir.Dir, note func(text str
 	o.Group, o.Dir, o.Label = g, dir.Path, cmp.Or(o.Label, dir.Label)
 	if o.Bind == "" {
 		o.Bind = net.JoinHostPort(hostAddress(ctx), "0")
+	} else if o.bindsNetwork && o.Bind == o.bindHost() { // without a port; a host may have several nodes
+		o.Bind = net.JoinHostPort(o.Bind, "0")
 	}
 	if !g.Leads() {
 		note(fmt.Sprintf("%s joins the run in %s; the oldest live node prepares it and prints its progress", o.Name, dir.Path))

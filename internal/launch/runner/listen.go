@@ -8,12 +8,28 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/net/iface"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
+
+// ResolveInterfaces replaces an interface or a subnet in Bind and GRPC by this machine's address there. Call it before any other use.
+func (n *Network) ResolveInterfaces() error {
+	bind, err := iface.Resolve(n.Bind)
+	if err != nil {
+		return run.Invalid("--bind: %w", err)
+	}
+	grpc, err := iface.Resolve(n.GRPC)
+	if err != nil {
+		return run.Invalid("--grpc: %w", err)
+	}
+	n.Bind, n.GRPC, n.bindsNetwork = bind, grpc, bind != n.Bind
+	return nil
+}
 
 // bindHost returns the host of --bind; "" is all interfaces.
 func (n Network) bindHost() string {

@@ -76,6 +76,8 @@ type Network struct {
 	Label, Zone              string
 	Join                     []string
 	EmptyJoin                bool // --join was given without an address
+
+	bindsNetwork bool // Bind was an interface or a subnet, so all hosts may have the same flag
 }
 
 // Mode says who has started a node.

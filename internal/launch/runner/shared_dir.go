@@ -21,7 +21,7 @@ func (o Options) Shares(usual rundir.Dir, note func(text string)) bool {
 		return *o.Shared
 	case len(o.Join) > 0 || o.EmptyJoin:
 		return false
-	case o.Listen || o.Bind != "": // the other tasks may have --join
+	case o.Listen || o.Bind != "" && !o.bindsNetwork: // the other tasks may have --join
 		if t.Tasks > 1 {
 			note(fmt.Sprintf("warning: with --listen or --bind, the %d tasks do not find each other (omit it, or use --bind with --shared)", t.Tasks))
 		}
