@@ -38,7 +38,7 @@ func openSockets(at netip.AddrPort) (s sockets, err error) {
 	}
 	switch {
 	case errors.Is(err, errno.AddrInUse):
-		return s, fmt.Errorf("cluster: gossip port %s is in use by another process: %w", at, err)
+		return s, fmt.Errorf("cluster: gossip port %s is in use by another process: %w (choose another port with --bind)", at, err)
 	case errors.Is(err, errno.AddrNotAvailable):
 		return s, fmt.Errorf("cluster: gossip can't listen on %s, this machine has no such address: %w", at, err)
 	}

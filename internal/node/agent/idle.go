@@ -30,7 +30,7 @@ func serveIdle(cfg Config, job, state string, waiting func() string, answer func
 	}
 	l, err := listenOn(addr)
 	if err != nil {
-		return nil, fmt.Errorf("the gRPC server cannot listen on %s: %w", addr, err)
+		return nil, listenError(addr, err)
 	}
 	self, since := report.Ready{Node: cfg.Gossip.Name, PID: os.Getpid(), GRPC: l.Addr().String()}, time.Now()
 	return rpc.Serve(rpc.ServerConfig{Listener: l, TLS: cfg.TLS, TrustUser: true, Log: cfg.Log, Handlers: rpc.Handlers{

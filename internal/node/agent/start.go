@@ -197,7 +197,7 @@ func (a *agent) listen() error {
 	}
 	l, err := listenOn(addr)
 	if err != nil {
-		return fmt.Errorf("the gRPC server cannot listen on %s: %w", addr, err)
+		return listenError(addr, err)
 	}
 	if at, ok := l.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
 		if err := a.cfg.mayExpose(l.Addr().String()); err != nil {

@@ -1,0 +1,17 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/sys/errno"
+)
+
+// listenError explains why the gRPC server cannot listen on an address.
+func listenError(addr string, cause error) error {
+	err := fmt.Errorf("the gRPC server cannot listen on %s: %w", addr, cause)
+	if errors.Is(cause, errno.AddrInUse) { // if by another node, then so is the gossip port
+		return fmt.Errorf("%w (choose other ports with --grpc and --bind)", err)
+	}
+	return err
+}
