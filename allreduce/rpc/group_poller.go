@@ -56,7 +56,7 @@ func (p *poller) update() {
 	if len(p.links) == 0 {
 		return
 	}
-	waits := p.g.machine.Waiting() || slices.ContainsFunc(p.links, func(l *link) bool { return l.measurement.started != 0 })
+	waits := p.g.machine.Waiting() || slices.ContainsFunc(p.links, func(l *link) bool { return !l.measurement.started.IsZero() })
 	if p.waiting.Swap(waits) != waits && waits {
 		p.due.Send()
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/sys/clock"
 )
 
 // Both ends measure a link once it is established: the latency of a frame, and the cost of each additional frame and byte. Ops
@@ -25,7 +26,7 @@ var zeros = make([]byte, bulkBytes)
 // measurement is the state of measuring one link. The link's reader uses it, with the group's lock held.
 type measurement struct {
 	step      int                // pings, then bursts, then bulk frames
-	started   int64              // time when the step began; 0 at the end
+	started   time.Time          // when the step began, by package clock; zero at the end
 	roundTrip int64              // minimum time of a ping, in nanoseconds
 	burst     int64              // minimum time of a burst
 	bulk      int64              // minimum time of a bulk frame
@@ -40,7 +41,7 @@ func (l *link) measure() {
 	}
 	l.g.move(func() {
 		b := &l.measurement
-		b.started = l.g.activity.now()
+		b.started = clock.Now()
 		f := allreduce.Frame{Fence: l.g.cfg.Group.Config.Fence, Kind: allreduce.Probe, Segment: uint32(b.step)}
 		switch {
 		case b.step < pingSteps:
@@ -66,8 +67,8 @@ func (l *link) receiveProbe(f allreduce.Frame) {
 	switch {
 	case f.Kind == allreduce.Probe && f.Chunk == 0:
 		l.queue.addSmall(allreduce.Frame{Fence: f.Fence, Kind: allreduce.Echo, Segment: f.Segment})
-	case f.Kind == allreduce.Echo && int(f.Segment) == b.step && b.started != 0:
-		l.stepDone(l.g.activity.now() - b.started)
+	case f.Kind == allreduce.Echo && int(f.Segment) == b.step && !b.started.IsZero():
+		l.stepDone(int64(clock.Since(b.started)))
 	}
 }
 
@@ -83,7 +84,7 @@ func (l *link) stepDone(took int64) {
 		least(&b.bulk, took)
 	}
 	if b.enough() {
-		b.started = 0
+		b.started = time.Time{}
 		b.cost = b.result()
 		l.g.measured(l.rank, b.cost)
 		return

@@ -42,6 +42,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/net/bucket"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
@@ -112,6 +113,9 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 func (m *Main) prepare() error {
 	if m.getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memlimit.Bytes() / 10 * 9)
+	}
+	if m.getenv("GOMAXPROCS") == "" {
+		cores.UseAllGroups()
 	}
 	if m.getenv("GOGC") == "" {
 		memlimit.LimitGarbage()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/sys/clock"
 	"github.com/dlnode/dlnode/internal/sys/cputime"
 )
 
@@ -34,7 +35,7 @@ const (
 // poll begins or continues a search. It returns true as soon as ready does, and false if the search is given up.
 func (l *spinner) poll(ready func() bool) bool {
 	if l.started.IsZero() {
-		now := time.Now()
+		now := clock.Now()
 		total := l.income.total(now)
 		l.credit, l.earned = min(l.credit+total-l.earned, maxCredit), total
 		if l.credit < shortSearch {
@@ -42,7 +43,7 @@ func (l *spinner) poll(ready func() bool) bool {
 		}
 		l.started, l.limit = now, max(shortSearch, l.credit-reserve)
 	}
-	for l.spent = time.Since(l.started); l.spent < l.limit; l.spent = time.Since(l.started) {
+	for l.spent = clock.Since(l.started); l.spent < l.limit; l.spent = clock.Since(l.started) {
 		for range 8 {
 			if ready() {
 				return true
@@ -66,7 +67,7 @@ func (l *spinner) end(price time.Duration) {
 func (l *spinner) sleep(wake <-chan struct{}) {
 	l.found()
 	<-wake
-	l.earned = l.income.total(time.Now())
+	l.earned = l.income.total(clock.Now())
 }
 
 // income is the credit that each thread of a team receives: a small fraction of the CPU time of a thread that is awake. Those that sleep

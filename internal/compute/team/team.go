@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 
 // Config describes a team.
@@ -80,7 +81,7 @@ type thread struct {
 
 // New starts a team. The caller closes it.
 func New(c Config) *Team {
-	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), runtime.NumCPU()))
+	cpus := cmp.Or(c.CPUs, min(runtime.GOMAXPROCS(0), cores.CPUs()))
 	t := &Team{
 		cpus: min(cpus, c.Threads), spare: cpus > c.Threads, mayPoll: cpus >= c.Threads && !c.NoSpin,
 		least: cmp.Or(c.LeastCost, defaultMinCost), tasks: newLoop(c.Threads),

@@ -1,0 +1,7 @@
+//go:build !windows
+
+package clock
+
+import "time"
+
+func elapsed() time.Duration { return time.Since(origin) }

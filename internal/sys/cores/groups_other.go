@@ -1,0 +1,5 @@
+//go:build !windows
+
+package cores
+
+func allGroups() int { return 0 }
