@@ -1,9 +1,11 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 )
 
@@ -78,7 +80,9 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 	case env.Packed != "":
 		train, test, err = openReplacement(ctx, spec, env)
 	default:
-		train, test, err = o.open(ctx, env)
+		if train, test, err = o.open(ctx, env); err != nil {
+			err = cmp.Or(rejectURLs(spec), err)
+		}
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("dataset %s: %w", spec.Kind(), err)
@@ -89,6 +93,24 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 		}
 	}
 	return train, test, nil
+}
+
+// rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads. It doesn't quote the URL, which may
+// contain a token.
+func rejectURLs(spec Spec) error {
+	if _, packed := spec.(*Packed); packed {
+		return nil
+	}
+	v := reflect.ValueOf(spec).Elem()
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are no part of a job's canonical form
+		if isPath && strings.Contains(v.FieldByIndex(f.Index).String(), "://") {
+			return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
+				"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", name)
+		}
+	}
+	return nil
 }
 
 // HeldOut returns the number of samples at the end of a training set that come from a validation folder or file.

@@ -3,6 +3,7 @@ package dataset
 import (
 	"maps"
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -73,6 +74,20 @@ func TestOtherSpecsHaveNoDescription(t *testing.T) {
 		}
 		if got := WithoutTestSplit(spec); got != spec {
 			t.Errorf("WithoutTestSplit(%T): got %#v", spec, got)
+		}
+	}
+}
+
+func TestTheErrorForAURLNamesDataPack(t *testing.T) {
+	t.Parallel()
+	const url = "https://host.invalid/data?token=private"
+	table, chats := newCSV(), newChats()
+	table.Path, table.Target = url, "label"
+	chats.Path, chats.Test = "absent.jsonl", "s3://bucket/test.jsonl"
+	for _, spec := range []Spec{table, chats, &NPZ{Path: url, X: "x", Y: "y", Classes: 2, Scale: 1}, &Files{TrainImages: url, TrainLabels: url, Classes: 2}} {
+		_, _, err := Open(t.Context(), spec, Env{Dir: t.TempDir(), CacheDir: t.TempDir()})
+		if err == nil || !strings.Contains(err.Error(), "dlnode data pack") || strings.Contains(err.Error(), "private") || Missing(err) {
+			t.Errorf("%s: %v", spec.Kind(), err)
 		}
 	}
 }
