@@ -127,6 +127,9 @@ func (n *node) configure() error {
 		MinNodes: n.MinNodes, Expect: n.Expect, ExpectFor: n.ExpectFor, WaitForState: n.WaitForState, Stay: n.Stay, NoStandby: n.NoStandby, Log: n.log,
 	}
 	*n.hidden = startup.Options{Joined: n.joined, LabelByRun: n.Listen && n.Label == "", Past: agent.NewPast(), Faults: n.Faults}
+	if n.Mode != Supervised { // launch chooses the node that reads the data
+		n.hidden.OwnDataAfter = DefaultExpectFor
+	}
 	return nil
 }
 

@@ -155,6 +155,9 @@ func Run(ctx context.Context, cfg Config) (report.Result, error) {
 			return report.Result{}, err
 		}
 		r, err := a.run(ctx)
+		if a.usesFallback { // the others depend on this node's data
+			cfg.Task, cfg.FromPeers = a.task, nil
+		}
 		switch {
 		case ctx.Err() != nil, a.server.stopped.Load() != nil:
 			return r, err
@@ -205,6 +208,8 @@ type agent struct {
 	server     *server
 	client     *rpc.Client
 	peers      *peerData
+
+	usesFallback bool // task is from FromPeers.Fallback
 
 	ctx    context.Context // of calls and computations; ends in stop
 	cancel context.CancelFunc

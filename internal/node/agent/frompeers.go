@@ -31,6 +31,10 @@ type FromPeers struct {
 	OwnData bool
 	// Joined is set if Job comes from an Invitation.
 	Joined *Joined
+	// Fallback builds the task from local data, or returns nil. It is called once, if no node with the data is found within
+	// FallbackAfter. It may be nil.
+	Fallback      func(ctx context.Context) *step.Task
+	FallbackAfter time.Duration
 }
 
 // wanted names what the node needs from the others.
@@ -57,6 +61,9 @@ func (a *agent) openPeerData(ctx context.Context) error {
 	var err error
 	if !from.Kept {
 		err = a.findData(ctx)
+	}
+	if a.usesFallback {
+		return nil
 	}
 	if err == nil {
 		a.setState("starting", "the "+from.wanted()+" to be copied")
@@ -99,10 +106,11 @@ func (a *agent) checkData(got [32]byte) error {
 // searchInterval is the interval at which a node without data asks the others for their jobs.
 const searchInterval = 250 * time.Millisecond
 
-// findData waits for a node that trains the same job. It fails if all nodes that answer train a different job.
+// findData waits for a node that trains the same job, or until FromPeers.Fallback has built the task. It fails if all nodes that answer train a different job.
 func (a *agent) findData(ctx context.Context) error {
 	started, reportAfter := time.Now(), 3*time.Second
 	var reach reachCheck
+	mayFallBack := a.cfg.FromPeers.Fallback != nil && a.cfg.fork == nil
 	for {
 		changed := a.peers.changed.Next()
 		same, data, different := a.compareJobs(ctx)
@@ -122,6 +130,14 @@ func (a *agent) findData(ctx context.Context) error {
 		reason := a.noDataReason(ctx)
 		if isPermanent(reason) {
 			return reason
+		}
+		if mayFallBack && time.Since(started) >= a.cfg.FromPeers.FallbackAfter {
+			mayFallBack = false
+			a.setState("starting", "the local data to load")
+			if a.task = a.cfg.FromPeers.Fallback(ctx); a.task != nil {
+				a.usesFallback = true
+				return nil
+			}
 		}
 		a.setState("starting", "data: "+reason.Error())
 		if waited := time.Since(started); waited >= reportAfter {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -35,6 +36,7 @@ type Config struct {
 	Job           *job.Job // modified by Run; nil if the caller provides Task or FromPeers
 	Fork          string
 	DataFromPeers bool
+	OwnDataAfter  time.Duration // if no peer has the data after this time, the node tries the job's own; 0 is never
 	Joined        *agent.Joined // set if Job is the JoinedJob of an invitation
 	LabelByRun    bool          // the label of the cluster is the run fingerprint
 	ReserveProc   bool
@@ -45,20 +47,21 @@ type Config struct {
 // Options are the hidden part of a train.Config (see package bridge): the settings that only this module's packages use. Those without a
 // comment are as in [Config].
 type Options struct {
-	Loader     *run.Loader // replaces the default one
-	Joined     *agent.Joined
-	LabelByRun bool
-	BaseName   string
-	Built      func(*step.Task)
-	Locked     bool
-	Sweeps     func() bool
-	Busy       func() bool
-	Earlier    agent.Peers
-	Met        func(agent.Peers)
-	Scoring    func(*agent.Scoring)
-	Past       *agent.Past         // replaces the default one
-	SharePast  []func(*agent.Past) // each registers a payload that nodes exchange
-	Faults     Faults
+	Loader       *run.Loader // replaces the default one
+	Joined       *agent.Joined
+	LabelByRun   bool
+	BaseName     string
+	Built        func(*step.Task)
+	OwnDataAfter time.Duration
+	Locked       bool
+	Sweeps       func() bool
+	Busy         func() bool
+	Earlier      agent.Peers
+	Met          func(agent.Peers)
+	Scoring      func(*agent.Scoring)
+	Past         *agent.Past         // replaces the default one
+	SharePast    []func(*agent.Past) // each registers a payload that nodes exchange
+	Faults       Faults
 }
 
 // Faults are what tests do to a node.
@@ -75,7 +78,7 @@ func (c Config) With(o Options) (Config, error) {
 	}
 	c.Joined, c.LabelByRun, c.BaseName, c.Sweeps, c.Busy = o.Joined, o.LabelByRun, o.BaseName, o.Sweeps, o.Busy
 	c.Earlier, c.Met, c.Scoring = o.Earlier, o.Met, o.Scoring
-	c.Locked, c.Past = c.Locked || o.Locked, cmp.Or(o.Past, c.Past)
+	c.Locked, c.Past, c.OwnDataAfter = c.Locked || o.Locked, cmp.Or(o.Past, c.Past), o.OwnDataAfter
 	for _, share := range o.SharePast {
 		share(c.Past)
 	}
@@ -255,6 +258,15 @@ func (n *node) setTask(ctx context.Context) error {
 		}
 		return err
 	}
+	var fallback func(context.Context) *step.Task
+	if n.OwnDataAfter > 0 && !awaits {
+		fallback = func(ctx context.Context) *step.Task { return n.openOwn(ctx, existing, from) }
+		if files.Exists(n.ownDataMark()) {
+			if n.Task = fallback(ctx); n.Task != nil {
+				return nil
+			}
+		}
+	}
 	spec, ok := n.Job.Data.(dataset.Spec)
 	if !ok {
 		return &run.ConfigError{Err: fmt.Errorf("--data peers: %T is not a dataset type from package dataset", n.Job.Data)}
@@ -264,7 +276,7 @@ func (n *node) setTask(ctx context.Context) error {
 	}
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Open: open, Kept: dataset.KeptFromPeers(n.Loader.Env.KeepDir, spec) && !awaits, OwnData: !n.DataFromPeers,
-		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) },
+		Forget: func() error { return dataset.ForgetPeers(n.Loader.Env.KeepDir) }, Fallback: fallback, FallbackAfter: n.OwnDataAfter,
 	}
 	return nil
 }

@@ -117,3 +117,31 @@ func TestSharedCheckpointsAreResumedAfterVersion0WasDeleted(t *testing.T) {
 	_, err = Run(t.Context(), c)
 	w.must(err)
 }
+
+func TestANodeServesItsOwnDataIfNoPeerHasAny(t *testing.T) {
+	w := newWorkspace(t, reviews)
+	config := func(name string, join []string, path string) Config {
+		c := w.node(name, join, texts(path), textModel(3))
+		c.DataFromPeers, c.OwnDataAfter, c.Expect, c.ExpectFor = true, time.Nanosecond, 2, time.Minute
+		return c
+	}
+	var nodes sync.WaitGroup
+	seed, a := make(chan string, 1), config("has-data", nil, "a")
+	a.Line = func(l report.Line) {
+		if l.Ready != nil {
+			seed <- l.Ready.Gossip
+		}
+	}
+	finish := func(c Config) {
+		if r, err := Run(t.Context(), c); err != nil || !r.Finished {
+			t.Errorf("%s: finished: %v, error %v", c.Gossip.Name, r.Finished, err)
+		}
+	}
+	nodes.Go(func() { finish(a) })
+	finish(config("no-data", []string{<-seed}, "absent"))
+	nodes.Wait()
+
+	restarted := config("has-data", nil, "a")
+	restarted.OwnDataAfter, restarted.Expect = time.Hour, 1 // it does not look for peers first
+	finish(restarted)
+}
