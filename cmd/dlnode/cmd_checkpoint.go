@@ -17,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 )
 
@@ -119,8 +120,8 @@ func newCheckpointVerifyCommand(m *Main) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "Verify every byte of checkpoints",
-		Long: "Compare the size and SHA-256 of every file with the manifest. The exit code is 1 if a checkpoint\n" +
-			"is corrupt. " + checkpointDirHelp,
+		Long: "Compare the size and SHA-256 of every file with the manifest, and check the run's ledger of trained\n" +
+			"records. The exit code is 1 if any is corrupt.\n" + checkpointDirHelp,
 		RunE: func(_ *cobra.Command, args []string) error { return verifyCheckpoints(m.stdout, args[0]) },
 	}
 }
@@ -140,7 +141,19 @@ func verifyCheckpoints(out *printer, dir string) error {
 		}
 	}
 	if corrupt > 0 {
-		return fmt.Errorf("%d of %d checkpoints are corrupt", corrupt, len(found.Entries))
+		err = fmt.Errorf("%d of %d checkpoints are corrupt", corrupt, len(found.Entries))
+	}
+	return errors.Join(err, verifyLedger(out, found))
+}
+
+func verifyLedger(out *printer, found *locate.Checkpoints) error {
+	path, err := run.VerifyLedger(found)
+	if err != nil {
+		out.printf("corrupt: %v\n", err)
+		return errors.New("the ledger is corrupt: restore it, or run the training command again to rebuild it")
+	}
+	if path != "" {
+		out.printf("ok:      %s\n", path)
 	}
 	return nil
 }

@@ -137,3 +137,15 @@ func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledge
 	}
 	return own.Write(dir)
 }
+
+// VerifyLedger checks the ledger that is stored beside some checkpoints, and returns its path. That is "" if there is none: for a single
+// checkpoint, a bucket, or a run of an earlier release.
+func VerifyLedger(found *locate.Checkpoints) (path string, err error) {
+	if found.Single {
+		return "", nil
+	}
+	if known, err := ledger.Read(found.Store.Dir()); known == nil {
+		return "", err
+	}
+	return filepath.Join(found.Store.Dir(), ledger.Name), nil
+}
