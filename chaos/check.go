@@ -37,6 +37,9 @@ func (p *play) check() error {
 	progress, err := t.Progress(nil)
 	r.Usual = progress.Interval
 	r.measure(t)
+	for _, bad := range pausesForOutput(r.Played, r.Costs) {
+		p.problem("%s", bad)
+	}
 	return err
 }
 

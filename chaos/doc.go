@@ -10,7 +10,7 @@
 //
 // The model and the whole state must have the SHA-256 that one process alone computes. Besides, the journals must pass
 // rig.Check, no process may end with an error, checkpoints must be intact, and a node may not use more memory and files at
-// the end than at the start.
+// the end than at the start. The other nodes may not pause for one whose output is not read.
 //
 // Times come from the journals, as all nodes share the machine's clock: from a fault until another node knows that its view
 // is over, and until one completes its next step.

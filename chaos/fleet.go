@@ -63,8 +63,10 @@ func (f *fleet) checkpoints(n *node) string {
 func (f *fleet) start(n *node, expect int) error {
 	run := rig.Node{
 		Name: n.id, Dir: f.dir, Program: f.cfg.Program, Job: f.jobFile(), Place: n.place, Expect: expect, Env: f.cfg.Env, Standby: f.cfg.Standby,
-		Flags: []string{"--label", filepath.Base(f.cfg.Dir) + "-" + filepath.Base(f.dir), "--checkpoints", f.checkpoints(n)},
+		Blockable: true,
+		Flags:     []string{"--label", filepath.Base(f.cfg.Dir) + "-" + filepath.Base(f.dir), "--checkpoints", f.checkpoints(n)},
 	}
+	run.Flags = append(run.Flags, "--log-level", "debug") // otherwise a node has nothing to log during an Unread fault
 	if n.group != nil {
 		run.Through = n.group.Exec()
 	}

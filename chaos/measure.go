@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -69,6 +70,19 @@ func costs(played []*Played, t *journal.Timeline, nodes int) (all []Cost) {
 		}
 	}
 	return all
+}
+
+// pausesForOutput describes each Unread fault during which the other nodes made no step for half of its time, if no other fault can
+// be the cause.
+func pausesForOutput(played []*Played, costs []Cost) (bad []string) {
+	for _, c := range costs {
+		x := played[slices.IndexFunc(played, func(x *Played) bool { return x.N == c.Fault })]
+		overlaps := func(y *Played) bool { return y != x && y.active(x.Start, x.End) }
+		if x.Kind == Unread && c.Alone && c.Gap > x.Lasts/2 && !slices.ContainsFunc(played, overlaps) {
+			bad = append(bad, fmt.Sprintf("fault #%d: the other nodes paused for %.1f s while the output of %s was not read", x.N, c.Gap.Seconds(), x.Victims[0]))
+		}
+	}
+	return bad
 }
 
 // sides returns the groups of nodes that the remaining ones may lose: the victims, and for a Partition also the others.

@@ -181,3 +181,21 @@ func TestGrowthIsReported(t *testing.T) {
 		t.Error(bad)
 	}
 }
+
+func TestAPauseForUnreadOutputIsAProblem(t *testing.T) {
+	unread := &Played{Fault: Fault{N: 1, Kind: Unread, Lasts: 4 * time.Second}, Victims: []string{"node-1"}, Start: at(0), End: at(4000)}
+	freeze := &Played{Fault: Fault{N: 2, Kind: Freeze}, Start: at(3500), End: at(7000)}
+	for _, c := range []struct {
+		played   []*Played
+		gap      time.Duration
+		problems int
+	}{
+		{[]*Played{unread}, 100 * time.Millisecond, 0},
+		{[]*Played{unread}, 3 * time.Second, 1},
+		{[]*Played{unread, freeze}, 3 * time.Second, 0},
+	} {
+		if got := pausesForOutput(c.played, []Cost{{Fault: 1, Gap: c.gap, Alone: true}}); len(got) != c.problems {
+			t.Errorf("a pause of %v with %d faults: %q", c.gap, len(c.played), got)
+		}
+	}
+}

@@ -155,7 +155,7 @@ func (p *play) until(done func() bool) (err error) {
 // class returns the class of a kind: a node has at most one fault of each class at a time, but any number of class "".
 func (p *play) class(k Kind) Kind {
 	switch k {
-	case Kill, OutOfMem, Clock, Freeze, Pause:
+	case Kill, OutOfMem, Clock, Freeze, Pause, Unread: // the end of a process with unread output would go unnoticed
 		return Kill
 	case LinkDown, Partition, OneWay, Delay, Loss:
 		return ""
@@ -244,6 +244,13 @@ func (p *play) apply(x *Played, n *node) (heal func() error, err error) {
 			return err
 		})
 		return n.exhaust(n.now)
+	case Unread:
+		now := n.now
+		heal = func() error {
+			now.UnblockOutput()
+			return nil
+		}
+		return heal, now.BlockOutput()
 	case FullDisk:
 		return n.fill()
 	case Starve:

@@ -26,6 +26,7 @@ const (
 	Bandwidth Kind = "bandwidth" // the node's link is slow
 	FullDisk  Kind = "full-disk" // there is no room for the node's checkpoints
 	Starve    Kind = "starve"    // the process gets little CPU time
+	Unread    Kind = "unread"    // nobody reads the standard output and error of the process, and their pipes are full
 )
 
 // distribution says how a kind of fault is drawn.
@@ -50,6 +51,7 @@ var kinds = []distribution{
 	{Bandwidth, 2, time.Second, 3 * time.Second, 300 * time.Millisecond},
 	{FullDisk, 2, 2 * time.Second, 5 * time.Second, 0},
 	{Starve, 2, time.Second, 3 * time.Second, 300 * time.Millisecond},
+	{Unread, 2, 3 * time.Second, 5 * time.Second, 300 * time.Millisecond},
 }
 
 // Kinds returns all kinds.

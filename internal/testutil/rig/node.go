@@ -29,6 +29,8 @@ type Node struct {
 	Standby bool     // nodes may go on standby
 	Flags   []string // further ones, which take precedence
 	Env     []string // see Command
+
+	Blockable bool // see Command
 }
 
 // Place is where a node runs in a Network.
@@ -60,5 +62,5 @@ func (n Node) Start() (*Process, error) {
 	if len(n.Join) > 0 {
 		run = append(run, "--join", strings.Join(n.Join, ","))
 	}
-	return Command{Name: n.Name, Argv: slices.Concat(n.Through, n.Place.Exec, run, n.Flags), Env: n.Env, Log: dir + ".log"}.Start()
+	return Command{Name: n.Name, Argv: slices.Concat(n.Through, n.Place.Exec, run, n.Flags), Env: n.Env, Log: dir + ".log", Blockable: n.Blockable}.Start()
 }

@@ -30,6 +30,9 @@ type Command struct {
 	Dir    string    // working directory; "": that of this process
 	Log    string    // file to which standard error is appended
 	Stdout io.Writer // nil: the program prints lines of train.Line, as dlnode run --events does, which become its Output
+
+	// Blockable passes standard error through a pipe too, for Process.BlockOutput. Stdout must be nil.
+	Blockable bool
 }
 
 // Process is a started process. Its methods may be called from any goroutine.
@@ -37,8 +40,9 @@ type Process struct {
 	ID      string
 	Started time.Time
 
-	cmd *exec.Cmd
-	log string
+	cmd   *exec.Cmd
+	log   string
+	pipes []*valve // standard output and error, if Command.Blockable
 
 	mu      sync.Mutex
 	changed notify.Broadcast // at each line
@@ -72,28 +76,23 @@ func (c Command) Start() (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer log.Close() // the child has its own
 	cmd := exec.Command(c.Argv[0], c.Argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = c.Dir, c.Stdout, log, attributes()
+	cmd.Dir, cmd.SysProcAttr = c.Dir, attributes()
 	cmd.Env = append(cmd.Environ(), c.Env...)
-	if _, err := cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	var lines io.Reader = strings.NewReader("")
-	if c.Stdout == nil {
-		if lines, err = cmd.StdoutPipe(); err != nil {
-			return nil, err
-		}
-	}
 	p := &Process{ID: c.Name, Started: time.Now(), cmd: cmd, log: c.Log, done: make(chan struct{})}
+	lines, err := p.connect(c, log)
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // Linux kills the child when the thread that started it ends
 		defer runtime.UnlockOSThread()
+		defer log.Close() // its writes are not buffered
 		err := cmd.Start()
 		started <- err
 		if err == nil {
-			p.read(lines)
+			p.read(lines, log)
 		}
 	}()
 	if err := <-started; err != nil {
@@ -102,9 +101,36 @@ func (c Command) Start() (*Process, error) {
 	return p, nil
 }
 
+// connect sets the standard streams of the process, and returns the lines of its Output.
+func (p *Process) connect(c Command, log *os.File) (lines io.Reader, err error) {
+	if _, err := p.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	if !c.Blockable {
+		p.cmd.Stdout, p.cmd.Stderr = c.Stdout, log
+		if c.Stdout != nil {
+			return strings.NewReader(""), nil
+		}
+		return p.cmd.StdoutPipe()
+	}
+	for _, open := range []func() (io.ReadCloser, error){p.cmd.StdoutPipe, p.cmd.StderrPipe} {
+		pipe, err := open()
+		if err != nil {
+			return nil, err
+		}
+		p.pipes = append(p.pipes, &valve{pipe: pipe.(*os.File)})
+	}
+	return p.pipes[0], nil
+}
+
 // read reads the output of the process until it has ended.
-func (p *Process) read(lines io.Reader) {
+func (p *Process) read(lines io.Reader, log io.Writer) {
 	defer close(p.done)
+	var logging sync.WaitGroup
+	var unlogged error
+	if p.pipes != nil {
+		logging.Go(func() { _, unlogged = io.Copy(log, p.pipes[1]) })
+	}
 	in := json.NewDecoder(lines)
 	var bad error
 	for {
@@ -118,9 +144,10 @@ func (p *Process) read(lines io.Reader) {
 		p.add(l)
 	}
 	_, err := io.Copy(io.Discard, lines)
+	logging.Wait()
 	p.err = p.cmd.Wait()
 	if !p.Signaled() { // a killed process may leave half a line
-		p.err = errors.Join(bad, err, p.err)
+		p.err = errors.Join(bad, err, unlogged, p.err)
 	}
 }
 
@@ -231,6 +258,7 @@ func (p *Process) Close() error {
 	if _, err := p.Kill(); err != nil {
 		return err
 	}
+	p.UnblockOutput()
 	select {
 	case <-p.done:
 		return nil
