@@ -243,5 +243,10 @@ func Fetch(ctx context.Context, d Dataset) error {
 	if !Remote(d) {
 		return nil
 	}
-	return packedBelow(d).r.Fetch(ctx)
+	p := packedBelow(d)
+	if err := p.r.Fetch(ctx); err != nil {
+		return err
+	}
+	_, err := p.set.readKeys(ctx)
+	return err
 }

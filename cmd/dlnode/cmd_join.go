@@ -47,7 +47,7 @@ func newJoinCommand(m *Main) *cobra.Command {
 			fl.AddFlag(flag)
 		}
 	})
-	fl.Lookup("bind").DefValue, fl.Lookup("bind").Usage = "", "`host:port` for gossip (default port 7946 on all interfaces, or a free port if that is in use)"
+	fl.Lookup("bind").DefValue, fl.Lookup("bind").Usage = "", "`host:port` for gossip; the host may be an interface or a subnet (default port 7946 on all interfaces, or a free port if that is in use)"
 	fl.Lookup("name").DefValue, fl.Lookup("name").Usage = "", "`name` of this node, unique in the cluster and stable across restarts (default HOST@IP)"
 	fl.Lookup("grpc").Usage = "`host:port` of the gRPC server (default port 7947 on the host of --bind, or a free port if that is in use)"
 	fl.Lookup("data-cache").Usage = "size limit of this node's copy of the data, and of the models that --stay keeps, such as 100GiB (default 16GiB each)"

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -46,7 +47,7 @@ func newStatusCommand(m *Main) *cobra.Command {
 		Short: "Show the state of a run that is in progress",
 		Long: "Query a node for the state of its run: progress, members, speedup over one node, a breakdown of\n" +
 			"the step time, and recent events. Any node can report all of this.\n\n" +
-			"RUN is the run directory of a launch or of a node. ADDRESS is the host, or the host:port of --grpc, of a\n" +
+			"RUN is the run directory of train, of launch or of a node. ADDRESS is the host, or the host:port of --grpc, of a\n" +
 			"node, as for 'dlnode join'. Without either, query the latest run in the directory " + rundir.Parent + ".\n\n" +
 			"A node with a secret responds only to callers with the same secret. On the node's own machine,\n" +
 			"root and the user who runs the node need no secret.",
@@ -82,7 +83,7 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer client.Close()
-	s, err := findStatus(ctx, run, cmd.addr, client)
+	s, err := cmd.findStatus(ctx, run, cmd.addr, client)
 	if err != nil {
 		return err
 	}
@@ -105,13 +106,16 @@ func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
 }
 
 // findStatus asks the node at an address, or else a node that uses a run directory; "" stands for the newest run.
-func findStatus(ctx context.Context, run, addr string, client access.Client) (*train.Status, error) {
+func (m *Main) findStatus(ctx context.Context, run, addr string, client access.Client) (*train.Status, error) {
 	if addr != "" {
 		return client.NodeStatus(ctx, addr)
 	}
 	dir := cmp.Or(run, string(rundir.NewestRunning()))
 	if dir == "" {
 		return nil, notRunning(run)
+	}
+	if dispatch.IsDispatched(dir) {
+		return dispatch.Status(ctx, rundir.Dir(dir), release(), m.quietReporter())
 	}
 	r, err := fleet.ReadRoster(rundir.Dir(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -151,7 +155,11 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	} else {
 		w.printf("%s: %s\n", cmp.Or(s.Job, "no run"), s.State)
 	}
-	w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
+	if s.GRPC == "" { // its machine has answered for it
+		w.printf("asked     %s\n", s.Node)
+	} else {
+		w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))
+	}
 	if len(s.Members)+len(s.Others) == 0 { // it is in no cluster
 		w.printf("waiting   for %s%s\n", ui.Clean(cmp.Or(p.Waiting, "the model")), ui.ActivityText(p.Activity))
 		return

@@ -5,16 +5,20 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
 
@@ -27,10 +31,12 @@ type stopCommand struct {
 func newStopCommand(m *Main) *cobra.Command {
 	cmd := &stopCommand{Main: m}
 	c := &cobra.Command{
-		Use:   "stop ADDRESS",
+		Use:   "stop RUN|ADDRESS",
 		Short: "Stop a run on all its machines, at a checkpoint",
 		Long: "Stop a whole run, and wait until all its nodes have the same checkpoint. ADDRESS is the host, or the\n" +
 			"host:port of --grpc, of any node. The cluster secret is needed, and is found as by 'dlnode join'.\n\n" +
+			"RUN is the run directory of train with --hosts or --kubernetes. The checkpoint is then fetched, and the\n" +
+			"run is removed from its machines.\n\n" +
 			"The nodes exit with code 0. With --after-end stay they idle, and with 'dlnode join --stay' they wait for\n" +
 			"the next run. To resume, repeat the command of the first machine. The command exits with 1 if a\n" +
 			"node lacks the newest checkpoint, or has not confirmed its stop. A node that the others can reach stops\n" +
@@ -42,6 +48,12 @@ func newStopCommand(m *Main) *cobra.Command {
 }
 
 func (cmd *stopCommand) run(ctx context.Context, args []string) error {
+	if dispatch.IsDispatched(args[0]) {
+		return cmd.stopDispatched(ctx, rundir.Dir(args[0]))
+	}
+	if info, err := os.Stat(args[0]); err == nil && info.IsDir() && strings.ContainsAny(args[0], `/\`) {
+		return usage("the run in %s is not on other machines; stop a run on this one with Ctrl-C, or specify the address of a node", args[0])
+	}
 	addr, err := access.NodeAddress(args[0])
 	if err != nil {
 		return err
@@ -93,4 +105,20 @@ func (cmd *stopCommand) run(ctx context.Context, args []string) error {
 		}
 	}
 	return errors.Join(failures...)
+}
+
+// stopDispatched stops the run of dlnode train --hosts or --kubernetes.
+func (cmd *stopCommand) stopDispatched(ctx context.Context, dir rundir.Dir) error {
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	result, err := dispatch.Stop(ctx, dir, release(), cmd.quietReporter())
+	if err != nil {
+		return err
+	}
+	state := "stopped"
+	if result.Finished {
+		state = "finished"
+	}
+	cmd.stdout.printf("%s: %s at step %d, and fetched\n", dir, state, result.Step)
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
@@ -18,7 +19,9 @@ import (
 // trainCommand is dlnode train: dlnode init, followed by dlnode run.
 type trainCommand struct {
 	nodeFlags
-	init initCommand
+	init      initCommand
+	machines  machineFlags
+	elsewhere *dispatch.Options // nil if this machine trains
 }
 
 // The flags that train shares with init and with run.
@@ -36,13 +39,15 @@ func newTrainCommand(m *Main) *cobra.Command {
 		Long: "Train a model on all cores of this machine. DATA is anything that 'dlnode init' accepts, such as chats,\n" +
 			"a table or a folder of images. The job for it is written to NAME.yaml, where you can edit it, and the run\n" +
 			"is saved in runs/NAME. With --from, the job fine-tunes a published model.\n\n" +
-			"Ctrl-C saves a checkpoint, and the same command resumes from there. With --listen, other machines can\n" +
-			"join the run at any time. At the end, the saved model and its base are scored on held-out records.\n\n" +
+			"Ctrl-C saves a checkpoint, and the same command resumes from there. At the end, the saved model and its\n" +
+			"base are scored on held-out records.\n\n" +
+			"With --hosts or --kubernetes, other machines train, and this one gets the result. The run outlives the\n" +
+			"command, which attaches to it again. With --listen, this machine trains, and others can join it.\n\n" +
 			"The tasks of Slurm's srun train as one cluster. So do all commands with --shared and the same run directory.\n\n" +
 			"Flags such as --epochs are written into the job, so the run resumes without them. Another value changes\n" +
 			"the job, unless you have edited that field. If the job, the data or the base model have changed, train\n" +
 			"lists the changes and the commands that continue.",
-		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --listen",
+		Example: "  dlnode train chats.jsonl --from HuggingFaceTB/SmolLM2-135M-Instruct\n  dlnode train houses.csv --target price\n  dlnode train houses.yaml --hosts a,b,c",
 		RunE:    func(c *cobra.Command, args []string) error { return cmd.exit(cmd.run(c, args[0])) },
 	}
 	all, fl := &cobra.Command{}, c.Flags() // the flags that train omits keep their defaults
@@ -51,6 +56,7 @@ func newTrainCommand(m *Main) *cobra.Command {
 	for _, name := range slices.Concat(trainInitFlags, trainNodeFlags) {
 		fl.AddFlag(all.Flags().Lookup(name))
 	}
+	cmd.machines.add(fl)
 	output := fl.Lookup("output")
 	cmd.init.output, output.DefValue, output.Usage = "", "", "job `file` to write for DATA, which also names the run (default NAME.yaml, after the data)"
 	fl.Lookup("dir").Usage = "run `directory`; if it contains an earlier run, that run is resumed (default runs/NAME)"
@@ -65,8 +71,18 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 		return usage("train: the argument is empty (want DATA or job.yaml)")
 	}
 	cmd.resolve(c.Flags())
+	if cmd.elsewhere, err = cmd.machines.options(c.Flags()); err != nil {
+		return err
+	}
+	network := cmd.node.Network
+	if cmd.elsewhere != nil { // the addresses are those of the hosts
+		cmd.node.Network, cmd.node.Shared = runner.Network{}, new(false)
+	}
 	if err := cmd.check(); err != nil {
 		return err
+	}
+	if cmd.elsewhere != nil {
+		cmd.node.Network = network
 	}
 	cmd.followAllocation()
 	var usual rundir.Dir
@@ -84,9 +100,14 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	if err != nil {
 		return err
 	}
-	ctx, stop := cmd.untilStopped(ctx, false)
+	train, stop := cmd.trainHere, func() {}
+	if cmd.elsewhere != nil {
+		train = cmd.trainElsewhere
+	} else {
+		ctx, stop = cmd.untilStopped(ctx, false)
+	}
 	defer stop()
-	result, err := cmd.trainJob(ctx, file)
+	result, err := cmd.trainJob(ctx, file, train)
 	defer result.Close(ctx)
 	if err == nil && result.Finished && cmd.node.Group.Leads() {
 		cmd.printFinalScores(ctx, result)
@@ -133,17 +154,14 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 }
 
 // trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
-func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result runner.Result, err error) {
+func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File, train func(context.Context) (runner.Result, error)) (result runner.Result, err error) {
 	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
-	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
-		cmd.node.Page.Addr = loopbackPage()
-	}
 	if file.BaseReplaced(ctx) {
 		err = errBaseReplaced
 	} else {
-		result, err = cmd.train(ctx)
+		result, err = train(ctx)
 	}
-	if started := result.Saved != nil; err == nil || started {
+	if started := result.Saved != nil || cmd.elsewhere != nil && result.Job != nil; err == nil || started {
 		return result, err
 	}
 	why := failureOf(err, cmd.node.Fork != "")
@@ -154,6 +172,17 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File) (result
 	return result, errors.Join(err, file.Restore())
 }
 
+// trainHere runs a node on this machine.
+func (cmd *trainCommand) trainHere(ctx context.Context) (runner.Result, error) {
+	if cmd.elsewhere != nil { // the run has finished
+		cmd.node.Network = runner.Network{}
+	}
+	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
+		cmd.node.Page.Addr = loopbackPage()
+	}
+	return cmd.train(ctx)
+}
+
 var errBaseReplaced = &train.OtherTrajectoryError{Differences: []string{"the base"}}
 
 // failureOf describes the error of a run that did not start.
@@ -161,6 +190,9 @@ func failureOf(err error, forked bool) draft.Failure {
 	why := draft.Failure{Err: err, Forked: forked, Invalid: is[*train.ConfigError](err)}
 	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {
 		why.Rejected, why.BaseReplaced, why.OtherEnd, why.Differences = true, other == errBaseReplaced, other.Reason, other.Differences
+	}
+	if other, ok := errors.AsType[*dispatch.OtherRunError](err); ok {
+		why.Rejected, why.Elsewhere = true, other.Job
 	}
 	return why
 }

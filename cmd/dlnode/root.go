@@ -61,7 +61,7 @@ func newRootCommand(m *Main) *cobra.Command {
 		newEvalCommand(m), newPredictCommand(m), newGenerateCommand(m), newEmbedCommand(m), newExportCommand(m))
 	section("Verify runs", newCheckpointCommand(m), newReplayCommand(m), newAuditCommand(m))
 	section("Operate a cluster", newSecretCommand(m), newServiceCommand(m), newBenchCommand(m))
-	root.AddCommand(newVersionCommand(m), newManualCommand(m))
+	root.AddCommand(newVersionCommand(m), newManualCommand(m), newHostCommand(m))
 	eachCommand(root, func(c *cobra.Command) {
 		if c.Args == nil { // it takes what its usage line names
 			c.Args = takes(strings.Fields(c.Use)[1:]...)

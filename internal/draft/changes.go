@@ -32,6 +32,7 @@ type Failure struct {
 	BaseReplaced bool     // that is the reason
 	OtherEnd     string   // why the run can't get the job's end; may be empty
 	Differences  []string // that the node has found
+	Elsewhere    []byte   // the canonical job of the run, if that is on other machines
 }
 
 // A ChangedError says why a run can't be resumed, and how to continue.
@@ -60,10 +61,10 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	}
 	dir, _ := run.CheckpointDir(f.Job, f.Dir)
 	successor := f.Successor()
-	if newest, _ := run.NewestRun(dir); newest == nil && (successor == "" || !why.Invalid) {
+	if newest, _ := run.NewestRun(dir); newest == nil && why.Elsewhere == nil && (successor == "" || !why.Invalid) {
 		return why.Err
 	}
-	c := f.Loader.Changes(ctx, f.Job, dir)
+	c := f.Loader.Changes(ctx, f.Job, dir, why.Elsewhere)
 	lines := slices.Concat(c.Base, c.Fields, c.Records, c.Classes)
 	noWayOn := lines == nil || !c.Restarts && !c.Forks
 	switch {
@@ -85,7 +86,11 @@ func (f *File) Explain(ctx context.Context, why Failure) error {
 	if growth := f.growth(c.Samples); growth != "" {
 		text += "\n" + growth
 	}
-	return &ChangedError{text, f.remedies(c, why.BaseReplaced && len(lines) == 1)}
+	remedies := f.remedies(c, why.BaseReplaced && len(lines) == 1)
+	if why.Elsewhere != nil {
+		remedies = append(remedies, Remedy{"The earlier run is still on its machines. To stop and fetch it", shellText([]string{"dlnode", "stop", f.Dir})})
+	}
+	return &ChangedError{text, remedies}
 }
 
 // remedies returns the commands that continue after some changes. onlyBase says that the base was replaced, and nothing else.

@@ -45,8 +45,9 @@ func NewestRun(dir string) (*checkpoint.Run, *checkpoint.Store) {
 }
 
 // Changes compares a job that could not be started with the run in its checkpoint directory, if there is one. It tries each way to
-// continue by building its task, so an error only means that a way is closed.
-func (l Loader) Changes(ctx context.Context, j *job.Job, dir string) (c Changes) {
+// continue by building its task, so an error only means that a way is closed. elsewhere is the canonical job of the run if its
+// checkpoints are on other machines, and otherwise nil.
+func (l Loader) Changes(ctx context.Context, j *job.Job, dir string, elsewhere []byte) (c Changes) {
 	l.Notify = nil
 	now, err := l.TaskWithoutWeights(ctx, new(*j), nil)
 	defer closeData(now)
@@ -59,7 +60,9 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string) (c Changes)
 		_ = dataset.Close(train, test) // they were only read
 	}
 	run, store := NewestRun(dir)
-	if run == nil {
+	if elsewhere != nil {
+		run = &checkpoint.Run{Job: elsewhere}
+	} else if run == nil {
 		return c
 	}
 	c.Base, c.Fields = l.baseChanges(ctx, j, run.Job), l.fieldChanges(ctx, *j, run.Job)
@@ -67,6 +70,9 @@ func (l Loader) Changes(ctx context.Context, j *job.Job, dir string) (c Changes)
 		if c.Records, err = ledger.Changes(ctx, dir, now); err != nil {
 			c.Records = []string{"data: its records can't be compared: " + err.Error()}
 		}
+	}
+	if elsewhere != nil {
+		return c
 	}
 	last, err := store.Load(run.Newest.Path)
 	if err != nil {

@@ -121,6 +121,11 @@ func descendsFromRun(snap *checkpoint.Snapshot) bool {
 	return json.Unmarshal(snap.Meta, &meta) == nil && meta.Inherited > 0
 }
 
+// HasPublishedBase reports whether a task starts from the weights of a published model, and not from those of a run.
+func HasPublishedBase(t *step.Task) bool {
+	return t.Job.Pretrained != nil && t.ForkStart() != nil && IsPublished(t.Job.Pretrained.From) && !descendsFromRun(t.ForkStart())
+}
+
 // KeepLedger stores the ledger of a task's run in its directory of checkpoints, unless it is there. own is from [Loader.Begin], or nil.
 func KeepLedger(ctx context.Context, dir string, t *step.Task, own *ledger.Ledger) (err error) {
 	if own != nil {

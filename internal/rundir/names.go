@@ -106,15 +106,19 @@ func NewestCheckpoints() (Dir, string) {
 
 // NewestRunning returns the latest run in [Parent] that is in progress, or "".
 func NewestRunning() Dir {
-	d, _ := newest(Dir.Roster)
+	d, _ := newest(Dir.Roster, Dir.Machines)
 	return d
 }
 
-// newest returns the path that was modified last among those that match a pattern, with its run.
-func newest(pattern func(Dir) string) (run Dir, path string) {
+// newest returns the path that was modified last among those that match the patterns, with its run.
+func newest(patterns ...func(Dir) string) (run Dir, path string) {
 	var at time.Time
 	for depth, runs := range []Dir{ForJob("*"), ForJob("*").Node("*")} {
-		found, _ := filepath.Glob(pattern(runs)) // it fails only for a malformed pattern
+		var found []string
+		for _, pattern := range patterns {
+			matches, _ := filepath.Glob(pattern(runs)) // it fails only for a malformed pattern
+			found = append(found, matches...)
+		}
 		for _, match := range found {
 			if info, err := os.Stat(match); err == nil && info.ModTime().After(at) {
 				parts := strings.Split(match, string(filepath.Separator))

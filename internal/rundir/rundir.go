@@ -8,6 +8,7 @@
 //	    work-dir                the working directory of that start
 //	    nodes.json              the addresses of the running nodes
 //	    peers.json              the machines that have joined an unfinished run
+//	    machines.json           the hosts or pods of a run that is not yet fetched from them, and its secret
 //	    checkpoints/            FINGERPRINT/VERSION/, and the ledger
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
@@ -57,6 +58,7 @@ const (
 	workDirName      = "work-dir"
 	rosterName       = "nodes.json"
 	peersName        = "peers.json"
+	machinesName     = "machines.json"
 	scoresName       = "scores.json"
 	logsName         = "logs"
 	rendezvousName   = ".nodes"
@@ -70,7 +72,7 @@ const (
 // Names returns what dlnode writes directly into a run directory, except for plots and the directories of nodes and of TensorBoard.
 func Names() []string {
 	return []string{
-		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, CheckpointsName, scoresName, logsName, rendezvousName,
+		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, machinesName, CheckpointsName, scoresName, logsName, rendezvousName,
 		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName,
 	}
 }
@@ -88,6 +90,9 @@ func (d Dir) Roster() string { return d.path(rosterName) }
 
 // Peers returns the file in which the first machine of a run remembers the others.
 func (d Dir) Peers() string { return d.path(peersName) }
+
+// Machines returns the file that exists while the run is on other machines.
+func (d Dir) Machines() string { return d.path(machinesName) }
 
 // Curves returns the plot of the learning curves, without its extension.
 func (d Dir) Curves() string { return d.path(CurvesName) }

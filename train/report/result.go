@@ -40,7 +40,7 @@ type Result struct {
 	PositiveClass string `json:"positive_class,omitempty"`
 
 	// Assessment compares the final model with a trivial baseline. It is nil if the run is not finished, if the node was stopped
-	// meanwhile, and if the node reads its data from other nodes.
+	// meanwhile, and if the node has only a part of the data.
 	Assessment *Assessment `json:"assessment,omitempty"`
 
 	//lint:ignore U1000 package bridge calls the promoted methods

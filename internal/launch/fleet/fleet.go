@@ -124,7 +124,7 @@ func Run(ctx context.Context, cfg Config) (Outcome, error) {
 
 func start(cfg Config) (*Fleet, error) {
 	f := &Fleet{
-		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: newOutput(), addrs: newAddresses(cfg.Host),
+		cfg: cfg, label: cmp.Or(cfg.Label, rand.Text()), out: NewOutput(), addrs: newAddresses(cfg.Host),
 		roster: Roster{PID: os.Getpid(), Job: cfg.JobName, Started: time.Now()},
 		mail:   make(chan func(time.Time), 256), gone: make(chan struct{}),
 	}

@@ -76,7 +76,8 @@ const (
 	holdFor = 300 * time.Millisecond
 )
 
-func newOutput() *Output {
+// NewOutput returns an Output that knows no node.
+func NewOutput() *Output {
 	return &Output{nodes: map[string]*nodeOutput{}, seen: map[eventKey]bool{}, opened: map[uint64]bool{}}
 }
 
@@ -116,6 +117,15 @@ func (o *Output) Line(now time.Time, id string, line []byte) (l train.Line) {
 		o.Print("%s: %s", id, line)
 		return train.Line{}
 	}
+	o.Report(now, id, l)
+	return l
+}
+
+// Silent notes that a node's lines no longer arrive, although it may be running.
+func (o *Output) Silent(id string) { o.node(id).alive = false }
+
+// Report handles a decoded line.
+func (o *Output) Report(now time.Time, id string, l train.Line) {
 	n := o.node(id)
 	n.heard = now
 	switch {
@@ -132,7 +142,6 @@ func (o *Output) Line(now time.Time, id string, line []byte) (l train.Line) {
 	case l.Result != nil:
 		n.result = l.Result
 	}
-	return l
 }
 
 // progress shows the progress of the reporter, or of the node that takes over from it.

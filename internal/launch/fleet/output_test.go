@@ -21,7 +21,7 @@ type play struct {
 }
 
 func newPlay(t *testing.T, nodes ...string) *play {
-	p := &play{t, newOutput(), time.Unix(1000, 0)}
+	p := &play{t, NewOutput(), time.Unix(1000, 0)}
 	for _, id := range nodes {
 		p.out.Process(p.now, supervise.Event{Kind: supervise.Started, ID: id, PID: 7, Attempt: 1})
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 )
@@ -13,7 +14,7 @@ import (
 type Guest struct {
 	agent.Invitation
 	Parent rundir.Dir    // of its default directory
-	Bases  string        // the directory that keeps pretrained weights for later runs; "" is none
+	Bases  swarm.Cache   // keeps pretrained weights for later runs; its default limit is that of the data
 	Memory view.Memory   // of its last process
 	Probes *train.Health // answers health checks between runs too; may be nil
 
@@ -28,7 +29,7 @@ func RunGuest(ctx context.Context, o Options, g Guest, r Reporter) (Result, erro
 	o.Label, o.Data.From = g.Label, Peers
 	n := newNode(o, r)
 	n.guest, n.joined = g, &agent.Joined{Invitation: g.Invitation}
-	n.joined.Cache.Dir = g.Bases
+	n.joined.Cache = g.Bases
 	n.earlier.Memory, n.met = g.Memory, g.Met
 	return n.run(ctx)
 }

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -10,31 +11,31 @@ import (
 // usualMachines is the number of machines for which a job needs no remark.
 const usualMachines = 8
 
-// reportIdleMachines says how many machines have work, if a node invites others and they are few. It warns if that is only this one, or
+// ReportIdleMachines says how many machines have work, if they are few. It warns if that is only this one, or
 // fewer than are expected. A job never depends on --listen, because the model is a function of the job.
-func (n *node) reportIdleMachines() {
-	units := n.Job.Units()
-	if !n.Listen || n.joined != nil || units >= max(usualMachines, n.Expect) {
+func (o Options) ReportIdleMachines(log *slog.Logger) {
+	units := o.Job.Units()
+	if units >= max(usualMachines, o.Expect) {
 		return
 	}
 	reason := "a step has " + ui.Plural(units, "microbatch") + " (batch.global / batch.microbatch)"
-	if inRounds := n.Job.Sync != nil && n.Job.Sync.LocalSteps > 1; inRounds || units < n.Job.Batch.Microbatches() {
+	if inRounds := o.Job.Sync != nil && o.Job.Sync.LocalSteps > 1; inRounds || units < o.Job.Batch.Microbatches() {
 		reason = "it has " + ui.Plural(units, "virtual worker") + " (sync.virtual_workers)"
 	}
-	machines := max(2, n.Expect)
+	machines := max(2, o.Expect)
 	if machines <= units {
-		n.log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))
+		log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))
 		return
 	}
 	remedy := fmt.Sprintf("; edit it, or write one with 'dlnode init --machines %d'", machines)
-	if successor := n.Draft.Successor(); successor != "" && !strings.Contains(successor, " --machines ") {
+	if successor := o.Draft.Successor(); successor != "" && !strings.Contains(successor, " --machines ") {
 		remedy = fmt.Sprintf(".\nTo train on %d machines, with a new job:\n  %s --machines %[1]d", machines, successor)
 	}
 	have := "one machine"
 	if units > 1 {
 		have = fmt.Sprint(units, " machines")
 	}
-	n.log.Warn("the job has work for only " + have + ", because " + reason + remedy)
+	log.Warn("the job has work for only " + have + ", because " + reason + remedy)
 }
 
 // warnOfIdleNodes warns if the job has no work for some of the nodes, and reports whether it has warned.

@@ -227,7 +227,7 @@ func (j *joiner) train(ctx context.Context, run *joinedRun) error {
 		}
 	}
 	if j.Persists {
-		guest.Bases = j.Runs.Bases()
+		guest.Bases.Dir = j.Runs.Bases()
 	}
 
 	var watcher sync.WaitGroup

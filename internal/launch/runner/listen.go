@@ -66,6 +66,14 @@ func (n *Network) findPorts() {
 	n.Bind = cmp.Or(n.Bind, usualOrFree("", access.GossipPort))
 }
 
+// PreferPortOf replaces the port 0 of Bind by that of an earlier address if it is free, since other nodes look for a restarted one there.
+func (n *Network) PreferPortOf(earlier string) {
+	_, port, err := net.SplitHostPort(earlier)
+	if _, own, _ := net.SplitHostPort(cluster.Bracket(n.Bind)); err == nil && cmp.Or(own, "0") == "0" {
+		n.Bind = usualOrFree(n.bindHost(), port)
+	}
+}
+
 // joinedName returns the default name of a joined node, HOST@IP. Machines that are set up alike often have the same host name, and
 // they join a new run at the same moment, too soon to learn each other's names.
 func joinedName(gossip cluster.Config) string {

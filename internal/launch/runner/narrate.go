@@ -60,9 +60,7 @@ func (a *narrator) logMemory(t *step.Task) {
 		beside += t.EpochCopyBytes(gradients) + t.EpochPredictorBytes(a.threads)
 	}
 	gigabytes := func(nodes int) float64 {
-		training := t.Resident(a.threads, nodes)
-		assessing := t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
-		return math.Ceil(float64(max(memlimit.Peak(), beside+max(training, assessing)))/1e8) / 10
+		return math.Ceil(float64(max(memlimit.Peak(), PeakBytes(t, a.threads, nodes, beside)))/1e8) / 10
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
 	if a.Listen {
@@ -111,4 +109,10 @@ func (a *narrator) logTime(left time.Duration) {
 		text += ", or less with early stopping"
 	}
 	a.log.Info(text)
+}
+
+// PeakBytes returns the memory that a node needs to train a task and to assess its model. beside is that of the data and the observers.
+func PeakBytes(t *step.Task, threads, nodes int, beside int64) int64 {
+	assessing := t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
+	return beside + max(t.Resident(threads, nodes), assessing)
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
+	"github.com/dlnode/dlnode/internal/sys/shell"
 	"github.com/dlnode/dlnode/observe/tensorboard"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
@@ -73,7 +74,9 @@ func (n *node) serve(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	n.reportIdleMachines()
+	if n.invites() {
+		n.ReportIdleMachines(n.log)
+	}
 	if err := n.configure(); err != nil {
 		return err
 	}
@@ -143,6 +146,11 @@ func (n *node) claimDir() (release func() error, err error) {
 		}
 	}
 	n.Dir = cmp.Or(n.Dir, string(parent.Node(n.cfg.Gossip.Name)))
+	if files.Exists(rundir.Dir(n.Dir).Machines()) {
+		stop := shell.Local().Join([]string{"dlnode", "stop", n.Dir})
+		return nil, errors.Join(release(), run.Invalid("the run in %s is on other machines. To attach to it, repeat its command with --hosts or --kubernetes. "+
+			"To continue it here, first stop and fetch it:\n  %s", n.Dir, stop))
+	}
 	n.Checkpoints = n.Checkpoints.Of(n.Job, n.Dir)
 	n.cfg.Dir, n.cfg.Checkpoints, n.cfg.Data = n.Dir, n.Checkpoints.Dir, n.Data.Env(n.Loader.Env, n.Dir)
 	if n.joined != nil && !n.Named {

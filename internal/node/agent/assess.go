@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -18,7 +19,7 @@ import (
 const assessTimeout = time.Minute
 
 // startAssessment assesses the model of a finished run in the background, once, and writes the result to the log and the journal. The
-// state no longer changes. A node that reads its data from other nodes makes no assessment, since they may have exited.
+// state no longer changes. A node that lacks some of the data makes no assessment, since the others may have exited.
 func (a *agent) startAssessment(ctx context.Context) {
 	if a.assessed != nil {
 		return
@@ -26,9 +27,10 @@ func (a *agent) startAssessment(ctx context.Context) {
 	a.assessed = make(chan *report.Assessment, 1)
 	s := a.host.Node().State()
 	a.retireEngine()
+	hasData := a.host.Node().Views().Fact().Data.Complete()
 	go func() {
 		defer close(a.assessed)
-		if p := a.cfg.FromPeers; p != nil && !p.OwnData {
+		if !hasData {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, assessTimeout)
@@ -40,14 +42,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 		if s.Skipped > 0 {
 			r.Warnings = append(r.Warnings, skippedText(s))
 		}
-		for _, c := range r.Comparisons {
-			if c.Metric != recipe.EndProbability { // a warning reports it if it is low
-				a.log.Info("saved model: " + c.String())
-			}
-		}
-		for _, w := range r.Warnings {
-			a.log.Warn(w)
-		}
+		LogAssessment(a.log, r)
 		a.report.journal.Write(journal.Record{T: "assessment", Time: time.Now(), Transition: s.Transition, Step: s.Step, Assessment: r})
 		a.assessed <- r
 	}()
@@ -95,4 +90,16 @@ func checkSkipped(t *step.Task, s *step.State) error {
 
 func skippedText(s *step.State) string {
 	return fmt.Sprintf("%d of %d steps were skipped because the gradient was not finite; lower the learning rate, or set clip_norm", s.Skipped, s.Step)
+}
+
+// LogAssessment logs the comparisons and the warnings of an assessment.
+func LogAssessment(log *slog.Logger, r *report.Assessment) {
+	for _, c := range r.Comparisons {
+		if c.Metric != recipe.EndProbability { // a warning reports it if it is low
+			log.Info("saved model: " + c.String())
+		}
+	}
+	for _, w := range r.Warnings {
+		log.Warn(w, "event", "assessment")
+	}
 }

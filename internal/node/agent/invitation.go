@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/swarm"
 )
@@ -71,11 +72,18 @@ func (s *server) encodedInvitation() ([]byte, error) {
 // firstInvitation returns the part of the Invitation that never changes. It is called once.
 func (s *server) firstInvitation() Invitation {
 	close(s.invited)
-	a, j := s.agent, s.agent.task.Job
+	a := s.agent
+	inv := Invite(a.task)
+	inv.Label, inv.Nodes, inv.MinNodes = a.cfg.Gossip.Label, a.expectedNodes(), cmp.Or(a.cfg.MinNodes, inv.MinNodes)
+	return inv
+}
+
+// Invite returns the part of an Invitation that follows from the task.
+func Invite(t *step.Task) Invitation {
+	c := t.Job.Checkpoint
 	return Invitation{
-		Run: a.task.Trajectory, Job: string(j.Canonical()), Forked: a.task.ForkStart() != nil, Label: a.cfg.Gossip.Label, Nodes: a.expectedNodes(),
-		EverySteps: j.Checkpoint.EverySteps, EveryMinutes: j.Checkpoint.EveryMinutes,
-		SharedBase: j.Checkpoint.SharedBase, Keep: j.Checkpoint.Keep, Replicas: j.Checkpoint.Replicas, MinNodes: cmp.Or(a.cfg.MinNodes, j.MinNodes),
+		Run: t.Trajectory, Job: string(t.Job.Canonical()), Forked: t.ForkStart() != nil, MinNodes: t.Job.MinNodes,
+		EverySteps: c.EverySteps, EveryMinutes: c.EveryMinutes, SharedBase: c.SharedBase, Keep: c.Keep, Replicas: c.Replicas,
 	}
 }
 

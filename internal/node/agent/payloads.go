@@ -78,16 +78,11 @@ func (s *sharedData) get(ctx context.Context) (*dataset.Share, error) {
 	return s.data, nil
 }
 
-// part returns a compressed part of a file, or the whole file if length is 0.
+// part is like pull.AnswerData.
 func (s *sharedData) part(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
 	data, err := s.get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if length == 0 {
-		return data.Whole(ctx, name, pull.Data.Limit, func([]byte) error { return nil })
-	}
-	blob := make([]byte, length)
-	n, err := data.Part(ctx, name, offset, blob, func(int) error { return nil })
-	return pull.Compress(blob[:n]), err
+	return pull.AnswerData(ctx, data, name, offset, length)
 }

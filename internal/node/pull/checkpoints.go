@@ -29,7 +29,7 @@ func Answer(dir, path string, offset int64, length int) ([]byte, error) {
 	if path == "" || strings.HasSuffix(path, "/") {
 		return list(name)
 	}
-	return read(name, offset, length)
+	return ReadPart(name, offset, length)
 }
 
 func list(dir string) (blob []byte, err error) {
@@ -40,7 +40,8 @@ func list(dir string) (blob []byte, err error) {
 	return blob, err
 }
 
-func read(name string, offset int64, length int) ([]byte, error) {
+// ReadPart returns at most length bytes of a file or, if length is 0, its size as a decimal number.
+func ReadPart(name string, offset int64, length int) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err

@@ -1,9 +1,12 @@
 package pull
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/dlnode/dlnode/dataset"
 )
 
 // Parts of the dataset's files travel compressed, because texts are stored with their padding, which is often most of their bytes. S2 is
@@ -22,4 +25,14 @@ func Decompress(dst, sent []byte) (int, error) {
 	}
 	part, err := s2.Decode(dst, sent)
 	return len(part), err
+}
+
+// AnswerData serves [Data]: a compressed part of a file, or the whole file if length is 0.
+func AnswerData(ctx context.Context, data *dataset.Share, name string, offset int64, length int) ([]byte, error) {
+	if length == 0 {
+		return data.Whole(ctx, name, Data.Limit, func([]byte) error { return nil })
+	}
+	blob := make([]byte, length)
+	n, err := data.Part(ctx, name, offset, blob, func(int) error { return nil })
+	return Compress(blob[:n]), err
 }

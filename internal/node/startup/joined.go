@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (n *node) setJoinedTask() error {
 		n.Log.Warn("cannot read the initial state of the run; copying it again", "dir", n.Checkpoints)
 	}
 	spec, kept := n.Job.Data.(dataset.Spec), n.Loader.Env.KeepDir
-	n.Joined.Cache.Limit = n.Loader.Env.KeepBytes
+	n.Joined.Cache.Limit = cmp.Or(n.Joined.Cache.Limit, n.Loader.Env.KeepBytes)
 	n.FromPeers = &agent.FromPeers{
 		Job: n.Job, Joined: n.Joined, Kept: dataset.KeptFromPeers(kept, spec) && (start != nil || !n.Joined.Forked),
 		Forget: func() error { return dataset.ForgetPeers(kept) },

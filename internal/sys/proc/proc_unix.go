@@ -58,3 +58,9 @@ func Ended(state *os.ProcessState) (status int, signal string) {
 		return 128 + int(s.Signal()), s.Signal().String()
 	}
 }
+
+// Detach gives a child a session of its own, so that it outlives this process and its terminal.
+func Detach(child *exec.Cmd) { child.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
+
+// CanPrompt reports whether a child could ask the user a question.
+func CanPrompt() bool { return HasTerminal() }

@@ -87,3 +87,14 @@ func Ended(state *os.ProcessState) (status int, signal string) {
 	}
 	return state.ExitCode(), ""
 }
+
+// Detach gives a child a process group of its own, so that Ctrl-C doesn't reach it.
+func Detach(child *exec.Cmd) {
+	child.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
+}
+
+// CanPrompt reports whether a child could ask the user a question.
+func CanPrompt() bool {
+	var mode uint32
+	return windows.GetConsoleMode(windows.Stdin, &mode) == nil
+}

@@ -41,6 +41,7 @@ var layers = map[string]string{
 	"tune":            bottom + "nn job",
 	"gonumblas":       bottom + "allreduce/packing",
 	"examples":        "",
+	"deploy/k8s":      "",
 
 	"train/report":      bottom + "checkpoint",
 	"internal/engine":   belowEngine,
@@ -52,7 +53,7 @@ var layers = map[string]string{
 	"infer":           belowEngine + "internal/engine internal/run internal/evaluate",
 	"train":           belowTrain,
 	"observe":         belowTrain + "train infer",
-	"internal/launch": belowTrain + "train observe internal/draft internal/evaluate",
+	"internal/launch": belowTrain + "train observe internal/draft internal/evaluate deploy/k8s",
 	"tune/search":     belowTrain + "train internal/launch",
 	"cmd":             belowTrain + "train infer observe internal/launch internal/evaluate internal/draft tune/search examples",
 
@@ -79,7 +80,7 @@ var libraries = map[string][]string{
 	"github.com/spf13/cobra":           {"cmd/dlnode/"},
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
-	"go.yaml.in/yaml/v3":               {"job/", "tune/", "internal/draft/settings.go"},
+	"go.yaml.in/yaml/v3":               {"job/", "tune/", "internal/draft/settings.go", "internal/launch/dispatch/manifests.go"},
 	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "dataset/picture/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
 	"gonum.org/v1/gonum":               {"gonumblas/"},
 	"gonum.org/v1/plot":                {"internal/launch/chart/"},

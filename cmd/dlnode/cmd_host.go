@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dlnode/dlnode/internal/launch/host"
+)
+
+// newHostCommand returns the commands that "dlnode train --hosts" and "--kubernetes" run on each machine.
+func newHostCommand(m *Main) *cobra.Command {
+	var cfg host.Config
+	run := func(do func(context.Context) error) func(*cobra.Command, []string) error {
+		return does(func(ctx context.Context, args []string) (err error) {
+			f := nodeFlags{Main: m, node: cfg.Node}
+			if cfg.Node, err = f.options(); err != nil {
+				return err
+			}
+			cfg.Dir, cfg.Log = host.Dir(args[0]), f.newLog(m.stderr)
+			return do(ctx)
+		})
+	}
+	serve := &cobra.Command{Use: "serve DIR", Short: "Answer a client on standard input and output", RunE: run(func(ctx context.Context) error {
+		program, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		if connection := strings.Fields(m.getenv("SSH_CONNECTION")); len(connection) == 4 {
+			cfg.Reached = connection[2]
+		}
+		if cfg.Bases != "" { // a pod has a keeper already
+			cfg.Keeper = func() *exec.Cmd {
+				return exec.Command(program, "host", "keep", "--bases", cfg.Bases, "--", string(cfg.Dir))
+			}
+		}
+		return host.Serve(ctx, cfg, m.stdin, m.stdout)
+	})}
+	keep := &cobra.Command{Use: "keep DIR", Short: "Run the node that a client has ordered", RunE: run(func(ctx context.Context) error {
+		ctx, stop := m.untilStopped(ctx, false)
+		defer stop()
+		return host.Keep(ctx, cfg)
+	})}
+	keep.Flags().BoolVar(&cfg.Stay, "stay", false, "wait for orders until SIGTERM")
+	keep.Flags().StringVar(&cfg.Node.Health, "health", "", "`host:port` for health checks")
+	keep.Flags().StringVar(&cfg.Node.Zone, "zone", "", "`name` of this node's rack or region")
+	c := group("host", "The part of train --hosts and --kubernetes that runs on each machine", serve, keep)
+	c.PersistentFlags().StringVar(&cfg.Bases, "bases", "", "`directory` that keeps published models for later runs")
+	c.Hidden = true
+	return c
+}

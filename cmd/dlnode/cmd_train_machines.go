@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/interrupt"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
+
+// machineFlags are the flags with which dlnode train runs on other machines.
+type machineFlags struct {
+	hosts, programs []string
+	hostfile        string
+	pods            dispatch.Kubernetes
+	printManifests  bool
+}
+
+func (f *machineFlags) add(fl *pflag.FlagSet) {
+	fl.StringSliceVar(&f.hosts, "hosts", nil, "train on these `hosts` instead of this machine, comma-separated, each as ssh takes it; they need neither dlnode nor the data")
+	fl.StringVar(&f.hostfile, "hostfile", "", "`file` with one host on each line, as for mpirun; like --hosts")
+	fl.StringArrayVar(&f.programs, "program", nil, "build of dlnode for hosts with another system or processor than this machine; repeat the flag for another `file`")
+	fl.IntVar(&f.pods.Pods, "kubernetes", 0, "train on this `number` of pods instead of this machine, in the current context and namespace of kubectl")
+	fl.StringVar(&f.pods.Image, "image", "", "`name` of an image with this release of dlnode, for --kubernetes")
+	fl.IntVar(&f.pods.CPUs, "cpus", 1, "`number` of CPUs and threads of each pod")
+	fl.StringVar(&f.pods.Patch, "kubernetes-patch", "", "`file` with a patch of the StatefulSet, such as tolerations or a pull secret")
+	fl.BoolVar(&f.printManifests, "print-manifests", false, "print the objects of --kubernetes instead of training; if they exist, the command uses them")
+}
+
+// options checks the flags, and returns nil if the run is to be on this machine.
+func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err error) {
+	given := func(names string) string {
+		return cmp.Or(slices.DeleteFunc(strings.Fields(names), func(name string) bool { return !fl.Changed(name) })...)
+	}
+	forHosts, forPods := given("hosts hostfile"), given("kubernetes")
+	switch only, local := given("image cpus kubernetes-patch print-manifests"), given(localFlags); {
+	case forHosts != "" && forPods != "":
+		return nil, usage("--%s cannot be combined with --kubernetes", forHosts)
+	case forPods == "" && only != "":
+		return nil, usage("--%s needs --kubernetes", only)
+	case forHosts == "" && fl.Changed("program"):
+		return nil, usage("--program needs --hosts or --hostfile")
+	case forHosts == "" && forPods == "":
+		return nil, nil
+	case local != "":
+		return nil, usage("--%s cannot be combined with --%s, with which this machine does not train", local, forHosts+forPods)
+	case forHosts != "":
+		o = &dispatch.Options{Programs: f.programs}
+		if o.Hosts, err = dispatch.ReadHosts(f.hosts, f.hostfile); err == nil && o.Hosts == nil {
+			err = usage("--%s is empty", forHosts)
+		}
+		return o, cmp.Or(err, needsProgram("ssh", forHosts))
+	case f.pods.Image == "":
+		return nil, usage("--kubernetes needs --image with an image of this release; build it once with 'docker build -t REGISTRY/dlnode .' in the source, and push it")
+	case given("bind grpc") != "":
+		return nil, usage("--%s cannot be combined with --kubernetes, whose pods have their own addresses", given("bind grpc"))
+	}
+	return &dispatch.Options{Kubernetes: &f.pods}, invalid(field.Check(f.pods.Pods > 0, "--kubernetes", f.pods.Pods, "1 or more"),
+		field.Check(f.pods.CPUs > 0, "--cpus", f.pods.CPUs, "1 or more"), needsProgram("kubectl", forPods))
+}
+
+// localFlags concern a node on this machine.
+const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file http tensorboard background"
+
+func needsProgram(name, flag string) error {
+	if _, err := exec.LookPath(name); err != nil {
+		return usage("--%s needs the program %s: %w", flag, name, err)
+	}
+	return nil
+}
+
+// trainElsewhere is like nodeFlags.train, on other machines. Ctrl-C stops the run; a second one, or any other signal, only this command.
+func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Result, err error) {
+	node, err := cmd.options()
+	if err != nil {
+		return result, err
+	}
+	if cmd.machines.printManifests {
+		objects, err := dispatch.Manifests(ctx, node, cmd.machines.pods)
+		cmd.stdout.printf("%s", objects)
+		return result, err
+	}
+	attached, detach := context.WithCancel(ctx)
+	defer detach()
+	stop := make(chan struct{})
+	unwatch := interrupt.Watch(func(s os.Signal) {
+		if s == os.Interrupt && !notify.Closed(stop) {
+			close(stop)
+		} else {
+			detach()
+		}
+	})
+	cmd.elsewhere.Stop = stop
+	result, err = dispatch.Train(attached, node, *cmd.elsewhere, cmd.newReporter())
+	unwatch()
+	if notify.Closed(stop) {
+		result.Saved = nil // Ctrl-C skips the scores
+	}
+	switch {
+	case err == dispatch.ErrFinished:
+		return cmd.trainHere(ctx)
+	case is[*dispatch.DetachedError](err):
+		cmd.stderr.messagef("%v\n", err)
+		return result, runner.ErrLeft
+	case err != nil && result.Job == nil && (notify.Closed(stop) || attached.Err() != nil):
+		return result, errInterrupted
+	}
+	return result, err
+}
+
+// quietReporter returns the reporter of a command that only asks the machines of a run.
+func (m *Main) quietReporter() runner.Reporter {
+	r := &personReporter{stderr: m.stderr, display: m.stderr.display(), loaded: func() {}}
+	r.log = slog.New(ui.Handler{Func: r.show})
+	return r
+}

@@ -1,0 +1,269 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+const (
+	stopLimit   = 5 * time.Minute // for the nodes to write their checkpoints
+	reachLimit  = time.Minute     // for a machine that has the run to answer
+	maxAttempts = 5               // to fetch a result
+)
+
+// stop stops the run and collects it.
+func (c *client) stop(ctx context.Context) (report.Result, error) {
+	defer c.watchAll(ctx)()
+	return c.conclude(ctx)
+}
+
+// stopForOther stops a run that another command is attached to, and so leaves the record and the result to that.
+func (c *client) stopForOther(ctx context.Context) (report.Result, error) {
+	defer c.watchAll(ctx)()
+	c.rec.Stopping, c.readOnly = true, true
+	var last report.Result
+	err := c.await(ctx, func() (bool, error) {
+		for _, m := range c.those(func(m *machine) bool { return m.report.Result != nil && m.report.Result.Step >= last.Step }) {
+			last = *m.report.Result
+		}
+		if !files.Exists(c.dir.Machines()) {
+			return true, nil
+		}
+		if time.Since(c.began) > stopLimit {
+			return false, fmt.Errorf("the command that uses %s has not fetched the run", c.dir)
+		}
+		return false, c.giveOrders()
+	})
+	return last, err
+}
+
+// conclude stops the run unless it has ended, fetches its result, and removes it from the machines.
+func (c *client) conclude(ctx context.Context) (result report.Result, err error) {
+	failure := c.fatal()
+	if c.local != nil && len(c.those(func(m *machine) bool { return m.dropped == nil })) == 0 {
+		failure = cmp.Or(failure, c.noMachine())
+	}
+	for attempt := 1; ; attempt++ {
+		if err = c.awaitEnd(ctx); err == nil {
+			result, err = c.fetch(ctx)
+		}
+		if !errors.Is(err, pipe.ErrLost) || attempt == maxAttempts || ctx.Err() != nil {
+			break
+		}
+		c.log.Warn("the copy is interrupted, and will resume", "error", err)
+		for _, m := range c.those(func(m *machine) bool { return m.link != nil && notify.Closed(m.link.Done()) }) {
+			m.link, m.report = nil, host.Report{} // before its watcher says so
+		}
+	}
+	if err != nil {
+		return result, c.abandon(ctx, errors.Join(failure, err))
+	}
+	return result, errors.Join(failure, c.removeAll(ctx))
+}
+
+// awaitEnd waits until a node has finished the run, or until all that answer have stopped it.
+func (c *client) awaitEnd(ctx context.Context) error {
+	began := time.Now()
+	return c.await(ctx, func() (bool, error) {
+		if tried, _ := c.allTried(); !tried {
+			return false, nil
+		}
+		if len(c.inPhase(host.Finished)) > 0 {
+			return true, nil
+		}
+		used := c.those(func(m *machine) bool { return m.link != nil && m.Used })
+		busy := slices.DeleteFunc(slices.Clone(used), func(m *machine) bool { return m.report.Phase.Ended() })
+		hasState := func(m *machine) bool { return m.report.Seeded || m.report.Newest > 0 || m.report.Ready != nil }
+		if c.rec.Seeded && !slices.ContainsFunc(used, hasState) {
+			if c.sayOnce("waiting for a machine that has the run to answer"); time.Since(began) > reachLimit {
+				return false, errors.New("no machine that has the run answers")
+			}
+			return false, nil
+		}
+		if len(busy) == 0 {
+			return true, nil
+		}
+		if time.Since(began) > stopLimit {
+			c.log.Warn("continuing without the last checkpoint of " + namesOf(busy) + ", which has not stopped")
+			return true, nil
+		}
+		if !c.rec.Stopping {
+			c.rec.Stopping, c.unsaved, c.seeding = true, true, nil
+			c.log.Info("stopping the run on " + namesOf(used) + " at a checkpoint; Ctrl-C leaves the rest to the next command")
+		}
+		return false, c.giveOrders()
+	})
+}
+
+// fetch copies the files of all nodes, and the newest checkpoint. That comes last, since it marks a finished run as fetched.
+func (c *client) fetch(ctx context.Context) (result report.Result, err error) {
+	c.flush()
+	c.setTraining(false)
+	sources := c.those(func(m *machine) bool { return m.link != nil && m.Used })
+	slices.SortStableFunc(sources, func(a, b *machine) int {
+		return cmp.Or(cmp.Compare(b.report.Newest, a.report.Newest), cmp.Compare(rank[b.report.Phase], rank[a.report.Phase]))
+	})
+	for _, m := range sources {
+		if err := c.fetchNode(ctx, m); err != nil && m.report.Newest > 0 {
+			c.log.Warn("cannot fetch the journal of "+m.Name, "error", err)
+		}
+	}
+	if c.local != nil {
+		result.Step = c.local.step
+	}
+	if len(sources) == 0 || sources[0].report.Newest == 0 {
+		return result, nil
+	}
+	var errs []error
+	for _, m := range sources {
+		if m.report.Newest < sources[0].report.Newest {
+			break
+		}
+		if result, err = c.fetchResult(ctx, m); err == nil {
+			return result, nil
+		}
+		errs = append(errs, fmt.Errorf("cannot fetch the checkpoint from %s: %w", m.Name, err))
+	}
+	return result, errors.Join(errs...)
+}
+
+// rank orders the nodes that have the same checkpoint by what else they have.
+var rank = map[host.Phase]int{host.Finished: 3, host.Scoring: 2, host.Stopped: 1}
+
+// fetchResult copies the scores and the newest checkpoint of a machine.
+func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Result, err error) {
+	if err := c.fetchFile(ctx, m, c.dir.Scores(), files.Rename); err != nil {
+		return result, err
+	}
+	dir := c.rec.Checkpoints
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(string(c.dir), dir)
+	}
+	path, err := host.CopyCheckpoint(ctx, m.link.Conn, dir, c.rec.Invitation.Run, m.report.Newest, func(t host.Transfer) { c.showTransfer(m.Name, t) })
+	if err != nil {
+		return result, err
+	}
+	store, err := checkpoint.Open(checkpoint.OS(), dir)
+	if err != nil {
+		return result, err
+	}
+	if _, err := store.Prune(c.rec.Invitation.Run, m.report.Newest, c.rec.Invitation.Keep); err != nil {
+		c.log.Warn("cannot remove old checkpoints", "error", err)
+	}
+	result = *cmp.Or(m.report.Result, &result)
+	result.Checkpoint, result.Standby, result.Step = path, false, store.Find(c.rec.Invitation.Run, m.report.Newest).Manifest.Step
+	return result, nil
+}
+
+// fetchNode copies the files that describe the work of a node.
+func (c *client) fetchNode(ctx context.Context, m *machine) error {
+	dir := c.dirOf(m.Machine)
+	return errors.Join(
+		c.fetchFile(ctx, m, dir.Journal(), func(from, to string) error { return appendAt(from, to, m.Journal) }),
+		c.fetchFile(ctx, m, dir.About(), files.Rename),
+		c.fetchFile(ctx, m, dir.Samples(), files.Rename))
+}
+
+// appendAt replaces what a file has from an offset on by the content of another, which it removes.
+func appendAt(from, to string, offset int64) (err error) {
+	defer func() { err = errors.Join(err, files.Remove(from)) }()
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close() // it is only read
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	if err = target.Truncate(offset); err == nil {
+		_, err = io.Copy(io.NewOffsetWriter(target, offset), source)
+	}
+	return errors.Join(err, target.Sync(), target.Close())
+}
+
+// fetchFile copies the file with the name of path from the run directory of a machine, if that has one. store moves the copy to path.
+func (c *client) fetchFile(ctx context.Context, m *machine, path string, store func(from, to string) error) error {
+	name := host.CallFile + filepath.Base(path)
+	if _, err := m.link.Call(ctx, pipe.Request{Name: name}); err != nil {
+		return files.IgnoreMissing(err)
+	}
+	partial := path + ".copy"
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o777), files.RemoveAll(partial)); err != nil {
+		return err
+	}
+	progress := func(done, total int64) {
+		c.showTransfer(m.Name, host.Transfer{What: filepath.Base(path), Done: done, Total: total})
+	}
+	if err := host.CopyFile(ctx, m.link.Conn, name, partial, progress); err != nil {
+		return errors.Join(err, files.RemoveAll(partial))
+	}
+	return store(partial, path)
+}
+
+// removeAll removes the run from the machines, says what is left, and removes the record.
+func (c *client) removeAll(ctx context.Context) error {
+	used := c.those(func(m *machine) bool { return m.Used })
+	errs := make([]error, len(used))
+	var removing sync.WaitGroup
+	for i, m := range used {
+		if errs[i] = cmp.Or(m.trouble, errors.New("no answer")); m.link != nil {
+			removing.Go(func() { errs[i] = m.link.CallJSON(ctx, host.CallRemove, nil, nil) })
+		}
+	}
+	removing.Wait()
+	gone, releaseErr := c.platform.release(ctx)
+	if ctx.Err() != nil {
+		return c.abandon(ctx, context.Cause(ctx))
+	}
+	var left []*Machine
+	var reasons string
+	for i, m := range used {
+		if errs[i] != nil && !gone {
+			left, reasons = append(left, m.Machine), fmt.Sprintf("%s\n  %s: %v", reasons, m.Name, errs[i])
+		}
+	}
+	if releaseErr != nil {
+		reasons += fmt.Sprintf("\n  %v", releaseErr)
+	}
+	if reasons != "" {
+		c.log.Warn("a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " + strings.Join(c.platform.removal(left), "\n  "))
+	}
+	return files.IgnoreMissing(files.Remove(c.dir.Machines()))
+}
+
+// abandon returns the error of a command that ends before its run is fetched, with what is left. If no machine has anything, it leaves
+// nothing.
+func (c *client) abandon(ctx context.Context, err error) error {
+	var used []*Machine
+	for _, m := range c.those(func(m *machine) bool { return m.Used }) {
+		used = append(used, m.Machine)
+	}
+	if used == nil && (ctx.Err() == nil || c.rec.Pods == nil) {
+		return errors.Join(err, c.removeAll(context.WithoutCancel(ctx)))
+	}
+	remains := "The run stays on its machines. The same command attaches to it again, and this one stops and fetches it:\n  " +
+		shell.Local().Join([]string{"dlnode", "stop", string(c.dir)})
+	if ctx.Err() != nil {
+		return &DetachedError{remains}
+	}
+	removal := strings.Join(c.platform.removal(used), "\n  ")
+	return fmt.Errorf("%w\n%s\nTo give it up, delete %s, and run:\n  %s", err, remains, c.dir.Machines(), removal)
+}

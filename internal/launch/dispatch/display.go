@@ -1,0 +1,117 @@
+package dispatch
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/fleet"
+	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// display shows the reports of all machines as those of one run.
+type display struct {
+	out    runner.Reporter
+	log    *slog.Logger
+	merged *fleet.Output
+	said   map[string]bool // the warnings of nodes that were shown
+
+	mu        sync.Mutex
+	training  bool                     // a node reports its steps, which then take the place of transfers
+	transfers map[string]host.Transfer // by machine
+}
+
+func newDisplay(r runner.Reporter) *display {
+	return &display{out: r, log: r.Log(), merged: fleet.NewOutput(), said: map[string]bool{}, transfers: map[string]host.Transfer{}}
+}
+
+// ownEvents are about the machine of a node. The client says for itself which machines the run needs.
+var ownEvents = []report.EventKind{report.EventSafe, report.EventNeeded, report.EventStopped}
+
+// show shows a report. Of the lines from the past, it shows only the epochs. first says that it is the first of its connection.
+func (d *display) show(m *machine, r host.Report, past, first bool) {
+	now := time.Now()
+	if first {
+		d.merged.Process(now, supervise.Event{Kind: supervise.Started, ID: m.Node})
+	}
+	if r.Transfer != m.report.Transfer {
+		d.showTransfer(m.Name, r.Transfer)
+	}
+	for text := range bytes.Lines(r.Lines) {
+		var l report.Line
+		if err := json.Unmarshal(text, &l); err != nil { // a power failure has cut it off
+			continue
+		}
+		switch e := l.Event; {
+		case e == nil:
+			d.merged.Report(now, m.Node, l)
+		case past || slices.Contains(ownEvents, e.EventKind()):
+		case e.Kind != host.Warning:
+			d.merged.Report(now, m.Node, l)
+		case !d.said[e.Text]:
+			d.said[e.Text] = true
+			d.merged.Print("%s: %s", m.Node, e.Text)
+		}
+	}
+	if r.Progress != nil && (r.Phase == host.Running || m.report.Phase == host.Running) {
+		d.merged.Report(now, m.Node, report.Line{Progress: r.Progress})
+	}
+}
+
+// forget follows the end of a machine's connection.
+func (d *display) forget(m *machine) {
+	d.merged.Silent(m.Node)
+	d.showTransfer(m.Name, host.Transfer{})
+}
+
+// flush writes what is due.
+func (d *display) flush() {
+	d.merged.Tick(time.Now())
+	for _, s := range d.merged.Take() {
+		if s.Text != "" {
+			d.log.Info(s.Text)
+			continue
+		}
+		d.setTraining(true)
+		d.out.Line(report.Line{Progress: s.Progress, Epoch: s.Epoch})
+	}
+}
+
+func (d *display) setTraining(is bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.training = is
+}
+
+// showTransfer shows the copies between this machine and others, given that of one. It may be called from any goroutine.
+func (d *display) showTransfer(machine string, t host.Transfer) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.transfers[machine] = t; t.What == "" {
+		delete(d.transfers, machine)
+	}
+	if d.training || t.What == "" {
+		return
+	}
+	var done, total int64
+	for _, other := range d.transfers {
+		if other.What == t.What {
+			done, total = done+other.Done, total+other.Total
+		}
+	}
+	const worthShowing = 4e6 // bytes
+	a := report.Activity{Doing: fmt.Sprintf("copying %s (%d MB so far)", t.What, done/1e6)}
+	if total > 0 {
+		a = report.Activity{Doing: fmt.Sprintf("copying %s (%d MB)", t.What, total/1e6), Part: float64(done) / float64(total)}
+	}
+	if max(done, total) >= worthShowing {
+		d.out.Line(report.Line{Progress: &report.Progress{Activity: a}})
+	}
+}

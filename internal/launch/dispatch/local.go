@@ -1,0 +1,133 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/node/swarm"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// local is the run on this machine, which the first of the others copies.
+type local struct {
+	dir         rundir.Dir
+	jobFile     string
+	checkpoints string
+	log         *slog.Logger
+	task        *step.Task
+	existing    run.Existing
+	ledger      *ledger.Ledger  // as from run.Loader.Begin
+	warnings    map[string]bool // about the data, which each node repeats
+
+	// These are set by load.
+	version, step uint64 // of the newest state
+	finished      bool
+	start         func() *swarm.State // the initial state of a fork, or nil
+	data          func() (*dataset.Share, error)
+}
+
+// openLocal builds the task of a node's options. rec may be nil. It writes nothing.
+func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Logger) (_ *local, err error) {
+	l := &local{dir: rundir.Dir(o.Dir), jobFile: o.JobFile, log: log, warnings: map[string]bool{}}
+	var bucket string
+	if l.checkpoints, bucket = run.CheckpointDir(o.Job, o.Dir); bucket != "" {
+		return nil, run.Invalid("checkpoint.dir is the bucket %s, which machines that get their job from this one don't open: remove it from %s", bucket, o.JobFile)
+	}
+	if rec != nil { // it may have no checkpoint here that says so
+		if version := job.NumericsOf([]byte(rec.Invitation.Job)); o.Job.CanResume(version) {
+			o.Job.Resume(version)
+		}
+	}
+	o.Loader.Env = o.Data.Env(o.Loader.Env, o.Dir)
+	if l.existing, err = o.Loader.FindRun(ctx, o.Job, l.checkpoints); err != nil {
+		return nil, err
+	}
+	from, err := o.Loader.InitialState(l.existing, o.Fork)
+	if err != nil {
+		return nil, err
+	}
+	if l.task, l.ledger, err = o.Loader.Begin(ctx, o.Job, l.existing, from, o.Fork); err != nil {
+		return nil, err
+	}
+	notes, err := l.task.Notes()
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		l.close()
+		return nil, run.DataError{Err: err}
+	}
+	for _, note := range notes {
+		l.warnings[run.NoteText(note)] = true
+		log.Info(run.NoteText(note))
+	}
+	return l, nil
+}
+
+func (l *local) close() { _ = dataset.Close(l.task.Train, l.task.Test) } // they were only read
+
+// load finds the state to resume from, and writes what a run directory has from its start.
+func (l *local) load(ctx context.Context) error {
+	store, err := checkpoint.Open(checkpoint.OS(), l.checkpoints)
+	if err != nil {
+		return err
+	}
+	state, err := replica.LoadState(l.task, store, func(e report.Event) {
+		if e.EventKind() == report.EventCorrupt {
+			l.log.Warn(e.Text)
+		}
+	})
+	if other, ok := errors.AsType[*replica.OtherRunError](err); ok {
+		return (*train.OtherTrajectoryError)(other)
+	} else if err != nil {
+		return err
+	}
+	l.version, l.step, l.finished = state.Transition, state.Step, state.Next == step.Done
+	if _, err := l.existing.KeepStart(l.task); err != nil {
+		return err
+	}
+	if l.version > 0 && !files.Exists(store.Path(l.task.Trajectory, l.version)) { // it is from a shorter run
+		if _, err := store.Save(step.Snapshot(l.task, state)); err != nil {
+			return err
+		}
+	}
+	l.start = sync.OnceValue(func() *swarm.State {
+		if start := l.task.ForkStart(); start != nil {
+			return swarm.Of(start)
+		}
+		return nil
+	})
+	l.data = sync.OnceValues(func() (*dataset.Share, error) { return l.task.Share(ctx) })
+	return errors.Join(run.KeepLedger(ctx, l.checkpoints, l.task, l.ledger), l.dir.RememberJob(l.jobFile))
+}
+
+// answer serves a machine that is seeded. l may be nil.
+func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
+	if l == nil {
+		return nil, errors.New("this command sends no run")
+	}
+	switch p, name := pull.Of(r.Name); p {
+	case pull.Start:
+		return l.start().Answer(name, r.Offset)
+	case pull.Checkpoints:
+		return pull.Answer(l.checkpoints, name, r.Offset, r.Length)
+	}
+	data, err := l.data()
+	if err != nil {
+		return nil, err
+	}
+	return pull.AnswerData(ctx, data, r.Name, r.Offset, r.Length)
+}

@@ -1,0 +1,212 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"debug/buildinfo"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/proc"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+)
+
+// hosts is the platform of ssh. It passes no option that would override the user's configuration of a connection.
+type hosts struct {
+	id       string
+	names    []string
+	version  string
+	programs func() (map[string]*program, error) // by GOOS/GOARCH
+	show     func(machine string, t host.Transfer)
+
+	terminal sync.Mutex // held by an ssh that may prompt the user
+	prompted sync.Map   // the names of the hosts that need a prompt
+}
+
+// home is the directory of dlnode on a host, within that of the user.
+const home = ".dlnode"
+
+func (h *hosts) machines(context.Context) ([]string, error) { return h.names, nil }
+
+func (h *hosts) release(context.Context) (bool, error) { return false, nil }
+
+func (h *hosts) removal(from []*Machine) (commands []string) {
+	for _, m := range from { // a node ends once its orders are gone
+		commands = append(commands, shell.Local().Join([]string{"ssh", m.Name, "rm", "-rf", h.dirOf(*m)}))
+	}
+	return commands
+}
+
+// dirOf returns the host.Dir of a machine. Several may share a home directory.
+func (h *hosts) dirOf(m Machine) string { return home + "/runs/" + h.id + "-" + m.Node }
+
+// The scripts pass through the user's login shell, which need not be a POSIX one, so they have no single quote, backslash, line break or
+// exclamation mark. They begin with a line for process.expect. The names in them are safe: see Machine.Node.
+const (
+	scriptReady = "dlnode-ready "
+	scriptStart = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; `
+
+	// serveScript reads the file name of the program, which is "installed" if there is none for this host. If it is missing, the script
+	// prints how much of it has arrived.
+	serveScript = scriptStart + `read p || exit; p=` + home + `/bin/$p; if [ "$p" = ` + home + `/bin/installed ]; then p=$(command -v dlnode); fi; ` +
+		`if [ -x "$p" ]; then exec "$p" host serve --bases ` + home + `/bases %[1]s; fi; ` +
+		`echo "` + host.Greeting + `missing $(cat "$p.%[2]s" 2>/dev/null | wc -c)"`
+
+	// uploadScript appends its input to that part, and publishes the program if it then has the right size.
+	uploadScript = scriptStart + `p=` + home + `/bin/%[1]s; mkdir -p ` + home + `/bin && cat >>$p.%[2]s || { rm -f $p.%[2]s; exit 1; }; n=$(wc -c <$p.%[2]s); ` +
+		`if [ $n -eq %[3]d ]; then chmod 700 $p.%[2]s && mv $p.%[2]s $p; elif [ $n -gt %[3]d ]; then rm $p.%[2]s; fi`
+)
+
+func (h *hosts) start(ctx context.Context, m Machine) (*process, error) {
+	for uploads := 0; ; uploads++ {
+		p, system, err := h.run(ctx, m, fmt.Sprintf(serveScript, h.dirOf(m), m.Node))
+		if err != nil {
+			return nil, err
+		}
+		programs, err := h.programs()
+		if err != nil {
+			p.kill()
+			return nil, err
+		}
+		build := cmp.Or(programs[system], &program{name: "installed"})
+		_, _ = fmt.Fprintln(p.in, build.name) // expect reports a process that has ended
+		text, err := p.expect(host.Greeting, greetingLimit)
+		if err != nil {
+			return nil, err
+		}
+		part, missing := strings.CutPrefix(text, "missing")
+		if !missing {
+			if err := p.greeted(text); err != nil {
+				return nil, err
+			}
+			if build.path != "" || p.hello.Release == h.version {
+				return p, nil
+			}
+		}
+		p.kill()
+		switch {
+		case build.path == "":
+			return nil, fmt.Errorf("it has no dlnode of the release %s: install that there, or add --program with a build for %s", h.version, system)
+		case uploads == 2:
+			return nil, fmt.Errorf("the program in %s/bin can't be run: is that file system mounted with noexec?", home)
+		}
+		if err := h.upload(ctx, m, build, part); err != nil {
+			return nil, fmt.Errorf("cannot send the program: %w", err)
+		}
+	}
+}
+
+// upload sends a program, except for the bytes that have arrived before.
+func (h *hosts) upload(ctx context.Context, m Machine, build *program, arrived string) error {
+	offset, err := strconv.ParseInt(strings.TrimSpace(arrived), 10, 64)
+	if err != nil {
+		return err
+	}
+	f, err := os.Open(build.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // it is only read
+	p, _, err := h.run(ctx, m, fmt.Sprintf(uploadScript, build.name, m.Node, build.size))
+	if err != nil {
+		return err
+	}
+	defer h.show(m.Name, host.Transfer{})
+	stalled := time.AfterFunc(2*greetingLimit, p.kill)
+	defer stalled.Stop()
+	for n := int64(0); offset < build.size && err == nil; offset += n {
+		h.show(m.Name, host.Transfer{What: "the program", Done: offset, Total: build.size})
+		n, err = io.CopyN(p.in, io.NewSectionReader(f, offset, build.size), min(256<<10, build.size-offset))
+		stalled.Reset(2 * greetingLimit)
+	}
+	_ = p.in.Close() // the exit status tells more
+	return cmp.Or(p.failure(p.wait()), err)
+}
+
+// needsPrompt matches the messages of an ssh that may succeed if it can ask the user.
+var needsPrompt = regexp.MustCompile(`Permission denied|Host key verification failed|Connection closed by UNKNOWN`)
+
+// run starts a script on a host, and returns its GOOS/GOARCH. All hosts are tried at once without prompts, and then one after another
+// with them, so that two questions never share the terminal.
+func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, system string, err error) {
+	try := func(prompts bool, limit time.Duration, options ...string) {
+		args := slices.Concat([]string{"-T"}, options, []string{"--", m.Name, "exec sh -c '" + script + "'"})
+		if p, err = startProcess(ctx, prompts, "ssh", args...); err == nil {
+			system, err = p.expect(scriptReady, limit)
+		}
+	}
+	asked, again := h.prompted.Load(m.Name)
+	if !again || !asked.(bool) {
+		try(false, greetingLimit, "-o", "BatchMode=yes")
+		if err == nil || again || !needsPrompt.MatchString(err.Error()) || !proc.CanPrompt() { // a user who has declined is not asked again
+			return p, systemOf(system), err
+		}
+	}
+	h.terminal.Lock()
+	defer h.terminal.Unlock()
+	try(true, 0)
+	if h.prompted.Store(m.Name, err == nil || !needsPrompt.MatchString(err.Error())); err != nil {
+		return nil, "", err
+	}
+	return p, systemOf(system), nil
+}
+
+// systemOf converts the output of "uname -sm" to GOOS/GOARCH.
+func systemOf(uname string) string {
+	return strings.NewReplacer(" x86_64", "/amd64", " aarch64", "/arm64", " ", "/").Replace(strings.ToLower(uname))
+}
+
+// A program is a build of dlnode on this machine.
+type program struct {
+	path string
+	name string // of its file on a host, which differs for each build
+	size int64
+}
+
+// readPrograms returns this program and some others, by GOOS/GOARCH. The others take precedence.
+func readPrograms(paths []string) (map[string]*program, error) {
+	own, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]*program{}
+	for _, path := range append([]string{own}, paths...) {
+		system, err := systemOfProgram(path)
+		if err != nil {
+			return nil, err
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		all[system] = &program{path: path, name: fmt.Sprintf("dlnode-%.8x", sha256.Sum256(text)), size: int64(len(text))}
+	}
+	return all, nil
+}
+
+// systemOfProgram returns the GOOS/GOARCH of a build of dlnode.
+func systemOfProgram(path string) (string, error) {
+	info, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return "", run.Invalid("--program: %w (want the program dlnode itself, not an archive)", err)
+	}
+	if own, ok := debug.ReadBuildInfo(); ok && own.Main.Path != info.Main.Path {
+		return "", run.Invalid("--program: %s is not a build of dlnode", path)
+	}
+	settings := map[string]string{}
+	for _, s := range info.Settings {
+		settings[s.Key] = s.Value
+	}
+	return settings["GOOS"] + "/" + settings["GOARCH"], nil
+}

@@ -1,0 +1,318 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/host"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// steering is what a client remembers between two calls of steer.
+type steering struct {
+	seeding  *machine  // nil unless one is being seeded
+	heldAt   time.Time // when a machine was last seen to hold the run
+	reached  bool      // a machine has answered this command
+	lastStep uint64    // the highest that a node has reported
+	needed   *bool     // what was last said about this machine; nil at first
+	changed  time.Time // since when that is no longer true; zero if it is
+	replaced bool      // the first machine was given up, because no other reaches it
+}
+
+const (
+	preferFirstFor = 2 * time.Second  // a machine is seeded before earlier ones of the list only if these take longer to answer
+	reseedAfter    = 10 * time.Second // without a machine that holds the run
+	cutOffAfter    = 15 * time.Second // for a node to reach the others
+	pendingLimit   = 15 * time.Minute // for the first machine to appear
+	listInterval   = 5 * time.Second  // between two looks for more machines
+	retractAfter   = 3 * time.Second  // longer than a change of the view
+)
+
+// train brings a run to its machines, follows it to its end, and collects it.
+func (c *client) train(ctx context.Context, node runner.Options, o Options) (report.Result, error) {
+	if err := c.provide(ctx, o); err != nil {
+		return report.Result{}, c.abandon(ctx, err)
+	}
+	c.log.Info("run directory: " + string(c.dir))
+	if c.rec.Seeded {
+		c.log.Info("attaching to the run on " + namesOf(c.machines))
+	} else if c.local.step > 0 {
+		c.log.Info(fmt.Sprintf("resuming at step %d", c.local.step))
+	}
+	node.Expect = len(c.machines)
+	node.ReportIdleMachines(c.log)
+	maps.Copy(c.said, c.local.warnings)
+
+	defer c.watchAll(ctx)()
+	var helpers sync.WaitGroup
+	steering, cancel := context.WithCancel(ctx)
+	helpers.Go(func() { c.listMachines(steering) })
+	err := c.await(ctx, func() (bool, error) { return c.steer(steering, &helpers) })
+	cancel()
+	helpers.Wait()
+	if err != nil {
+		return report.Result{}, c.abandon(ctx, err)
+	}
+	return c.conclude(ctx)
+}
+
+// provide makes the machines of the options exist, and records them.
+func (c *client) provide(ctx context.Context, o Options) (err error) {
+	if (c.rec.Pods != nil) != (o.Kubernetes != nil) && len(c.machines) > 0 {
+		return run.Invalid("the run in %s is on %s: repeat its command, or first stop it with 'dlnode stop %[1]s'", c.dir, namesOf(c.machines))
+	}
+	if k := o.Kubernetes; k != nil {
+		if c.rec.Pods == nil {
+			pods, err := currentPods(ctx, objectName(c.local))
+			if err != nil {
+				return err
+			}
+			c.rec.Pods, c.platform = pods, pods
+		}
+		c.settings.Bind, c.settings.GRPC, c.settings.Threads = ":"+access.GossipPort, ":"+access.GRPCPort, cmp.Or(c.settings.Threads, k.CPUs)
+		if err := c.rec.Pods.provide(ctx, *k, c.local.task, c.save); err != nil {
+			return err
+		}
+	}
+	names, err := c.platform.machines(ctx)
+	if err != nil {
+		return err
+	}
+	c.add(names)
+	return c.save()
+}
+
+// listMachines adds the machines that appear, as by "kubectl scale", until ctx ends.
+func (c *client) listMachines(ctx context.Context) {
+	for notify.Wait(ctx, nil, listInterval) {
+		if names, err := c.platform.machines(ctx); err == nil { // the watchers report a platform that fails
+			c.post(ctx, func() { c.add(names) })
+		}
+	}
+}
+
+// steer decides what each machine does, and reports whether the run is to be concluded.
+func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, error) {
+	if notify.Closed(c.stopped) || len(c.inPhase(host.Finished))+len(c.inPhase(host.Stopped)) > 0 || c.fatal() != nil {
+		return true, nil
+	}
+	for _, m := range c.those((*machine).usable) {
+		c.reached = true
+		if p := m.report.Progress; p != nil {
+			c.lastStep = max(c.lastStep, p.Step)
+		}
+		if m.report.Phase == host.Failed && m.report.Attempt == c.attempt {
+			c.drop(m, errors.New(m.report.Error))
+		}
+	}
+	if len(c.inPhase(host.Scoring)) > 0 {
+		c.sayOnce("scoring the saved model; Ctrl-C skips this")
+		return false, nil
+	}
+	if len(c.those(func(m *machine) bool { return m.dropped == nil })) == 0 {
+		return true, nil
+	}
+	if err := c.hopeless(); err != nil {
+		return false, err
+	}
+	c.replaceCutOff()
+	if m := c.toSeed(); m != nil {
+		c.seed(ctx, m, helpers)
+	}
+	c.sayIfNeeded()
+	return false, c.giveOrders()
+}
+
+// fatal returns the error with which the run has failed on all nodes, or nil.
+func (c *client) fatal() error {
+	for _, m := range c.inPhase(host.Failed) {
+		if m.report.Fatal {
+			return &train.FatalError{Err: errors.New(m.report.Error)}
+		}
+	}
+	return nil
+}
+
+// drop lets the run continue without a machine. Its files stay until the end, since it may have the newest checkpoint.
+func (c *client) drop(m *machine, why error) {
+	m.dropped = why
+	c.log.Warn(m.Name + " is left out: " + why.Error())
+}
+
+// hopeless returns an error if no machine has answered this command, and none is on its way.
+func (c *client) hopeless() error {
+	mayCome := func(m *machine) bool {
+		return !m.tried || errors.As(m.trouble, new(pendingError)) && time.Since(c.began) < pendingLimit
+	}
+	if c.reached || len(c.those(mayCome)) > 0 {
+		return nil
+	}
+	return c.noMachine()
+}
+
+// noMachine returns the error that no machine can take part.
+func (c *client) noMachine() error {
+	text := "no machine can take part in the run:"
+	for _, m := range c.machines {
+		text += fmt.Sprintf("\n  %s: %v", m.Name, cmp.Or(m.dropped, m.trouble, errors.New("no answer")))
+	}
+	return errors.New(text)
+}
+
+// toSeed returns the machine that is to get the run from this one now, or nil.
+func (c *client) toSeed() *machine {
+	if len(c.those((*machine).holds)) > 0 || c.seeding != nil {
+		c.heldAt = time.Now()
+		return nil
+	}
+	usable := c.those((*machine).usable)
+	if len(usable) == 0 {
+		c.heldAt = time.Now() // this machine may be the one without a network
+		return nil
+	}
+	first := usable[0]
+	if c.rec.Seeded { // a machine that has the run may be about to answer, or to load it
+		starts := func(m *machine) bool { return m.Used && !m.tried }
+		if time.Since(cmp.Or(c.heldAt, c.began)) < reseedAfter || len(c.those(starts)) > 0 {
+			return nil
+		}
+		return slices.MaxFunc(usable, func(a, b *machine) int { return cmp.Compare(a.report.Newest, b.report.Newest) })
+	}
+	if earlier := c.machines[:slices.Index(c.machines, first)]; time.Since(c.began) < preferFirstFor {
+		if slices.ContainsFunc(earlier, func(m *machine) bool { return !m.tried }) {
+			return nil
+		}
+	}
+	return first
+}
+
+// seed begins to send the run to a machine.
+func (c *client) seed(ctx context.Context, m *machine, helpers *sync.WaitGroup) {
+	if c.rec.Seeded {
+		text := "no machine that answers has all of the run; sending it to " + m.Name
+		if c.lastStep > c.local.step && m.report.Newest <= c.local.version {
+			text += fmt.Sprintf(". Unless one returns, steps %d to %d are computed again", c.local.step+1, c.lastStep)
+		}
+		c.log.Warn(text)
+	} else {
+		mayJoin := func(m *machine) bool {
+			return m.dropped == nil && (m.trouble == nil || errors.As(m.trouble, new(pendingError)))
+		}
+		inv := &c.rec.Invitation
+		inv.Nodes, inv.Expect, inv.ExpectFor = len(c.machines), len(c.those(mayJoin)), runner.DefaultExpectFor
+		c.log.Info("sending the run to " + m.Name)
+	}
+	c.seeding = m
+	c.setTraining(false)
+	l, request := m.link, host.Seed{Orders: c.ordersFor(m), Version: c.local.version}
+	helpers.Go(func() {
+		err := l.CallJSON(ctx, host.CallSeed, request, nil)
+		c.post(ctx, func() {
+			c.seeding = nil
+			switch {
+			case err == nil:
+				c.rec.Seeded, m.report.Seeded, c.unsaved = true, true, true
+			case !errors.Is(err, pipe.ErrLost): // the watcher reports that
+				c.drop(m, fmt.Errorf("cannot store %w", err))
+			}
+		})
+	})
+}
+
+// replaceCutOff gives up the only machine that holds the run if several others can't reach it, since these may reach each other.
+func (c *client) replaceCutOff() {
+	holders := c.those((*machine).holds)
+	seeking := c.those(func(m *machine) bool { return m.usable() && !m.seeking.IsZero() && !m.holds() })
+	cutOff := slices.DeleteFunc(seeking, func(m *machine) bool { return time.Since(m.seeking) < cutOffAfter })
+	alone := len(holders) == 1 && len(c.those(func(m *machine) bool { return m.usable() && m.report.Found })) == 0
+	if alone && len(cutOff) >= 2 && !c.replaced && c.lastStep-min(c.lastStep, c.local.step) < c.local.task.TotalSteps()/2 {
+		c.replaced, c.heldAt = true, time.Now().Add(-reseedAfter)
+		c.drop(holders[0], fmt.Errorf("%s can't reach it", namesOf(cutOff)))
+		for _, m := range cutOff {
+			m.seeking = time.Time{}
+		}
+		return
+	}
+	for _, m := range cutOff {
+		if len(holders) > 0 {
+			c.sayOnce(fmt.Sprintf("warning: %s can't reach the other machines, so the run continues without it; allow connections between them, or choose a network and ports with --bind and --grpc", m.Name))
+		}
+	}
+}
+
+// giveOrders renews the orders of the machines. The record is saved first, so that no machine has what a later command doesn't know of.
+func (c *client) giveOrders() error {
+	for _, m := range c.those((*machine).usable) {
+		if addrs := m.report.Addrs; addrs != nil && !slices.Equal(addrs, m.Addrs) {
+			m.Addrs, c.unsaved = addrs, true
+		}
+	}
+	due := c.those(func(m *machine) bool { // a node that starts before the first has an address would only complain
+		return m.link != nil && (m.Used || m == c.seeding || m.dropped == nil && len(c.rec.seeds()) > 0)
+	})
+	for _, m := range due {
+		m.Used, c.unsaved = true, c.unsaved || !m.Used
+	}
+	if c.unsaved {
+		if err := c.save(); err != nil {
+			return err
+		}
+	}
+	for _, m := range due {
+		if orders := c.ordersFor(m); !reflect.DeepEqual(orders, m.orders.Load()) {
+			m.orders.Store(orders)
+			m.wake.Send()
+		}
+	}
+	return nil
+}
+
+func (c *client) ordersFor(m *machine) *host.Orders {
+	return &host.Orders{
+		ID: c.rec.ID, Attempt: c.attempt, Node: m.Node, Secret: c.rec.Secret, Invitation: c.rec.Invitation, Seeds: c.rec.seeds(),
+		KeepBase: c.rec.KeepBase, Settings: c.settings, Hold: m == c.seeding || m.dropped != nil, Stop: c.rec.Stopping,
+	}
+}
+
+// sayIfNeeded says when the run depends on this machine, and when it no longer does.
+func (c *client) sayIfNeeded() {
+	holders := c.those(func(m *machine) bool { return m.usable() && m.report.Holds })
+	needed := len(holders) < min(2, len(c.machines))
+	if c.needed != nil && *c.needed == needed || needed && c.rec.Seeded && time.Since(c.began) < retractAfter && c.needed == nil || !c.reached {
+		c.changed = time.Time{}
+		return
+	}
+	if c.changed = cmp.Or(c.changed, time.Now()); needed && c.needed != nil && time.Since(c.changed) < retractAfter {
+		return
+	}
+	c.needed = &needed
+	switch {
+	case needed && len(c.machines) == 1:
+		c.log.Info("this computer is needed until " + c.machines[0].Name + " has the run")
+	case needed:
+		c.log.Info("this computer is needed until two machines have the run")
+	default:
+		c.log.Info("the run is on " + namesOf(holders) + ", and continues without this computer; the same command attaches to it again, and Ctrl-C stops it")
+	}
+}
+
+// sayOnce logs a text unless it has before.
+func (c *client) sayOnce(text string) {
+	if !c.said[text] {
+		c.said[text] = true
+		c.log.Info(text)
+	}
+}

@@ -1,0 +1,80 @@
+package host
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/node/swarm"
+	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+)
+
+// A Dir holds all that a machine has of one run, except the weights that it keeps for later runs. Only its owner can enter it.
+type Dir string
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
+
+func (d Dir) ordersFile() string { return d.path("orders.json") }
+func (d Dir) stateFile() string  { return d.path("state.json") }
+func (d Dir) linesFile() string  { return d.path("lines.jsonl") }
+func (d Dir) logFile() string    { return d.path("log") }
+func (d Dir) seededMark() string { return d.path("seeded") }
+func (d Dir) pieces() string     { return d.path("pieces") } // of weights that are not kept, while they are copied
+func (d Dir) run() rundir.Dir    { return rundir.Dir(d.path("run")) }
+
+// orders returns nil if there are none.
+func (d Dir) orders() (*Orders, error) { return jsonfile.ReadOptional[*Orders](d.ordersFile()) }
+
+// state returns the zero State if there is none, or if that of an earlier attempt has failed.
+func (d Dir) state(o *Orders) (State, error) {
+	s, err := jsonfile.ReadOptional[State](d.stateFile())
+	if errors.As(err, new(*json.SyntaxError)) { // a power failure has cut it off
+		return State{}, nil
+	}
+	if o != nil && s.Phase == Failed && !s.Fatal && s.Attempt != o.Attempt {
+		return State{Memory: s.Memory}, err
+	}
+	return s, err
+}
+
+// lock takes the lock that Keep holds while it carries out orders. It returns files.ErrLocked if that is held until ctx ends.
+func (d Dir) lock(ctx context.Context) (io.Closer, error) {
+	for {
+		lock, err := files.Lock(d.path("lock"), os.O_CREATE)
+		if !errors.Is(err, files.ErrLocked) || !notify.Wait(ctx, nil, pollInterval) {
+			return lock, err
+		}
+	}
+}
+
+// isKept reports whether Keep carries out orders.
+func (d Dir) isKept() (bool, error) {
+	lock, err := files.Lock(d.path("lock"), os.O_CREATE)
+	if errors.Is(err, files.ErrLocked) {
+		return true, nil
+	}
+	return false, errors.Join(err, lock.Close())
+}
+
+// pollInterval is the time between two looks at a file of the other process.
+const pollInterval = 50 * time.Millisecond
+
+// allData is the limit of a node's copy of the data. There is none, since the client may leave.
+const allData = math.MaxInt64 / 2
+
+// basesCache returns the cache of the weights that a machine keeps for later runs. dir is "" if it keeps none.
+func basesCache(dir string, o *Orders) swarm.Cache {
+	if dir == "" || !o.KeepBase {
+		return swarm.Cache{}
+	}
+	return swarm.Cache{Dir: dir, Limit: run.PeersCache}
+}

@@ -1,0 +1,213 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/evaluate"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/net/wire"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Config describes a machine.
+type Config struct {
+	Dir   Dir
+	Bases string         // the directory that keeps published weights for later runs; "" is none
+	Node  runner.Options // those of the process; the orders have the others
+	Log   *slog.Logger
+
+	// Stay makes Keep wait for orders, also after it has carried them out. It is for a process that a supervisor would restart.
+	Stay bool
+	// Keeper returns the command that calls Keep. It is nil if a supervisor runs that.
+	Keeper func() *exec.Cmd
+	// Reached is the IP address at which the client has reached this machine, if that is known.
+	Reached string
+}
+
+// Keep carries out the orders in a directory until its node has ended, the orders are gone, or ctx ends.
+func Keep(ctx context.Context, cfg Config) (err error) {
+	k := &keeper{Config: cfg, probes: train.NewHealth()}
+	if cfg.Node.Health != "" {
+		if k.probes, err = train.ServeHealth(cfg.Node.Health, cfg.Log); err != nil {
+			return err
+		}
+		defer k.probes.Close()
+	}
+	for {
+		if err := k.carryOut(ctx); err != nil || !cfg.Stay {
+			return err
+		}
+		if !notify.Wait(ctx, nil, 2*pollInterval) {
+			return nil
+		}
+	}
+}
+
+// keeper is a call of Keep. It is the runner.Reporter of its nodes.
+type keeper struct {
+	Config
+	probes *train.Health
+	orders atomic.Pointer[Orders] // as last read
+
+	mu    sync.Mutex
+	state State
+	saved time.Time
+}
+
+// carryOut runs a node if the orders ask for one.
+func (k *keeper) carryOut(ctx context.Context) error {
+	if o, _, err := k.pending(); o == nil {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, time.Second) // Serve takes the lock for a moment, to test it
+	defer cancel()
+	lock, err := k.Dir.lock(waiting)
+	if errors.Is(err, files.ErrLocked) || errors.Is(err, fs.ErrNotExist) { // another process keeps the directory, or has removed it
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer lock.Close()
+	o, last, err := k.pending()
+	if o == nil {
+		return err
+	}
+	k.orders.Store(o)
+	k.update(func(s *State) { *s = State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory} })
+
+	var following sync.WaitGroup
+	training, leave := context.WithCancel(ctx)
+	following.Go(func() { k.follow(training, leave) })
+	phase, err := k.train(training, o, last)
+	leave()
+	following.Wait()
+	if phase == "" && k.orders.Load().Stop {
+		phase = Stopped
+	}
+	k.update(func(s *State) {
+		s.Phase, s.Holds, s.Fatal = phase, false, errors.As(err, new(*train.FatalError))
+		if err != nil {
+			s.Error = err.Error()
+			k.Config.Log.Error(s.Error)
+		}
+	})
+	return nil
+}
+
+// pending returns the orders, or nil if they ask for no node, and the state of the last one.
+func (k *keeper) pending() (*Orders, State, error) {
+	o, err := k.Dir.orders()
+	if o == nil {
+		return nil, State{}, err
+	}
+	s, err := k.Dir.state(o)
+	if err != nil || !o.needNode(s) {
+		return nil, s, err
+	}
+	return o, s, nil
+}
+
+// needNode reports whether a machine has to start a node, if it has none.
+func (o *Orders) needNode(last State) bool { return !o.Hold && !last.Phase.Ended() }
+
+// follow obeys changes of the orders, and saves the progress, until ctx ends. leave ends the node.
+func (k *keeper) follow(ctx context.Context, leave func()) {
+	for notify.Wait(ctx, nil, 2*pollInterval) {
+		o, err := k.Dir.orders()
+		if err != nil { // the last ones apply
+			k.Config.Log.Debug("cannot read the orders", "error", err)
+			continue
+		}
+		if o == nil || o.Hold {
+			leave()
+			return
+		}
+		k.orders.Store(o)
+		s := k.refresh()
+		if o.Stop && (s.Ready == nil || s.Phase == Scoring || !k.stopRun(ctx, o, s.Ready.GRPC)) {
+			leave()
+		}
+	}
+}
+
+// stopRun stops the run through the node at an address, and reports whether that node has confirmed it.
+func (k *keeper) stopRun(ctx context.Context, o *Orders, addr string) bool {
+	client, err := access.Credentials{Secret: o.Secret}.Client()
+	if err == nil {
+		defer client.Close()
+		_, err = agent.RequestStop(ctx, client.Client, addr, o.Invitation.Run, func(text string) { k.warn("the stop is " + text) })
+	}
+	if err != nil && ctx.Err() == nil {
+		k.warn("the node has not confirmed the stop: " + wire.Reason(err))
+	}
+	return err == nil
+}
+
+// train runs a node, and scores its model. The phase is empty if the node has left an unfinished run.
+func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err error) {
+	if o.Stop {
+		return Stopped, nil
+	}
+	n := k.Node
+	if n.Job, err = startup.JoinedJob(&o.Invitation); err != nil {
+		return Failed, err
+	}
+	n.Mode, n.Name, n.Named, n.Dir = runner.Supervised, o.Node, true, string(k.Dir.run())
+	n.Bind, n.GRPC, n.Threads, n.WaitForState = cmp.Or(o.Bind, ":0"), o.GRPC, o.Threads, o.WaitForState
+	n.Access, n.Data.CacheBytes = access.Credentials{Secret: o.Secret}, allData
+	if err := n.ResolveInterfaces(); err != nil {
+		return Failed, err
+	}
+	n.PreferPortOf(cmp.Or(last.Ready, &report.Ready{}).Gossip)
+	result, err := runner.RunGuest(ctx, n, runner.Guest{
+		Invitation: o.Invitation, Bases: basesCache(k.Bases, o), Memory: last.Memory, Probes: k.probes,
+		Discover: func() []string { return k.orders.Load().Seeds },
+		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
+	}, k)
+	defer result.Close(ctx)
+	switch {
+	case err == nil && result.Finished:
+		k.update(func(s *State) { s.Phase = Scoring })
+		k.score(ctx, result)
+		return Finished, nil
+	case result.Stopped:
+		return Stopped, nil
+	case ctx.Err() != nil:
+		return "", nil
+	}
+	return Failed, err
+}
+
+// score stores the scores of a finished run. Without them, the client computes them.
+func (k *keeper) score(ctx context.Context, result runner.Result) {
+	if result.Saved == nil || result.Saved.HeldOut == "" {
+		return
+	}
+	_, err := result.Scores(ctx, func(string) {}, func() *scorecard.Card {
+		request := evaluate.Request{Loader: k.Node.Loader}
+		request.Loader.Env.KeepBytes = allData
+		card, err := evaluate.Final(ctx, result.Saved, result.ModelSHA256, request)
+		if err != nil && ctx.Err() == nil {
+			k.warn("cannot score the model: " + err.Error())
+		}
+		return card
+	})
+	if err != nil {
+		k.warn("cannot share the scores: " + err.Error())
+	}
+}

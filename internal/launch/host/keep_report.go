@@ -1,0 +1,100 @@
+package host
+
+import (
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// saveInterval is the time between two writes of a state in which only the progress has changed.
+const saveInterval = 400 * time.Millisecond
+
+// update changes the state, and saves it.
+func (k *keeper) update(change func(*State)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change(&k.state)
+	k.save()
+}
+
+// refresh saves the progress from time to time, and returns the state.
+func (k *keeper) refresh() State {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if time.Since(k.saved) >= saveInterval {
+		k.state.Holds = k.probes.Ready()
+		k.save()
+	}
+	return k.state
+}
+
+// save doesn't wait for the disk: a node that starts again finds out where it was.
+func (k *keeper) save() {
+	k.saved = time.Now()
+	temp := k.Dir.stateFile() + ".new"
+	text, err := json.Marshal(k.state)
+	if err == nil {
+		err = os.WriteFile(temp, text, 0o600)
+	}
+	if err == nil {
+		err = files.Rename(temp, k.Dir.stateFile())
+	}
+	if err != nil {
+		k.Config.Log.Warn("cannot save the state", "error", err)
+	}
+}
+
+// Line implements runner.Reporter.
+func (k *keeper) Line(l train.Line) {
+	switch {
+	case l.Progress != nil:
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.state.Progress = l.Progress
+	case l.Ready != nil:
+		k.update(func(s *State) { s.Ready = l.Ready })
+	case l.Event != nil && l.Event.EventKind() == report.EventData:
+		k.update(func(s *State) { s.Found = true })
+	case l.Result == nil:
+		k.appendLine(l)
+	}
+}
+
+func (k *keeper) appendLine(l train.Line) {
+	f, err := os.OpenFile(k.Dir.linesFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err == nil {
+		err = errors.Join(json.NewEncoder(f).Encode(l), f.Close())
+	}
+	if err != nil {
+		k.Config.Log.Warn("cannot record an event", "error", err)
+	}
+}
+
+// warn logs a warning, and passes it to the client.
+func (k *keeper) warn(text string) { k.Log().Warn(text) }
+
+// Log implements runner.Reporter.
+func (k *keeper) Log() *slog.Logger {
+	return slog.New(slog.NewMultiHandler(k.Config.Log.Handler(), ui.Handler{Level: slog.LevelWarn, Func: func(r slog.Record) {
+		if text, kind := ui.RecordText(r); kind == "" { // an event has a line of its own
+			k.appendLine(train.Line{Event: &train.Event{Time: r.Time, Kind: Warning, Text: text}})
+		}
+	}}))
+}
+
+// Result implements runner.Reporter.
+func (k *keeper) Result(r runner.Result) { k.update(func(s *State) { s.Result = &r.Result }) }
+
+// Interactive implements runner.Reporter.
+func (k *keeper) Interactive() bool { return false }
+
+// Close implements runner.Reporter.
+func (k *keeper) Close() error { return nil }

@@ -1,0 +1,124 @@
+// Package host is the part of "dlnode train --hosts" and "--kubernetes" that runs on each machine. It consists of two processes, which
+// share only a [Dir]:
+//
+//	client ◄─ pipe ─► Serve ─► orders.json ─► Keep: runs a node
+//	                    ▲                       │
+//	                    └── state.json, lines.jsonl
+//
+// [Serve] lives as long as the client's connection. [Keep] outlives it, and so does the run. Every node is a joined one: it has only an
+// invitation, and copies the rest from other nodes. The client seeds the first one, by giving it the files of a node that has done so.
+package host
+
+import (
+	"time"
+
+	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Greeting begins the first line that Serve writes. The rest is its [Hello] as JSON. What precedes it is the output of a login shell.
+const Greeting = "dlnode-host "
+
+// Protocol is the version of what this file defines.
+const Protocol = 1
+
+// Silence is the time after which a connection counts as lost.
+const Silence = 15 * time.Second
+
+// Hello describes the program on a machine.
+type Hello struct {
+	Protocol, Numerics int
+	Release            string
+}
+
+// The calls that Serve answers. It also serves [pull.Checkpoints].
+const (
+	CallPoll   = "poll"   // Poll → Report
+	CallSeed   = "seed"   // Seed; the machine calls back for pull.Start, pull.Checkpoints and pull.Data
+	CallStatus = "status" // → report.Status, or null if no node answers
+	CallRemove = "remove" // ends the node, and deletes the Dir
+	CallFile   = "file/"  // followed by the name of a file in the node's run directory, as in pull.ReadPart
+)
+
+// Orders say what a machine has to do.
+type Orders struct {
+	ID         string // of the run on these machines
+	Attempt    string // differs for each command, so that a failed node is tried again
+	Node       string
+	Secret     string
+	Invitation agent.Invitation
+	Seeds      []string // gossip addresses of the nodes
+	KeepBase   bool     // the initial weights are public, so they may stay for later runs
+	Settings
+
+	Hold bool // no node runs, because the machine is being seeded
+	Stop bool // the whole run stops at a checkpoint
+}
+
+// Settings are the flags of dlnode train that apply to each node.
+type Settings struct {
+	Bind, GRPC   string // not yet resolved; by default, free ports on all interfaces
+	Threads      int
+	WaitForState time.Duration
+}
+
+// A Phase says how far a node has got.
+type Phase string
+
+// The phases. A machine without a node has the empty one.
+const (
+	Running  Phase = "running"
+	Scoring  Phase = "scoring" // its final checkpoint is written
+	Finished Phase = "finished"
+	Stopped  Phase = "stopped"
+	Failed   Phase = "failed"
+)
+
+// Ended reports whether the node has nothing more to do.
+func (p Phase) Ended() bool { return p == Finished || p == Stopped || p == Failed }
+
+// State is what Keep knows of its node.
+type State struct {
+	Phase    Phase
+	Attempt  string           // of the Orders with which it has started
+	Found    bool             // it has reached a node that has the run
+	Ready    *report.Ready    // nil until it has the data and the weights
+	Holds    bool             // it could continue the run alone
+	Progress *report.Progress // the last one
+	Result   *report.Result
+	Error    string
+	Fatal    bool        // the error is that of the run, not of the machine
+	Memory   view.Memory // for the next process
+}
+
+// Poll is the request for a Report.
+type Poll struct {
+	Orders *Orders // nil if they are unchanged
+	Offset int64   // of the first of the Lines that is wanted
+}
+
+// Report describes a machine.
+type Report struct {
+	State
+	Seeded   bool     // it has the data and the initial state from the client
+	Newest   uint64   // state version of its newest checkpoint
+	Addrs    []string // at which other nodes may reach its gossip
+	Transfer Transfer // from the client
+	Lines    []byte   // events and ends of epochs: a report.Line on each line
+}
+
+// Seed is the request to copy a run from the client.
+type Seed struct {
+	Orders  *Orders // that hold the node
+	Version uint64  // of the checkpoint to resume from; 0 is none
+}
+
+// Transfer is the progress of a copy. What is empty if there is none, and Total is 0 if it is unknown.
+type Transfer struct {
+	What        string
+	Done, Total int64
+}
+
+// Warning is the kind of the events that stand for the warnings in a node's log.
+const Warning = "warning"

@@ -1,0 +1,142 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync/atomic"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/node/startup"
+	"github.com/dlnode/dlnode/internal/node/swarm"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
+)
+
+// seed copies the initial state, the newest checkpoint and the data from the client, unless this machine has them. Each of the copies
+// resumes after an interruption.
+func (s *session) seed(ctx context.Context, seed Seed) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	o := seed.Orders
+	if err := s.beginSeed(o, cancel); err != nil {
+		return fmt.Errorf("its orders: %w", err)
+	}
+	j, err := startup.JoinedJob(&o.Invitation)
+	if err != nil {
+		return err
+	}
+	lock, err := s.Dir.lock(ctx) // the node has left, and none starts
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	defer debug.FreeOSMemory() // the node needs it
+	defer s.transfer.Store(nil)
+
+	if o.Invitation.Forked {
+		if err := s.copyStart(ctx, o); err != nil {
+			return fmt.Errorf("the model: %w", err)
+		}
+	}
+	if seed.Version > 0 {
+		if _, err := CopyCheckpoint(ctx, s.client, s.Dir.run().Checkpoints(), o.Invitation.Run, seed.Version, s.show); err != nil {
+			return fmt.Errorf("the checkpoint: %w", err)
+		}
+	}
+	if err := s.copyData(ctx, j.Data.(dataset.Spec)); err != nil {
+		return fmt.Errorf("the data: %w", err)
+	}
+	return files.Replace(s.Dir.seededMark(), nil)
+}
+
+// beginSeed stores the orders of a Seed. A stop or the removal calls abort.
+func (s *session) beginSeed(o *Orders, abort func()) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.abortSeed = abort
+	_, err := s.replaceOrders(o)
+	return err
+}
+
+func (s *session) show(t Transfer) { s.transfer.Store(&t) }
+
+// copyStart stores the initial state of a fork. Only the pieces that the cache lacks are sent.
+func (s *session) copyStart(ctx context.Context, o *Orders) error {
+	store, err := checkpoint.Open(checkpoint.OS(), s.Dir.run().Checkpoints())
+	if err != nil || files.Exists(store.Path(o.Invitation.Run, 0)) {
+		return err
+	}
+	get := func(ctx context.Context, _, name string, i int64) ([]byte, error) {
+		return s.client.Call(ctx, pipe.Request{Name: pull.Start.Join(name).Name, Offset: i})
+	}
+	cfg := swarm.Config{
+		Index: func(ctx context.Context) ([]byte, error) { return get(ctx, "", swarm.IndexName, 0) },
+		Peers: func() []string { return []string{"the client"} }, Get: get, Log: s.Log,
+		Cache:    cmp.Or(basesCache(s.Bases, o), swarm.Cache{Dir: s.Dir.pieces(), Limit: allData}),
+		Progress: func(done, total int64) { s.show(Transfer{"the model", done, total}) },
+	}
+	index, err := cfg.Index(ctx)
+	if err != nil {
+		return err
+	}
+	state, err := swarm.Empty(index, memlimit.Bytes())
+	if err != nil {
+		return err
+	}
+	start, err := state.Copy(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if err := store.KeepStart(start); err != nil {
+		return err
+	}
+	return files.RemoveAll(s.Dir.pieces())
+}
+
+// copyData fills the node's cache with all samples.
+func (s *session) copyData(ctx context.Context, spec dataset.Spec) (err error) {
+	env := dataset.Env{Peers: &clientData{session: s}, KeepDir: s.Dir.run().Cache(), KeepBytes: allData, Log: s.Log}
+	train, test, err := dataset.OpenPeers(ctx, spec, env)
+	if err != nil {
+		return err
+	}
+	if err = dataset.Fetch(ctx, train); err == nil && test != nil {
+		err = dataset.Fetch(ctx, test)
+	}
+	return errors.Join(err, dataset.Close(train, test))
+}
+
+// clientData is the dataset.Source of a machine that is seeded.
+type clientData struct {
+	*session
+	received atomic.Int64
+}
+
+func (*clientData) String() string { return "the client" }
+
+func (c *clientData) Whole(ctx context.Context, name string, _ int64, check func([]byte) error) ([]byte, error) {
+	text, err := c.client.Call(ctx, pipe.Request{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	return text, check(text)
+}
+
+func (c *clientData) Part(ctx context.Context, name string, offset int64, dst []byte, check func(int) error) (int, error) {
+	sent, err := c.client.Call(ctx, pipe.Request{Name: name, Offset: offset, Length: len(dst)})
+	if err != nil {
+		return 0, err
+	}
+	c.show(Transfer{What: "the data", Done: c.received.Add(int64(len(sent)))})
+	n, err := pull.Decompress(dst, sent)
+	if err != nil {
+		return 0, err
+	}
+	return n, check(n)
+}

@@ -1,0 +1,282 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/pipe"
+	"github.com/dlnode/dlnode/internal/node/pull"
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/proc"
+	"github.com/dlnode/dlnode/train"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// Serve answers a client until its connection ends.
+func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
+	hello, err := json.Marshal(Hello{Protocol: Protocol, Numerics: train.Numerics, Release: cfg.Node.Version})
+	if err == nil {
+		_, err = fmt.Fprintf(out, "\n%s%s\n", Greeting, hello)
+	}
+	if err != nil {
+		return err
+	}
+	s := &session{Config: cfg, opened: make(chan struct{}), abortSeed: func() {}}
+	s.client = pipe.Open(ctx, in, out, Silence, s.answer)
+	close(s.opened)
+	<-s.client.Done()
+	return nil
+}
+
+// session is a call of Serve.
+type session struct {
+	Config
+	client   *pipe.Conn
+	opened   chan struct{} // closed once client is set
+	transfer atomic.Pointer[Transfer]
+
+	mu        sync.Mutex // held by a poll, and by the removal
+	abortSeed func()
+	removed   bool          // the directory must not be created again
+	exited    chan struct{} // closed when the keeper that this session has started last exits; nil if it has started none
+	crashes   atomic.Int32  // of those keepers
+}
+
+func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
+	<-s.opened
+	if name, ok := strings.CutPrefix(r.Name, CallFile); ok && filepath.IsLocal(name) {
+		return pull.ReadPart(filepath.Join(string(s.Dir.run()), name), r.Offset, r.Length)
+	}
+	if p, name := pull.Of(r.Name); p == pull.Checkpoints {
+		return pull.Answer(s.Dir.run().Checkpoints(), name, r.Offset, r.Length)
+	}
+	switch r.Name {
+	case CallPoll:
+		return answerJSON(r, s.poll)
+	case CallSeed:
+		return answerJSON(r, func(seed Seed) (any, error) { return nil, s.seed(ctx, seed) })
+	case CallStatus:
+		return answerJSON(r, func(any) (any, error) { return s.status(ctx) })
+	case CallRemove:
+		return nil, s.remove(ctx)
+	}
+	return nil, fmt.Errorf("unknown call %q", r.Name)
+}
+
+// answerJSON answers pipe.Conn.CallJSON.
+func answerJSON[T any](r pipe.Request, answer func(T) (any, error)) ([]byte, error) {
+	var body T
+	if err := json.Unmarshal(r.Body, &body); err != nil {
+		return nil, err
+	}
+	result, err := answer(body)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(result)
+}
+
+// poll stores new orders, starts the keeper if they need one, and returns a Report.
+func (s *session) poll(p Poll) (any, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o, err := s.Dir.orders()
+	if p.Orders != nil {
+		o, err = s.replaceOrders(p.Orders)
+	}
+	if o == nil || err != nil {
+		return Report{}, err
+	}
+	r := Report{Seeded: files.Exists(s.Dir.seededMark()), Transfer: *cmp.Or(s.transfer.Load(), &Transfer{})}
+	if r.State, err = s.liveState(o); err != nil {
+		return nil, err
+	}
+	if r.Phase == "" && o.needNode(r.State) && s.Keeper != nil {
+		if err := s.startKeeper(); err != nil {
+			r.Phase, r.Error = Failed, err.Error()
+		}
+	}
+	if r.Ready != nil && r.Phase == Running {
+		r.Addrs = s.addresses(o, r.Ready.Gossip)
+	}
+	if r.Newest, err = newestVersion(s.Dir.run().Checkpoints(), o.Invitation.Run); err != nil {
+		return nil, err
+	}
+	r.Lines, err = wholeLines(s.Dir.linesFile(), p.Offset)
+	return r, err
+}
+
+// replaceOrders stores orders, and returns them, or nil after the removal. A stop is never taken back, since another command may have
+// asked for it.
+func (s *session) replaceOrders(o *Orders) (*Orders, error) {
+	old, err := s.Dir.orders()
+	if err != nil || s.removed {
+		return nil, err
+	}
+	if old != nil && old.ID != o.ID {
+		return nil, fmt.Errorf("%s belongs to a run that another command has started", s.Dir)
+	}
+	o.Stop = o.Stop || old != nil && old.Stop
+	if o.Hold = o.Hold && !o.Stop; o.Stop {
+		s.abortSeed()
+	}
+	text, err := json.Marshal(o)
+	if err == nil {
+		err = os.MkdirAll(string(s.Dir), 0o700)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return o, files.ReplaceAs(s.Dir.ordersFile(), text, 0o600, -1)
+}
+
+// liveState returns the state, without what a process that has died has left in it.
+func (s *session) liveState(o *Orders) (State, error) {
+	kept, err := s.Dir.isKept() // before the state, which a keeper writes before it lets go
+	if err != nil {
+		return State{}, err
+	}
+	state, err := s.Dir.state(o)
+	if (!kept || o.Hold) && !state.Phase.Ended() {
+		return State{}, err
+	}
+	return state, err
+}
+
+// maxCrashes is how often a session starts a keeper that dies.
+const maxCrashes = 3
+
+// startKeeper starts the process that outlives this one, unless it is starting.
+func (s *session) startKeeper() error {
+	if s.exited != nil && !notify.Closed(s.exited) {
+		return nil
+	}
+	if s.crashes.Load() >= maxCrashes {
+		return fmt.Errorf("its node has died %d times, perhaps for lack of memory; its log ends with: %s", maxCrashes, lastLine(s.Dir.logFile()))
+	}
+	log, err := os.OpenFile(s.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close() // the keeper has its own
+	keeper, exited := s.Keeper(), make(chan struct{})
+	keeper.Stderr = log
+	proc.Detach(keeper)
+	if err := keeper.Start(); err != nil {
+		return err
+	}
+	s.exited = exited
+	go func() {
+		defer close(exited)
+		if keeper.Wait() != nil {
+			s.crashes.Add(1)
+		}
+	}()
+	return nil
+}
+
+// addresses returns where other machines may reach a node. Before its first contact, it can only guess which of its networks they share.
+func (s *session) addresses(o *Orders, gossip string) []string {
+	_, port, err := net.SplitHostPort(gossip)
+	reached, parseErr := netip.ParseAddr(s.Reached)
+	if err != nil || parseErr != nil || reached.IsLoopback() || access.HostOf(o.Bind) != "" {
+		return []string{gossip}
+	}
+	return slices.Compact([]string{gossip, net.JoinHostPort(reached.Unmap().String(), port)})
+}
+
+// status returns the status of the node, as far as there is one.
+func (s *session) status(ctx context.Context) (*train.Status, error) {
+	o, err := s.Dir.orders()
+	if o == nil {
+		return nil, err
+	}
+	state, err := s.liveState(o)
+	if err != nil || state.Phase == "" {
+		return nil, err
+	}
+	if state.Phase == Running && state.Ready != nil {
+		client, err := access.Credentials{Secret: o.Secret}.Client()
+		if err != nil {
+			return nil, err
+		}
+		defer client.Close()
+		return client.NodeStatus(ctx, state.Ready.GRPC)
+	}
+	if state.Phase == Failed {
+		return nil, errors.New(state.Error)
+	}
+	status := &train.Status{Ready: report.Ready{Node: o.Node}, Progress: *cmp.Or(state.Progress, &report.Progress{})}
+	switch state.Phase {
+	case Running:
+		status.State = "starting"
+	case Scoring:
+		status.State, status.Progress.Waiting = "finished", "the scores of the final model"
+	default:
+		status.State, status.Progress.Waiting = string(state.Phase), "'dlnode train' or 'dlnode stop' to fetch the result"
+	}
+	return status, nil
+}
+
+// removeLimit is how long a node may take to leave.
+const removeLimit = 2 * time.Minute
+
+// remove ends the node, and deletes all that this machine has of the run.
+func (s *session) remove(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removed = true
+	s.abortSeed()
+	if err := files.IgnoreMissing(files.Remove(s.Dir.ordersFile())); err != nil || !files.Exists(string(s.Dir)) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, removeLimit)
+	defer cancel()
+	lock, err := s.Dir.lock(ctx)
+	if err != nil {
+		return fmt.Errorf("its node has not ended: %w", err)
+	}
+	if s.exited != nil {
+		notify.Wait(ctx, s.exited, 0)
+	}
+	return errors.Join(lock.Close(), files.RemoveAll(string(s.Dir)))
+}
+
+// maxLines limits Report.Lines, in bytes.
+const maxLines = 4 << 20
+
+// wholeLines returns the complete lines of a file from an offset on.
+func wholeLines(path string, offset int64) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil || info.Size() <= offset {
+		return nil, files.IgnoreMissing(err)
+	}
+	text, err := pull.ReadPart(path, offset, int(min(info.Size()-offset, maxLines)))
+	return text[:bytes.LastIndexByte(text, '\n')+1], err
+}
+
+// lastLine returns the last line of a log.
+func lastLine(path string) string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err.Error()
+	}
+	text = bytes.TrimSpace(text)
+	return string(text[bytes.LastIndexByte(text, '\n')+1:])
+}
