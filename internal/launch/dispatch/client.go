@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -100,8 +100,8 @@ func (c *client) save() error {
 func (c *client) add(names []string) {
 	for _, name := range names {
 		if added := c.rec.add(name); added != nil {
-			if info, err := os.Stat(c.dirOf(added).Journal()); err == nil {
-				added.Journal = info.Size()
+			for files.Exists(string(c.dirOf(added))) {
+				added.Round++
 			}
 			m := &machine{Machine: added, wake: notify.NewSignal()}
 			c.machines = append(c.machines, m)
@@ -113,7 +113,12 @@ func (c *client) add(names []string) {
 }
 
 // dirOf returns the directory for the files of a machine's node.
-func (c *client) dirOf(m *Machine) rundir.Dir { return c.dir.Node(rundir.NodePrefix + m.Node) }
+func (c *client) dirOf(m *Machine) rundir.Dir {
+	if m.Round == 0 {
+		return c.dir.Node(rundir.NodePrefix + m.Node)
+	}
+	return c.dir.Node(fmt.Sprintf("%s%s_%d", rundir.NodePrefix, m.Node, m.Round+1)) // no name of a node has an underscore
+}
 
 // those returns the machines for which a condition holds.
 func (c *client) those(is func(*machine) bool) []*machine {

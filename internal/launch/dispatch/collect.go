@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -149,7 +148,7 @@ var rank = map[host.Phase]int{host.Finished: 3, host.Scoring: 2, host.Stopped: 1
 
 // fetchResult copies the scores and the newest checkpoint of a machine.
 func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Result, err error) {
-	if err := c.fetchFile(ctx, m, c.dir.Scores(), files.Rename); err != nil {
+	if err := c.fetchFile(ctx, m, c.dir.Scores()); err != nil {
 		return result, err
 	}
 	dir := c.rec.Checkpoints
@@ -175,32 +174,11 @@ func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Res
 // fetchNode copies the files that describe the work of a node.
 func (c *client) fetchNode(ctx context.Context, m *machine) error {
 	dir := c.dirOf(m.Machine)
-	return errors.Join(
-		c.fetchFile(ctx, m, dir.Journal(), func(from, to string) error { return appendAt(from, to, m.Journal) }),
-		c.fetchFile(ctx, m, dir.About(), files.Rename),
-		c.fetchFile(ctx, m, dir.Samples(), files.Rename))
+	return errors.Join(c.fetchFile(ctx, m, dir.Journal()), c.fetchFile(ctx, m, dir.About()), c.fetchFile(ctx, m, dir.Samples()))
 }
 
-// appendAt replaces what a file has from an offset on by the content of another, which it removes.
-func appendAt(from, to string, offset int64) (err error) {
-	defer func() { err = errors.Join(err, files.Remove(from)) }()
-	source, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer source.Close() // it is only read
-	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE, 0o666)
-	if err != nil {
-		return err
-	}
-	if err = target.Truncate(offset); err == nil {
-		_, err = io.Copy(io.NewOffsetWriter(target, offset), source)
-	}
-	return errors.Join(err, target.Sync(), target.Close())
-}
-
-// fetchFile copies the file with the name of path from the run directory of a machine, if that has one. store moves the copy to path.
-func (c *client) fetchFile(ctx context.Context, m *machine, path string, store func(from, to string) error) error {
+// fetchFile replaces a file by the one with its name in the run directory of a machine, if that has one.
+func (c *client) fetchFile(ctx context.Context, m *machine, path string) error {
 	name := host.CallFile + filepath.Base(path)
 	if _, err := m.link.Call(ctx, pipe.Request{Name: name}); err != nil {
 		return files.IgnoreMissing(err)
@@ -215,7 +193,7 @@ func (c *client) fetchFile(ctx context.Context, m *machine, path string, store f
 	if err := host.CopyFile(ctx, m.link.Conn, name, partial, progress); err != nil {
 		return errors.Join(err, files.RemoveAll(partial))
 	}
-	return store(partial, path)
+	return files.Rename(partial, path)
 }
 
 // removeAll removes the run from the machines, says what is left, and removes the record.

@@ -49,6 +49,7 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 	if l.checkpoints, bucket = run.CheckpointDir(o.Job, o.Dir); bucket != "" {
 		return nil, run.Invalid("checkpoint.dir is the bucket %s, which machines that get their job from this one don't open: remove it from %s", bucket, o.JobFile)
 	}
+	o.Job = new(*o.Job) // opening it adds the layers of its base
 	if rec != nil { // it may have no checkpoint here that says so
 		if version := job.NumericsOf([]byte(rec.Invitation.Job)); o.Job.CanResume(version) {
 			o.Job.Resume(version)

@@ -38,9 +38,7 @@ type Machine struct {
 	Node  string   // the name of its node, which is also safe as that of a file and in a shell
 	Used  bool     `json:",omitempty"` // it may have files of the run
 	Addrs []string `json:",omitempty"` // of its gossip, when it last had any
-
-	// Journal is the size of the journal that an earlier run on this machine has left in the run directory. This one continues it.
-	Journal int64 `json:",omitempty"`
+	Round int      `json:",omitempty"` // how many earlier runs on it have left their journals in the run directory
 }
 
 func newRecord(l *local) *record {

@@ -52,8 +52,9 @@ func (c *client) train(ctx context.Context, node runner.Options, o Options) (rep
 	} else if c.local.step > 0 {
 		c.log.Info(fmt.Sprintf("resuming at step %d", c.local.step))
 	}
-	node.Expect = len(c.machines)
-	node.ReportIdleMachines(c.log)
+	if node.Expect = len(c.machines); node.Expect > node.Job.Units() {
+		node.ReportIdleMachines(c.log)
+	}
 	maps.Copy(c.said, c.local.warnings)
 
 	defer c.watchAll(ctx)()
@@ -128,7 +129,7 @@ func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, erro
 	if err := c.hopeless(); err != nil {
 		return false, err
 	}
-	c.replaceCutOff()
+	c.handleCutOff()
 	if m := c.toSeed(); m != nil {
 		c.seed(ctx, m, helpers)
 	}
@@ -232,24 +233,31 @@ func (c *client) seed(ctx context.Context, m *machine, helpers *sync.WaitGroup) 
 	})
 }
 
-// replaceCutOff gives up the only machine that holds the run if several others can't reach it, since these may reach each other.
-func (c *client) replaceCutOff() {
-	holders := c.those((*machine).holds)
-	seeking := c.those(func(m *machine) bool { return m.usable() && !m.seeking.IsZero() && !m.holds() })
-	cutOff := slices.DeleteFunc(seeking, func(m *machine) bool { return time.Since(m.seeking) < cutOffAfter })
-	alone := len(holders) == 1 && len(c.those(func(m *machine) bool { return m.usable() && m.report.Found })) == 0
-	if alone && len(cutOff) >= 2 && !c.replaced && c.lastStep-min(c.lastStep, c.local.step) < c.local.task.TotalSteps()/2 {
+// handleCutOff names the machines that don't reach the others. If there are several, and the run is only at its beginning on a single
+// machine, it gives that one up instead, since they may reach each other.
+func (c *client) handleCutOff() {
+	seekingFor := func(limit time.Duration) []*machine {
+		return c.those(func(m *machine) bool {
+			return m.usable() && !m.holds() && !m.seeking.IsZero() && time.Since(m.seeking) >= limit
+		})
+	}
+	holders, cutOff := c.those((*machine).holds), seekingFor(cutOffAfter)
+	if len(holders) == 0 || len(cutOff) == 0 {
+		return
+	}
+	alone := len(c.those(func(m *machine) bool { return m.holds() || m.usable() && m.report.Found })) == 1
+	early := c.lastStep < c.local.step+c.local.task.TotalSteps()/2
+	if others := seekingFor(cutOffAfter / 2); len(others) >= 2 && alone && early && !c.replaced {
 		c.replaced, c.heldAt = true, time.Now().Add(-reseedAfter)
-		c.drop(holders[0], fmt.Errorf("%s can't reach it", namesOf(cutOff)))
-		for _, m := range cutOff {
+		c.drop(holders[0], fmt.Errorf("%s can't reach it", namesOf(others)))
+		for _, m := range others {
 			m.seeking = time.Time{}
 		}
 		return
 	}
 	for _, m := range cutOff {
-		if len(holders) > 0 {
-			c.sayOnce(fmt.Sprintf("warning: %s can't reach the other machines, so the run continues without it; allow connections between them, or choose a network and ports with --bind and --grpc", m.Name))
-		}
+		c.sayOnce("warning: " + m.Name + " can't reach the other machines, so the run continues without it; " +
+			"allow connections between them, or choose a network and ports with --bind and --grpc")
 	}
 }
 

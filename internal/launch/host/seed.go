@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/startup"
@@ -18,9 +19,9 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// seed copies the initial state, the newest checkpoint and the data from the client, unless this machine has them. Each of the copies
+// seed copies the data, the initial state and the newest checkpoint from the client, unless this machine has them. Each of the copies
 // resumes after an interruption.
-func (s *session) seed(ctx context.Context, seed Seed) error {
+func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	o := seed.Orders
@@ -39,8 +40,14 @@ func (s *session) seed(ctx context.Context, seed Seed) error {
 	defer debug.FreeOSMemory() // the node needs it
 	defer s.transfer.Store(nil)
 
+	train, test, err := s.copyData(ctx, j.Data.(dataset.Spec))
+	defer func() { err = errors.Join(err, dataset.Close(train, test)) }()
+	if err != nil {
+		return fmt.Errorf("the data: %w", err)
+	}
 	if o.Invitation.Forked {
-		if err := s.copyStart(ctx, o); err != nil {
+		fork := func(start *checkpoint.Snapshot) (*step.Task, error) { return step.Fork(j, train, test, start) }
+		if err := s.copyStart(ctx, o, fork); err != nil {
 			return fmt.Errorf("the model: %w", err)
 		}
 	}
@@ -48,9 +55,6 @@ func (s *session) seed(ctx context.Context, seed Seed) error {
 		if _, err := CopyCheckpoint(ctx, s.client, s.Dir.run().Checkpoints(), o.Invitation.Run, seed.Version, s.show); err != nil {
 			return fmt.Errorf("the checkpoint: %w", err)
 		}
-	}
-	if err := s.copyData(ctx, j.Data.(dataset.Spec)); err != nil {
-		return fmt.Errorf("the data: %w", err)
 	}
 	return files.Replace(s.Dir.seededMark(), nil)
 }
@@ -67,7 +71,7 @@ func (s *session) beginSeed(o *Orders, abort func()) error {
 func (s *session) show(t Transfer) { s.transfer.Store(&t) }
 
 // copyStart stores the initial state of a fork. Only the pieces that the cache lacks are sent.
-func (s *session) copyStart(ctx context.Context, o *Orders) error {
+func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoint.Snapshot) (*step.Task, error)) error {
 	store, err := checkpoint.Open(checkpoint.OS(), s.Dir.run().Checkpoints())
 	if err != nil || files.Exists(store.Path(o.Invitation.Run, 0)) {
 		return err
@@ -93,23 +97,26 @@ func (s *session) copyStart(ctx context.Context, o *Orders) error {
 	if err != nil {
 		return err
 	}
-	if err := store.KeepStart(start); err != nil {
+	t, err := fork(start) // which knows the tensors that later checkpoints share
+	if err != nil {
+		return err
+	}
+	if err := store.KeepStart(t.ForkStart()); err != nil {
 		return err
 	}
 	return files.RemoveAll(s.Dir.pieces())
 }
 
-// copyData fills the node's cache with all samples.
-func (s *session) copyData(ctx context.Context, spec dataset.Spec) (err error) {
+// copyData fills the node's cache with all samples. The caller closes the datasets, also after an error.
+func (s *session) copyData(ctx context.Context, spec dataset.Spec) (train, test dataset.Dataset, err error) {
 	env := dataset.Env{Peers: &clientData{session: s}, KeepDir: s.Dir.run().Cache(), KeepBytes: allData, Log: s.Log}
-	train, test, err := dataset.OpenPeers(ctx, spec, env)
-	if err != nil {
-		return err
+	if train, test, err = dataset.OpenPeers(ctx, spec, env); err != nil {
+		return nil, nil, err
 	}
 	if err = dataset.Fetch(ctx, train); err == nil && test != nil {
 		err = dataset.Fetch(ctx, test)
 	}
-	return errors.Join(err, dataset.Close(train, test))
+	return train, test, err
 }
 
 // clientData is the dataset.Source of a machine that is seeded.

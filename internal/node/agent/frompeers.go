@@ -142,7 +142,10 @@ func (a *agent) findData(ctx context.Context) error {
 		a.setState("starting", "data: "+reason.Error())
 		if waited := time.Since(started); waited >= reportAfter {
 			reportAfter = min(2*reportAfter, waited+time.Minute)
-			text := fmt.Sprintf("still looking for a node that has the %s: %v. To continue, start a node that has the %[1]s", a.cfg.FromPeers.wanted(), reason)
+			text := fmt.Sprintf("still looking for a node that has the %s: %v", a.cfg.FromPeers.wanted(), reason)
+			if a.joined() == nil || a.cfg.Gossip.Discover == nil { // otherwise a client starts the nodes
+				text += ". To continue, start a node that has the " + a.cfg.FromPeers.wanted()
+			}
 			a.Report(report.Event{Time: time.Now(), Kind: string(report.EventUnreachable), Text: text})
 		}
 		notify.Wait(ctx, changed, searchInterval)

@@ -1,0 +1,345 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/internal/testutil/brake"
+	"github.com/dlnode/dlnode/internal/testutil/rig"
+)
+
+// A site is three hosts, a, b and c, that have only sshd, and a laptop that reaches only their port 22. The laptop has chats and a tiny
+// model. All runs are slow until release is called.
+type site struct {
+	*rig.Network
+	t      *testing.T
+	dir    string
+	laptop string // its working directory
+	brake  brake.File
+}
+
+var hostNames = []string{"a", "b", "c"}
+
+// trainChats is the command of all tests, with a data file whose name a shell would split and expand.
+var trainChats = []string{"train", "my $chats;.jsonl", "--from", "llama", "--epochs", "8", "--machines", "3", "--output", "chats.yaml"}
+
+// newSite starts sshd on some of the hosts.
+func newSite(t *testing.T, up ...string) *site {
+	inParallel(t)
+	if _, err := exec.LookPath("sshd"); err != nil {
+		t.Skip("needs OpenSSH: ", err)
+	}
+	s := &site{Network: newNetwork(t, len(hostNames)+1), t: t, dir: t.TempDir()}
+	s.laptop, s.brake = filepath.Join(s.dir, "laptop"), brake.File(filepath.Join(s.dir, "brake"))
+	check(t, s.Configure(len(hostNames), "rule add pref 10 ipproto tcp dport 22 lookup main", "rule add pref 20 prohibit"))
+	check(t, s.brake.Slow(s.dir, 150*time.Millisecond))
+	check(t, os.CopyFS(filepath.Join(s.laptop, "llama"), os.DirFS("../internal/family/testdata/llama")))
+	writeFile(t, s.laptop, "llama/chat_template.jinja", "{% for m in messages %}{{ m.content + eos_token }}{% endfor %}")
+	s.writeChats(200)
+
+	key := filepath.Join(s.dir, "key") // of the user and of all hosts
+	output(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key))
+	config := fmt.Sprintf("User tester\nIdentityFile %s\nIdentitiesOnly yes\nUserKnownHostsFile %s\n", key, filepath.Join(s.dir, "known"))
+	var known string
+	for i, name := range hostNames {
+		config += fmt.Sprintf("Host %s\n  HostName %s\n", name, s.IP(i))
+		known += s.IP(i) + " " + readFile(t, key+".pub")
+		check(t, os.Mkdir(s.home(name), 0o700))
+		t.Cleanup(func() { s.powerOff(name) })
+	}
+	writeFile(t, s.dir, "known", known)
+	ssh, err := exec.LookPath("ssh")
+	check(t, err)
+	check(t, os.Chmod(writeFile(t, s.dir, "ssh", fmt.Sprintf("#!/bin/sh\nexec %s -F %s \"$@\"\n", ssh, writeFile(t, s.dir, "config", config))), 0o700))
+	for _, name := range up {
+		s.powerOn(name)
+	}
+	return s
+}
+
+func (s *site) home(host string) string { return filepath.Join(s.dir, host) }
+
+func (s *site) writeChats(n int) {
+	var text strings.Builder
+	words := []string{"good", "the", "bad", "film", "a"}
+	for i := range n {
+		fmt.Fprintf(&text, `{"prompt": "%s %s %s %s", "completion": "%[1]s"}`+"\n", words[i%5], words[i/5%5], words[i/25%5], words[i/125%5])
+	}
+	writeFile(s.t, s.laptop, trainChats[1], text.String())
+}
+
+// powerOn starts sshd with a user of its own, whose login shell prints a greeting.
+func (s *site) powerOn(host string) {
+	sshd, err := exec.LookPath("sshd")
+	check(s.t, err)
+	login := writeFile(s.t, s.dir, "login-"+host, "#!/bin/sh\nprintf Welcome\nexec /bin/sh \"$@\"\n")
+	check(s.t, os.Chmod(login, 0o700))
+	passwd := writeFile(s.t, s.dir, "passwd-"+host, fmt.Sprintf("tester:*:0:0::%s:%s\nsshd:*:65534:65534::/run/sshd:/bin/false\n", s.home(host), login))
+	log, key := filepath.Join(s.dir, host+".log"), filepath.Join(s.dir, "key")
+	p, err := rig.Command{Name: "sshd", Log: log, Stdout: io.Discard, Argv: append(s.Exec(slices.Index(hostNames, host)),
+		"sh", "-c", `mount --bind "$0" /etc/passwd && mount -t tmpfs -o mode=755 tmpfs /run && mkdir /run/sshd && exec "$@"`, passwd,
+		sshd, "-D", "-e", "-f", "/dev/null", "-h", key, "-o", "AuthorizedKeysFile="+key+".pub", "-o", "StrictModes=no", "-o", "PidFile=none",
+		"-o", "SetEnv="+brake.Variable+"="+string(s.brake)+" GOMAXPROCS=1",
+	)}.Start()
+	check(s.t, err)
+	s.until(p, log, "Server listening")
+}
+
+// processes returns the command lines of a host's processes, by ID.
+func (s *site) processes(host string) map[int]string {
+	all := map[int]string{}
+	namespace := s.Exec(slices.Index(hostNames, host))[3]
+	for word := range strings.FieldsSeq(output(s.t, exec.Command("ip", "netns", "pids", namespace))) {
+		pid, err := strconv.Atoi(word)
+		check(s.t, err)
+		if line, err := os.ReadFile("/proc/" + word + "/cmdline"); err == nil { // otherwise it has just exited
+			all[pid] = strings.ReplaceAll(string(line), "\x00", " ")
+		}
+	}
+	return all
+}
+
+// powerOff kills all processes of a host.
+func (s *site) powerOff(host string) {
+	for all := s.processes(host); len(all) > 0; all = s.processes(host) {
+		for pid := range all {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
+		}
+	}
+}
+
+// A command runs on the laptop.
+type command struct {
+	*rig.Process
+	s   *site
+	log string // has both of its streams
+}
+
+func (s *site) start(args ...string) command {
+	log, err := os.CreateTemp(s.dir, "laptop-*.log")
+	check(s.t, err)
+	check(s.t, log.Close())
+	p, err := rig.Command{
+		Name: "laptop", Dir: s.laptop, Log: log.Name(), Stdout: io.Discard, Env: []string{"PATH=" + s.dir + ":" + os.Getenv("PATH")},
+		Argv: slices.Concat(s.Exec(len(hostNames)), []string{"sh", "-c", `exec "$0" "$@" >&2`, program}, args),
+	}.Start()
+	check(s.t, err)
+	cleanUp(s.t, p.Close)
+	return command{p, s, log.Name()}
+}
+
+func (s *site) train(flags ...string) command { return s.start(slices.Concat(trainChats, flags)...) }
+
+// until waits for a match in the log of a process, and returns its last group.
+func (s *site) until(p *rig.Process, log, pattern string) string {
+	s.t.Helper()
+	for deadline := time.Now().Add(*timeout); ; time.Sleep(5 * time.Millisecond) {
+		running := p.Running()
+		text := readFile(s.t, log)
+		if match := regexp.MustCompile(pattern).FindStringSubmatch(text); match != nil {
+			return match[len(match)-1]
+		}
+		if !running || time.Now().After(deadline) {
+			s.t.Fatalf("no match for %q in:\n%s", pattern, text)
+		}
+	}
+}
+
+func (c command) says(pattern string) string {
+	c.s.t.Helper()
+	return c.s.until(c.Process, c.log, pattern)
+}
+
+// exits waits for an exit code, and for matches in the output.
+func (c command) exits(code int, patterns ...string) {
+	c.s.t.Helper()
+	select {
+	case <-c.Done():
+	case <-time.After(*timeout):
+	}
+	if c.Running() || c.ExitCode() != code {
+		c.s.t.Fatalf("the command has not exited with %d:\n%s", code, readFile(c.s.t, c.log))
+	}
+	for _, pattern := range patterns {
+		c.says(pattern)
+	}
+}
+
+// finishes releases the brake, and checks that the command ends with scores and the model of one process.
+func (c command) finishes() {
+	c.s.t.Helper()
+	const model = `model SHA-256 +([0-9a-f]{64})`
+	check(c.s.t, c.s.brake.Release())
+	c.exits(0, `Scores on \d+ validation`)
+	alone := c.s.train("--dir", "alone", "--http", "off")
+	if alone.exits(0); c.says(model) != alone.says(model) {
+		c.s.t.Errorf("the model is %s, but that of one process is %s", c.says(model), alone.says(model))
+	}
+}
+
+// isClean checks that nothing of a run is left on some hosts.
+func (s *site) isClean(hosts ...string) {
+	s.t.Helper()
+	for _, host := range hosts {
+		if left, _ := filepath.Glob(filepath.Join(s.home(host), ".dlnode", "runs", "*")); left != nil { // the pattern is valid
+			s.t.Errorf("%s still has %s", host, left)
+		}
+		for deadline := time.Now().Add(*timeout); ; time.Sleep(5 * time.Millisecond) { // a session ends just after its client
+			lines := strings.Join(slices.Collect(maps.Values(s.processes(host))), "\n")
+			if !strings.Contains(lines, ".dlnode/") {
+				break
+			}
+			if time.Now().After(deadline) {
+				s.t.Fatalf("%s still runs:\n%s", host, lines)
+			}
+		}
+	}
+	if _, err := os.Stat(s.record()); err == nil {
+		s.t.Error("the run directory still has the record of the machines")
+	}
+}
+
+func (s *site) record() string { return filepath.Join(s.laptop, "runs", "chats", "machines.json") }
+
+const (
+	released = `the run is on [a-c](, [a-c])+, and continues without this computer`
+	training = `epoch \d/8 +[1-9]\d*/\d+`
+)
+
+func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
+	s := newSite(t, "a", "b", "c")
+	first := s.train("--hosts", "a,b")
+	first.says(`(?s)this computer is needed until two machines.*` + released)
+	_, err := first.Kill()
+	check(t, err)
+
+	var record struct{ Secret string }
+	check(t, json.Unmarshal([]byte(readFile(t, s.record())), &record))
+	if info, err := os.Stat(s.record()); err != nil || info.Mode().Perm() != 0o600 || len(record.Secret) != 64 {
+		t.Errorf("the record has the mode %v and a secret of %d characters: %v", info.Mode(), len(record.Secret), err)
+	}
+	logs, _ := filepath.Glob(filepath.Join(s.home("a"), ".dlnode", "runs", "*", "log")) // the pattern is valid
+	if public := fmt.Sprint(s.processes("a"), readFile(t, first.log), readFile(t, logs[0])); strings.Contains(public, record.Secret) {
+		t.Errorf("the secret is in:\n%s", public)
+	}
+	s.start("status", "runs/chats").exits(0, `view +generation \d+, 2 nodes|on standby`)
+	s.train().exits(2, "is on other machines", "dlnode stop runs/chats")
+	s.writeChats(201)
+	s.train("--hosts", "a,b").exits(4, "this has changed since it started:\n  data: records added: 1,", "To stop and fetch it")
+	s.writeChats(200)
+
+	again := s.train("--hostfile", writeFile(t, s.dir, "hostfile", "a slots=4\nb slots=4\nc # new\n"))
+	again.says(`(?s)attaching to the run on a, b, c.*\bc joined`)
+	again.finishes()
+	s.isClean("a", "b", "c")
+	for _, args := range [][]string{{"history", "runs/chats"}, {"eval", "runs/chats"}, {"checkpoint", "verify", "runs/chats"}} {
+		s.start(args...).exits(0)
+	}
+	if pieces, _ := os.ReadDir(filepath.Join(s.home("c"), ".dlnode", "bases")); len(pieces) == 0 || !files.Exists(filepath.Join(s.laptop, "runs", "chats", "curves.svg")) {
+		t.Errorf("c has kept %d pieces of the base, or the curves are missing", len(pieces))
+	}
+	s.train("--hosts", "a,b,c").exits(0, "has already finished")
+}
+
+func TestARunOnHostsOutlivesTheFirstAndKeepsItsResult(t *testing.T) {
+	s := newSite(t, "a", "b", "c")
+	c := s.train("--hosts", "a,b,c")
+	first := c.says(`sending the run to (\w)`)
+	c.says(released)
+	c.says("3 nodes")
+	s.powerOff(first)
+	c.says(first + " is left out until it answers")
+	check(t, c.Signal(syscall.SIGHUP))
+	c.exits(0, "The run stays on its machines")
+	check(t, s.brake.Release())
+	others := slices.DeleteFunc(slices.Clone(hostNames), func(name string) bool { return name == first })
+	for deadline := time.Now().Add(*timeout); strings.Contains(fmt.Sprint(s.processes(others[0]), s.processes(others[1])), "host keep"); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the nodes have not ended")
+		}
+	}
+	s.start("status").exits(0, "chats: finished")
+	c = s.train("--hosts", "a,b,c")
+	c.finishes()
+	c.says(`To remove them:\n  ssh ` + first + ` rm -rf \.dlnode/runs/\w+-` + first)
+	s.isClean(others...)
+}
+
+func TestARunOnHostsIsStoppedAndResumedAnywhere(t *testing.T) {
+	s := newSite(t, "b", "c")
+	c := s.train("--hosts", "a,b,c")
+	c.says(`a is left out until it answers: .*Connection refused`)
+	c.says(training)
+	check(t, c.Signal(syscall.SIGINT))
+	c.exits(0)
+	step := c.says(`left at step ([1-9]\d*)`)
+	s.isClean("a", "b", "c")
+
+	c = s.train("--hosts", "b,c")
+	c.says("resuming at step " + step + "\n")
+	c.says("start with step " + step)
+	stop := s.start("stop", "runs/chats")
+	stop.exits(0, "stopped at step")
+	c.exits(0)
+	step = c.says(`left at step (\d+)`)
+	s.isClean("b", "c")
+
+	check(t, s.brake.Release())
+	c = s.train("--http", "off")
+	c.finishes()
+	c.says("resuming at step " + step + " ")
+}
+
+func TestARunIsSentAgainIfItsOnlyHostDies(t *testing.T) {
+	s := newSite(t, "a")
+	c := s.train("--hosts", "a,b")
+	c.says(training)
+	s.powerOff("a")
+	s.powerOn("b")
+	c.says(`sending it to b. Unless one returns, steps 1 to \d+ are computed again`)
+	c.finishes()
+}
+
+func TestHostsThatCannotTakePartAreNamed(t *testing.T) {
+	s := newSite(t, "a", "b", "c")
+	writeFile(t, s.dir, "known", strings.SplitAfterN(readFile(t, filepath.Join(s.dir, "known")), "\n", 2)[1])
+	s.train("--hosts", "a").exits(1, "no machine can take part in the run:\n  a: .*Host key verification failed")
+	s.isClean("a")
+
+	unmount, err := rig.MountDisk(filepath.Join(s.home("b"), ".dlnode"), 1<<20)
+	check(t, err)
+	s.powerOff("b") // sshd has its own mounts
+	s.powerOn("b")
+	c := s.train("--hosts", "b,c")
+	c.says("b is left out until it answers: cannot send the program: .*No space left")
+	c.finishes()
+	s.powerOff("b")
+	check(t, unmount())
+}
+
+// The first host takes 15 s to be given up.
+func TestHostsThatCannotReachTheFirstTrainWithoutIt(t *testing.T) {
+	s := newSite(t, "a")
+	check(t, s.brake.Slow(s.dir, time.Second))
+	check(t, s.Set(0, rig.Link{Cut: []int{1, 2}}))
+	c := s.train("--hosts", "a,b,c")
+	c.says("sending the run to a")
+	s.powerOn("b")
+	s.powerOn("c")
+	c.says("(?s)a is left out: b, c can't reach it.*the run is on b, c")
+	c.finishes()
+	s.isClean("a", "b", "c")
+}
