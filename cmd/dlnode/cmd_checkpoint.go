@@ -223,7 +223,8 @@ func (cmd *pullCommand) run(ctx context.Context, args []string) error {
 }
 
 func newCheckpointTarCommand(m *Main) *cobra.Command {
-	return &cobra.Command{
+	var whole bool
+	c := &cobra.Command{
 		Use:   "tar [CHECKPOINT]",
 		Short: "Write a checkpoint to standard output as a tar archive",
 		Long: "Verify a checkpoint and write it to standard output as a tar archive. Use it to copy a model out of a\n" +
@@ -231,25 +232,30 @@ func newCheckpointTarCommand(m *Main) *cobra.Command {
 			"  kubectl exec dlnode-0 -- /dlnode checkpoint tar /data/run | tar x\n\n" +
 			checkpointHelp + "\n\nWithout it, the newest checkpoint in the directory " + rundir.Parent + " is used.",
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return writeTar(m, strings.Join(args, "")) },
+		RunE: func(_ *cobra.Command, args []string) error { return writeTar(m, strings.Join(args, ""), whole) },
 	}
+	c.Flags().BoolVar(&whole, "run", false, "write the given run directory as a whole, with its newest checkpoint, journal, curves and scores")
+	return c
 }
 
-func writeTar(m *Main, path string) error {
+func writeTar(m *Main, path string, whole bool) error {
 	if asTerminal(m.stdout.w) != nil {
 		return usage("checkpoint tar: standard output is a terminal: redirect it to a file (> model.tar) or extract it (| tar x)")
+	}
+	w := bufio.NewWriterSize(m.stdout, 1<<20)
+	if whole {
+		return cmp.Or(run.WriteArchive(w, rundir.Dir(cmp.Or(path, "."))), w.Flush())
 	}
 	if path == "" {
 		if _, path = rundir.NewestCheckpoints(); path == "" {
 			return exit(codeData, fmt.Errorf("no checkpoints under the directory %s: specify a run directory", rundir.Parent))
 		}
 	}
-	run, err := m.openRun(path)
+	model, err := m.openRun(path)
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(m.stdout, 1<<20)
-	if err := checkpoint.WriteTar(w, run.Snapshot, time.Now()); err != nil {
+	if err := checkpoint.WriteTar(w, model.Snapshot, time.Now()); err != nil {
 		return fmt.Errorf("standard output: %w", err)
 	}
 	return w.Flush()

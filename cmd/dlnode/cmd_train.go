@@ -192,7 +192,7 @@ func failureOf(err error, forked bool) draft.Failure {
 		why.Rejected, why.BaseReplaced, why.OtherEnd, why.Differences = true, other == errBaseReplaced, other.Reason, other.Differences
 	}
 	if other, ok := errors.AsType[*dispatch.OtherRunError](err); ok {
-		why.Rejected, why.Elsewhere = true, other.Job
+		why.Rejected, why.Elsewhere, why.OtherEnd = true, other.Job, other.End
 	}
 	return why
 }

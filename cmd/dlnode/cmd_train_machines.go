@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/pflag"
 
@@ -62,7 +63,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 		}
 		return o, cmp.Or(err, needsProgram("ssh", forHosts))
 	case f.pods.Image == "":
-		return nil, usage("--kubernetes needs --image with an image of this release; build it once with 'docker build -t REGISTRY/dlnode .' in the source, and push it")
+		return nil, usage("--kubernetes needs --image with an image of this release; build it once with 'docker build -f deploy/Dockerfile -t REGISTRY/dlnode .' in the source, and push it")
 	case given("bind grpc") != "":
 		return nil, usage("--%s cannot be combined with --kubernetes, whose pods have their own addresses", given("bind grpc"))
 	}
@@ -94,7 +95,10 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 	attached, detach := context.WithCancel(ctx)
 	defer detach()
 	stop := make(chan struct{})
+	var signaled atomic.Bool
+	cmd.neverWaitForOutput(ctx, detach, signaled.Load)
 	unwatch := interrupt.Watch(func(s os.Signal) {
+		signaled.Store(true)
 		if s == os.Interrupt && !notify.Closed(stop) {
 			close(stop)
 		} else {
@@ -113,7 +117,7 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 	case is[*dispatch.DetachedError](err):
 		cmd.stderr.messagef("%v\n", err)
 		return result, runner.ErrLeft
-	case err != nil && result.Job == nil && (notify.Closed(stop) || attached.Err() != nil):
+	case err != nil && result.Job == nil && signaled.Load():
 		return result, errInterrupted
 	}
 	return result, err

@@ -27,6 +27,7 @@ func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 	}
 	testscript.Run(t, testscript.Params{Dir: dir, Setup: isolate, Cmds: map[string]func(*testscript.TestScript, bool, []string){
 		"clone": func(ts *testscript.TestScript, _ bool, _ []string) { cloneWithStandIns(ts) },
+		"ssh":   func(ts *testscript.TestScript, _ bool, _ []string) { standInSSH(ts) },
 		"port":  func(ts *testscript.TestScript, _ bool, args []string) { port(ts, args) },
 	}})
 }
@@ -34,7 +35,7 @@ func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 var (
 	shellBlock      = regexp.MustCompile("(?s)```sh\n(.*?)```")
 	indentedCommand = regexp.MustCompile(`(?m)^ {4,}(\$ )?(dlnode|make) .*`)
-	machinesFlag    = regexp.MustCompile(`--machines (\d+)`)
+	expectFlag      = regexp.MustCompile(`--expect (\d+)`)
 )
 
 // scriptOfPage translates the commands of a page to a test script.
@@ -48,9 +49,12 @@ func scriptOfPage(t *testing.T, page string) string {
 			if !strings.Contains(readCheckout(t, "Makefile"), "\n"+words[1]+":") {
 				t.Errorf("%s: %s: no such target", page, command)
 			}
-		case machinesFlag.MatchString(command):
+		case strings.Contains(command, " --hosts "):
+			script = append(script, "[unix] ssh", "[unix] exec "+command+" --threads 1 --bind 127.0.0.1:0", "[unix] stderr 'Scores on'")
+			script = append(script, "[!unix] exec "+strings.Replace(command, "--hosts a,b,c", "", 1))
+		case expectFlag.MatchString(command):
 			var err error
-			machines, err = strconv.Atoi(machinesFlag.FindStringSubmatch(command)[1])
+			machines, err = strconv.Atoi(expectFlag.FindStringSubmatch(command)[1])
 			check(t, err)
 			script = append(script, "exec "+command+loopback+"$PORT --expect-for 2m &")
 		case strings.HasPrefix(command, "dlnode join "):
@@ -113,4 +117,12 @@ func cloneWithStandIns(ts *testscript.TestScript) {
 	data := fmt.Sprintf("data: {idx: {train_images: %q, train_labels: %q, test_images: %q, test_labels: %q, classes: %d}}",
 		f.TrainImages, f.TrainLabels, f.TestImages, f.TestLabels, f.Classes)
 	replace(ts, []string{mlp, "data: mnist", data, mlp})
+}
+
+// standInSSH makes ssh run its command on this machine, with one home directory for all hosts, as on NFS.
+func standInSSH(ts *testscript.TestScript) {
+	dir := ts.MkAbs("hosts")
+	ts.Check(os.Mkdir(dir, 0o700))
+	ts.Check(os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nfor last; do :; done\nHOME=${0%/*} exec sh -c \"$last\"\n"), 0o700))
+	ts.Setenv("PATH", dir+string(os.PathListSeparator)+ts.Getenv("PATH"))
 }

@@ -172,7 +172,23 @@ func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.Ca
 func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Context, context.CancelFunc) {
 	signaled, stop := untilInterrupted(ctx)
 	ctx, cancel := context.WithCancel(signaled)
-	hurried := func() bool { return context.Cause(signaled) != nil && context.Cause(signaled) != context.Canceled }
+	m.neverWaitForOutput(ctx, cancel, func() bool { return context.Cause(signaled) != nil && context.Cause(signaled) != context.Canceled })
+	if m.restorePriority != nil {
+		context.AfterFunc(ctx, m.restorePriority) // at a logoff, the CPUs are busy and time is short
+	}
+	if !supervised {
+		return ctx, stop
+	}
+	go func() { // ends with standard input: a read of it can't be interrupted
+		supervise.AwaitParent(m.stdin)
+		cancel()
+	}()
+	return ctx, stop
+}
+
+// neverWaitForOutput queues the output from now on, and calls cancel if its pipe breaks. Once ctx has ended, output that can't be written
+// is no error. hurried is as in printer.
+func (m *Main) neverWaitForOutput(ctx context.Context, cancel func(), hurried func() bool) {
 	onError := func(err error) error {
 		if ctx.Err() != nil {
 			return nil
@@ -186,15 +202,4 @@ func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Conte
 	m.stdout.detach(onError, hurried)
 	m.stderr.detach(onError, hurried)
 	interrupt.SurviveBrokenPipes()
-	if m.restorePriority != nil {
-		context.AfterFunc(ctx, m.restorePriority) // at a logoff, the CPUs are busy and time is short
-	}
-	if !supervised {
-		return ctx, stop
-	}
-	go func() { // ends with standard input: a read of it can't be interrupted
-		supervise.AwaitParent(m.stdin)
-		cancel()
-	}()
-	return ctx, stop
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Writes the newest checkpoint of a run to standard output: of one that trains, or has ended and stays, or of a Job that is complete.
+# Copies a run to a new directory: one that trains, or has ended and stays, or that of a Job that is complete. Without a directory, it
+# writes only the newest checkpoint, as an archive.
 #
-#	deploy/k8s/model.sh statefulset/dlnode | tar x
+#	deploy/k8s/model.sh statefulset/dlnode runs/mnist
 #	deploy/k8s/model.sh job/dlnode | tar x
 #
 # KUBECTL is the kubectl to use, with its options.
@@ -9,10 +10,23 @@ set -euo pipefail
 read -ra kubectl <<<"${KUBECTL:-kubectl}"
 of=${1:?want statefulset/NAME or job/NAME}
 name=${of#*/}
+to=${2:-}
+[ ! -e "$to" ] || { echo "$to exists: choose a new directory" >&2; exit 2; }
 
 value() { "${kubectl[@]}" get "$of" -o "jsonpath={$1}"; }
 run=$(value '.spec.template.spec.containers[0].env[?(@.name=="RUN")].value')
 pods() { "${kubectl[@]}" get pods -l "app.kubernetes.io/name=$name" --field-selector "status.phase=$1" -o 'jsonpath={range .items[*]}{.metadata.name}{"\n"}{end}'; }
+
+copy() { # from a pod
+	if [ -z "$to" ]; then
+		"${kubectl[@]}" exec "$1" -- /dlnode checkpoint tar "/data/runs/$run"
+		return
+	fi
+	rm -rf -- "$to.partial"
+	mkdir -p -- "$to.partial"
+	"${kubectl[@]}" exec "$1" -- /dlnode checkpoint tar --run "/data/runs/$run" | (cd -- "$to.partial" && tar x)
+	mv -- "$to.partial" "$to"
+}
 
 # During training, only some pods write checkpoints. The others have none, or older ones.
 versions() {
@@ -24,10 +38,11 @@ versions() {
 }
 newest=$(versions | sort -n | tail -n 1)
 if [ -n "$newest" ]; then
-	exec "${kubectl[@]}" exec "${newest#* }" -- /dlnode checkpoint tar "/data/runs/$run"
+	copy "${newest#* }"
+	exit
 fi
 
-# The volume of a pod that has ended is kept with it. Another pod can read it.
+# The volume of a pod that has ended is kept with it. Another pod can read it, if that may run on the same machines.
 ended=$(pods Succeeded | head -n 1)
 [ -n "$ended" ] || { echo "no pod of $of has a checkpoint" >&2; exit 1; }
 reader=$name-model
@@ -38,6 +53,8 @@ kind: Pod
 metadata: {name: $reader}
 spec:
   terminationGracePeriodSeconds: 1
+  tolerations: $(value .spec.template.spec.tolerations)
+  imagePullSecrets: $(value .spec.template.spec.imagePullSecrets)
   automountServiceAccountToken: false
   securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
   containers:
@@ -50,4 +67,4 @@ spec:
   volumes: [{name: data, persistentVolumeClaim: {claimName: $ended-data}}]
 T
 "${kubectl[@]}" wait --for=condition=Ready "pod/$reader" --timeout=120s >/dev/null
-"${kubectl[@]}" exec "$reader" -- /dlnode checkpoint tar "/data/runs/$run"
+copy "$reader"

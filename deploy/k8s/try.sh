@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Trains on a real cluster while pods come, go, die and freeze, as StatefulSet and as Job, and compares each model with that of one
-# process on this machine.
+# Trains on a real cluster while pods come, go, die and freeze, from one command (try-command.sh), as StatefulSet and as Job, and
+# compares each model with that of one process on this machine.
 #
 #	make k8s KUBECTL='kubectl --context kind-kind'     # any cluster whose machines have the image dlnode:latest and reach the data
 #	make k8s K8S=DIR                                   # a control plane for one machine, in the directory DIR
 #
 # DIR/up.sh has the commands up, pv, seed, image and down. The cluster is started if it is not running, and then ended again; its pods
-# get MNIST from DLNODE_DATA. EPOCHS is how long to train, WHAT which of the two.
+# get MNIST from DLNODE_DATA. EPOCHS is how long to train, WHAT which of command, statefulset and job.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 dlnode=${DLNODE:-$PWD/../../bin/dlnode}
@@ -71,7 +71,9 @@ apply() {
 	  - {name: dlnode, behavior: replace, files: [job.yaml]}
 	patches:
 	  - target: {kind: StatefulSet|Job}
-	    patch: '[{op: add, path: /spec/template/spec/containers/0/args/-, value: --no-standby}]'
+	    patch: |
+	      - {op: add, path: /spec/template/spec/containers/0/args/-, value: --no-standby}
+	      - {op: add, path: /spec/template/spec/tolerations, value: [{key: dlnode-try, operator: Exists}]}
 	T
 	k apply -k "$work" >/dev/null
 	say "applied $1 with $(grep epochs "$work/job.yaml")"
@@ -119,7 +121,8 @@ statefulset() {
 	k exec $name-3 -- /dlnode checkpoint tar "/data/runs/$(k get pod $name-3 -o 'jsonpath={.spec.containers[0].env[?(@.name=="RUN")].value}')" >"$work/late.tar"
 	mkdir "$work/late" && tar x -C "$work/late" <"$work/late.tar"
 	same "a pod that has come after the end" "$work/late"
-	mkdir "$work/set" && ./model.sh statefulset/$name | tar x -C "$work/set"
+	./model.sh statefulset/$name "$work/set"
+	"$dlnode" history "$work/set" >/dev/null || fail "the run has come without its journal"
 	same "StatefulSet" "$work/set"
 	k logs $name-0 | grep -E '"msg":"(epoch|the run is finished)' | tail -n 3 | cut -c 1-200
 	k delete -k "$work" --wait=false >/dev/null
@@ -153,7 +156,10 @@ job() {
 	drain "$(running | head -n 1)"
 	k wait --for=condition=complete "job/$name" --timeout=3600s || fail "the job is not complete"
 	k get pods -l "app.kubernetes.io/name=$name" --no-headers
-	mkdir "$work/job" && ./model.sh job/$name | tar x -C "$work/job"
+	[ -z "$K8S" ] || k taint nodes --all dlnode-try=:NoSchedule >/dev/null # not on a cluster that others use
+	./model.sh job/$name "$work/job" || fail "the run can't be read on a tainted machine"
+	[ -z "$K8S" ] || k taint nodes --all dlnode-try- >/dev/null
+	[ -e "$work/job/curves.svg" ] || fail "the run has come without its curves"
 	same "Job" "$work/job"
 	k logs "$(k get pods -l "app.kubernetes.io/name=$name" --field-selector status.phase=Succeeded -o 'jsonpath={.items[0].metadata.name}')" |
 		grep -E '"msg":"(epoch|finished)' | tail -n 3 | cut -c 1-200
@@ -165,11 +171,17 @@ if [ -n "$K8S" ]; then
 		started=yes
 		# One pod of three on each: a drained pod waits for its volume, which is local, and a second one may not leave before it is back.
 		"$K8S/up.sh" up "${MACHINES:-3}" 2>&1 | grep -E ' (Not)?Ready ' || fail "the cluster does not start"
-		"$K8S/up.sh" pv 10 >/dev/null
+		"$K8S/up.sh" pv 20 >/dev/null
 		k label nodes --all topology.kubernetes.io/zone=a >/dev/null && k label node n1 topology.kubernetes.io/zone=b --overwrite >/dev/null
 		mkdir "$work/sets" && cp -r "$DLNODE_DATA/mnist" "$work/sets/" && "$K8S/up.sh" seed "$work/sets"
 	fi
 	"$K8S/up.sh" image dlnode:latest "$dlnode" 65532:65532 >/dev/null 2>&1
+fi
+WHAT=${WHAT:-command statefulset job}
+if [[ $WHAT == *command* ]]; then
+	DLNODE=$dlnode ./try-command.sh
+	WHAT=${WHAT/command/}
+	[ -n "${WHAT// /}" ] || exit 0
 fi
 k get secret dlnode >/dev/null 2>&1 || k create secret generic dlnode --from-literal=secret="$(openssl rand -hex 32)" >/dev/null
 say "the same job in one process"
@@ -177,5 +189,5 @@ say "the same job in one process"
 want=$(sed -n 's/^model SHA-256 *//p' "$work/alone.log" | tail -n 1)
 steps=$("$dlnode" checkpoint ls --json "$work/alone" | sed -n 's/.*"step": \([0-9]*\).*/\1/p' | sort -n | tail -n 1)
 say "model SHA-256 $want after $steps steps"
-for what in ${WHAT:-statefulset job}; do "$what"; done
+for what in $WHAT; do "$what"; done
 say "all as expected"

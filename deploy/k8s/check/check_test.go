@@ -131,7 +131,7 @@ func TestTwoRunsFitIntoOneNamespace(t *testing.T) {
 func withSuffix(t *testing.T, dir, suffix, more string) filesys.FileSystem {
 	t.Helper()
 	fs := filesys.MakeFsInMemory()
-	for _, d := range []string{"base", "base/pod", "job", "monitoring", "statefulset"} {
+	for _, d := range []string{"base", "base/pod", "command", "job", "monitoring", "statefulset"} {
 		files, err := os.ReadDir("../" + d)
 		if err != nil {
 			t.Fatal(err)
@@ -260,4 +260,14 @@ func mount(c corev1.Container, name string) string {
 		}
 	}
 	return ""
+}
+
+// The pods of dlnode train --kubernetes need nothing that the command does not create.
+func TestThePodsOfTheCommandHaveOnlyTheirVolume(t *testing.T) {
+	o := load(t, withSuffix(t, "../command", "-chats", ""), "/k8s/mine")
+	pod := o.pod()
+	c := pod.Spec.Containers[0]
+	if len(pod.Spec.Volumes) > 0 || len(c.Env) != 1 || !strings.HasPrefix(c.Args[len(c.Args)-1], mount(c, "data")+"/") {
+		t.Errorf("the pod has the volumes %v, the variables %v and the arguments %q", pod.Spec.Volumes, c.Env, c.Args)
+	}
 }

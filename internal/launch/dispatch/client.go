@@ -27,7 +27,8 @@ type client struct {
 	local    *local // nil unless the command trains
 	settings host.Settings
 	attempt  string
-	unsaved  bool            // the record has changed
+	unsaved  bool // the record has changed
+	savedAt  time.Time
 	readOnly bool            // another command owns the record
 	stopped  <-chan struct{} // Options.Stop
 
@@ -90,7 +91,7 @@ func newClient(dir rundir.Dir, rec *record, release string, o Options, r runner.
 
 // save writes the record.
 func (c *client) save() error {
-	if c.unsaved = false; c.readOnly {
+	if c.unsaved, c.savedAt = false, time.Now(); c.readOnly {
 		return nil
 	}
 	return c.rec.write(c.dir)
@@ -173,7 +174,6 @@ func (c *client) post(ctx context.Context, update func()) {
 
 const (
 	pollInterval = 200 * time.Millisecond
-	pollLimit    = 3 * time.Minute // a request may wait behind the parts of a copy on a slow link
 	maxPause     = 15 * time.Second
 )
 
@@ -212,15 +212,12 @@ func (c *client) poll(ctx context.Context, m *machine, offset *int64) (err error
 	}
 	defer func() { err = cmp.Or(l.close(), err) }()
 	for sent := (*host.Orders)(nil); ; notify.Wait(ctx, m.wake, pollInterval) {
-		request := host.Poll{Offset: max(*offset, 0)}
+		request := host.Poll{ID: c.rec.ID, Offset: max(*offset, 0)}
 		if orders := m.orders.Load(); orders != sent {
 			request.Orders, sent = orders, orders
 		}
 		var r host.Report
-		limited, cancel := context.WithTimeoutCause(ctx, pollLimit, errors.New("it does not answer; its disk may hang"))
-		err := l.CallJSON(limited, host.CallPoll, request, &r)
-		cancel()
-		if err != nil {
+		if err := l.CallJSON(ctx, host.CallPoll, request, &r); err != nil {
 			return err
 		}
 		past := *offset < 0
@@ -235,7 +232,10 @@ func (c *client) reported(m *machine, l *link, r host.Report, past bool) {
 		c.log.Info(m.Name + " answers now")
 	}
 	c.show(m, r, past, m.link == nil)
-	r.Lines = nil
+	r.Lines, m.Newest = nil, r.Newest
+	if !c.rec.Seeded && (r.Seeded || r.Holds || r.Newest > 0) {
+		c.rec.Seeded, c.unsaved = true, true
+	}
 	m.link, m.report, m.tried, m.trouble, m.named = l, r, true, nil, ""
 	if r.Phase != host.Running || r.Found || r.Ready != nil {
 		m.seeking = time.Time{}

@@ -63,6 +63,9 @@ func (c *client) conclude(ctx context.Context) (result report.Result, err error)
 		if err = c.awaitEnd(ctx); err == nil {
 			result, err = c.fetch(ctx)
 		}
+		if err == nil && !result.Finished {
+			err = c.checkComplete(result)
+		}
 		if !errors.Is(err, pipe.ErrLost) || attempt == maxAttempts || ctx.Err() != nil {
 			break
 		}
@@ -89,26 +92,53 @@ func (c *client) awaitEnd(ctx context.Context) error {
 		}
 		used := c.those(func(m *machine) bool { return m.link != nil && m.Used })
 		busy := slices.DeleteFunc(slices.Clone(used), func(m *machine) bool { return m.report.Phase.Ended() })
-		hasState := func(m *machine) bool { return m.report.Seeded || m.report.Newest > 0 || m.report.Ready != nil }
-		if c.rec.Seeded && !slices.ContainsFunc(used, hasState) {
-			if c.sayOnce("waiting for a machine that has the run to answer"); time.Since(began) > reachLimit {
-				return false, errors.New("no machine that has the run answers")
-			}
-			return false, nil
-		}
 		if len(busy) == 0 {
-			return true, nil
+			ahead := c.ahead()
+			if len(ahead) > 0 {
+				c.sayOnce("waiting for " + namesOf(ahead) + ", which may have a later checkpoint")
+			}
+			return len(ahead) == 0 || time.Since(began) > reachLimit, nil
 		}
 		if time.Since(began) > stopLimit {
-			c.log.Warn("continuing without the last checkpoint of " + namesOf(busy) + ", which has not stopped")
-			return true, nil
+			return false, fmt.Errorf("%s has not stopped within %s", namesOf(busy), stopLimit)
 		}
 		if !c.rec.Stopping {
 			c.rec.Stopping, c.unsaved, c.seeding = true, true, nil
-			c.log.Info("stopping the run on " + namesOf(used) + " at a checkpoint; Ctrl-C leaves the rest to the next command")
+			c.log.Info("stopping the run on " + namesOf(used) + " at a checkpoint")
+			if notify.Closed(c.stopped) {
+				c.log.Info("another Ctrl-C leaves the rest to the next command")
+			}
 		}
 		return false, c.giveOrders()
 	})
+}
+
+// ahead returns the machines that don't answer, and may have a later checkpoint than all that do.
+func (c *client) ahead() []*machine {
+	newest, trained := uint64(0), false
+	for _, m := range c.those(func(m *machine) bool { return m.link != nil }) {
+		newest, trained = max(newest, m.Newest), trained || m.report.Result != nil && m.report.Ready != nil
+	}
+	return c.those(func(m *machine) bool {
+		return m.link == nil && m.Used && (m.Newest > newest || c.rec.Seeded && !trained)
+	})
+}
+
+// checkComplete returns an error if removing an unfinished run from its machines might lose steps that are not fetched.
+func (c *client) checkComplete(fetched report.Result) error {
+	lacks := fmt.Sprintf("%s has the checkpoint of step %d, but ", c.dir, fetched.Step)
+	if ahead := c.ahead(); len(ahead) > 0 {
+		return errors.New(lacks + namesOf(ahead) + " does not answer, and may have a later one")
+	}
+	if later := c.those(func(m *machine) bool { return m.link != nil && m.Newest > fetched.Transition }); len(later) > 0 {
+		return errors.New(lacks + "the later one of " + namesOf(later) + " can't be fetched")
+	}
+	for _, m := range c.inPhase(host.Stopped) {
+		if r := m.report.Result; r != nil && r.Step > fetched.Step {
+			c.sayOnce(fmt.Sprintf("warning: %s had reached step %d, but could not write its checkpoint", m.Name, r.Step))
+		}
+	}
+	return nil
 }
 
 // fetch copies the files of all nodes, and the newest checkpoint. That comes last, since it marks a finished run as fetched.
@@ -127,20 +157,21 @@ func (c *client) fetch(ctx context.Context) (result report.Result, err error) {
 	if c.local != nil {
 		result.Step = c.local.step
 	}
-	if len(sources) == 0 || sources[0].report.Newest == 0 {
-		return result, nil
-	}
-	var errs []error
 	for _, m := range sources {
-		if m.report.Newest < sources[0].report.Newest {
+		if m.report.Newest == 0 {
 			break
 		}
-		if result, err = c.fetchResult(ctx, m); err == nil {
-			return result, nil
+		fetched, err := c.fetchResult(ctx, m)
+		if err == nil {
+			return fetched, nil
 		}
-		errs = append(errs, fmt.Errorf("cannot fetch the checkpoint from %s: %w", m.Name, err))
+		err = fmt.Errorf("cannot fetch the checkpoint from %s: %w", m.Name, err)
+		if errors.Is(err, pipe.ErrLost) || ctx.Err() != nil {
+			return result, err
+		}
+		c.log.Warn(err.Error())
 	}
-	return result, errors.Join(errs...)
+	return result, nil
 }
 
 // rank orders the nodes that have the same checkpoint by what else they have.
@@ -167,6 +198,7 @@ func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Res
 		c.log.Warn("cannot remove old checkpoints", "error", err)
 	}
 	result = *cmp.Or(m.report.Result, &result)
+	result.Transition = m.report.Newest
 	result.Checkpoint, result.Standby, result.Step = path, false, store.Find(c.rec.Invitation.Run, m.report.Newest).Manifest.Step
 	return result, nil
 }
@@ -174,7 +206,12 @@ func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Res
 // fetchNode copies the files that describe the work of a node.
 func (c *client) fetchNode(ctx context.Context, m *machine) error {
 	dir := c.dirOf(m.Machine)
-	return errors.Join(c.fetchFile(ctx, m, dir.Journal()), c.fetchFile(ctx, m, dir.About()), c.fetchFile(ctx, m, dir.Samples()))
+	for _, path := range []string{dir.Journal(), dir.About(), dir.Samples()} {
+		if err := c.fetchFile(ctx, m, path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // fetchFile replaces a file by the one with its name in the run directory of a machine, if that has one.
@@ -203,7 +240,7 @@ func (c *client) removeAll(ctx context.Context) error {
 	var removing sync.WaitGroup
 	for i, m := range used {
 		if errs[i] = cmp.Or(m.trouble, errors.New("no answer")); m.link != nil {
-			removing.Go(func() { errs[i] = m.link.CallJSON(ctx, host.CallRemove, nil, nil) })
+			removing.Go(func() { errs[i] = m.link.CallJSON(ctx, host.CallRemove, c.rec.ID, nil) })
 		}
 	}
 	removing.Wait()
@@ -224,6 +261,10 @@ func (c *client) removeAll(ctx context.Context) error {
 	if reasons != "" {
 		c.log.Warn("a node and a copy of the data may be left:" + reasons + "\nTo remove them:\n  " + strings.Join(c.platform.removal(left), "\n  "))
 	}
+	if releaseErr != nil { // the next command tries again
+		c.rec.Machines, c.rec.Seeded, c.rec.Stopping = nil, false, true
+		return c.save()
+	}
 	return files.IgnoreMissing(files.Remove(c.dir.Machines()))
 }
 
@@ -243,5 +284,5 @@ func (c *client) abandon(ctx context.Context, err error) error {
 		return &DetachedError{remains}
 	}
 	removal := strings.Join(c.platform.removal(used), "\n  ")
-	return fmt.Errorf("%w\n%s\nTo give it up, delete %s, and run:\n  %s", err, remains, c.dir.Machines(), removal)
+	return fmt.Errorf("%w\n%s\nTo give up what is not fetched, delete %s, and run:\n  %s", err, remains, c.dir.Machines(), removal)
 }

@@ -94,12 +94,17 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 // settle returns the record of the run that the local task is, or nil if no machines have that. A run that it continues is stopped and
 // fetched first.
 func settle(ctx context.Context, l *local, rec *record, release string, o Options, r runner.Reporter) (*record, error) {
-	switch {
-	case rec == nil:
+	if rec == nil {
 		return nil, nil
-	case rec.Invitation.Run != l.task.Trajectory && l.task.Earlier(rec.Invitation.Run, []byte(rec.Invitation.Job)) == nil:
-		return nil, &OtherRunError{Job: []byte(rec.Invitation.Job), Dir: string(l.dir)}
-	case rec.Invitation.Run != l.task.Trajectory:
+	}
+	other := &OtherRunError{Job: []byte(rec.Invitation.Job), Dir: string(l.dir)}
+	switch earlier := l.task.Earlier(rec.Invitation.Run, other.Job); {
+	case earlier == nil:
+		return nil, other
+	case earlier.Job.Epochs > l.task.Job.Epochs: // it may be past the new end
+		other.End = fmt.Sprintf("epochs is %d now, and was %d", l.task.Job.Epochs, earlier.Job.Epochs)
+		return nil, other
+	case earlier.Trajectory != l.task.Trajectory:
 		r.Log().Info("the job has another end now; stopping the run on its machines, to continue it from there")
 	case !rec.Stopping:
 		return rec, nil
@@ -151,6 +156,7 @@ func finish(result runner.Result, node runner.Options, r runner.Reporter) error 
 type OtherRunError struct {
 	Dir string
 	Job []byte // theirs, in canonical form
+	End string // how the job ends earlier now; "" if something else differs
 }
 
 func (e *OtherRunError) Error() string { return "the machines of " + e.Dir + " train another run" }

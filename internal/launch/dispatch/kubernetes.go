@@ -30,9 +30,9 @@ type Kubernetes struct {
 
 // Pods says where the pods of a run are. It is the platform of kubectl.
 type Pods struct {
-	Context, Namespace string // that were current when the run started; "" if there was no configuration
-	Name               string // of the StatefulSet and the other objects
-	Created            bool   // by dlnode, and not by someone who has applied the manifests
+	Context, Namespace string      // that were current when the run started; "" if there was no configuration
+	Name               string      // of the StatefulSet and the other objects
+	Created            *Kubernetes // the options with which dlnode has created them; nil if someone has applied the manifests
 }
 
 // podDir is the host.Dir of a pod, as in deploy/k8s/command.
@@ -119,7 +119,7 @@ func (p *Pods) provide(ctx context.Context, k Kubernetes, t *step.Task, creating
 	if err != nil {
 		return err
 	}
-	p.Created = true
+	p.Created = &k
 	if err := creating(); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (p *Pods) deletion() []string {
 }
 
 func (p *Pods) release(ctx context.Context) (bool, error) {
-	if !p.Created {
+	if p.Created == nil {
 		return false, nil
 	}
 	_, err := p.kubectl(ctx, nil, p.deletion()...)

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/pull"
@@ -50,7 +52,7 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 		return nil, run.Invalid("checkpoint.dir is the bucket %s, which machines that get their job from this one don't open: remove it from %s", bucket, o.JobFile)
 	}
 	o.Job = new(*o.Job) // opening it adds the layers of its base
-	if rec != nil { // it may have no checkpoint here that says so
+	if rec != nil {     // it may have no checkpoint here that says so
 		if version := job.NumericsOf([]byte(rec.Invitation.Job)); o.Job.CanResume(version) {
 			o.Job.Resume(version)
 		}
@@ -131,4 +133,16 @@ func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		return nil, err
 	}
 	return pull.AnswerData(ctx, data, r.Name, r.Offset, r.Length)
+}
+
+// send seeds a machine.
+func (l *local) send(ctx context.Context, to *link, seed host.Seed) error {
+	if _, err := l.data(); err != nil { // it may take longer than the machine waits for an answer
+		return err
+	}
+	body, err := json.Marshal(seed)
+	if err == nil {
+		_, err = to.Await(ctx, pipe.Request{Name: host.CallSeed, Body: body})
+	}
+	return err
 }

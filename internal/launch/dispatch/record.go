@@ -34,11 +34,12 @@ type record struct {
 
 // A Machine is a host or a pod of a run.
 type Machine struct {
-	Name  string   // as ssh or kubectl takes it
-	Node  string   // the name of its node, which is also safe as that of a file and in a shell
-	Used  bool     `json:",omitempty"` // it may have files of the run
-	Addrs []string `json:",omitempty"` // of its gossip, when it last had any
-	Round int      `json:",omitempty"` // how many earlier runs on it have left their journals in the run directory
+	Name   string   // as ssh or kubectl takes it
+	Node   string   // the name of its node, which is also safe as that of a file and in a shell
+	Used   bool     `json:",omitempty"` // it may have files of the run
+	Addrs  []string `json:",omitempty"` // of its gossip, when it last had any
+	Newest uint64   `json:",omitempty"` // state version of its newest checkpoint, when it was last seen
+	Round  int      `json:",omitempty"` // how many earlier runs on it have left their journals in the run directory
 }
 
 func newRecord(l *local) *record {
@@ -58,8 +59,8 @@ func readRecord(dir rundir.Dir) (*record, error) {
 	if err != nil || r == nil {
 		return nil, err
 	}
-	unsafe := func(m *Machine) bool { return m == nil || checkHost(m.Name) != nil || nodeName(m.Node) != m.Node }
-	if r.ID == "" || nodeName(r.ID) != r.ID || slices.ContainsFunc(r.Machines, unsafe) {
+	unsafe := func(m *Machine) bool { return m == nil || checkHost(m.Name) != nil || !safeName.MatchString(m.Node) }
+	if !safeName.MatchString(r.ID) || slices.ContainsFunc(r.Machines, unsafe) {
 		return nil, fmt.Errorf("%s has a name that dlnode has not written", dir.Machines())
 	}
 	return r, nil
@@ -95,7 +96,10 @@ func (r *record) seeds() (all []string) {
 	return all
 }
 
-var notInNodeNames = regexp.MustCompile(`^.*@|^ssh://|^[.-]+|[^A-Za-z0-9.-]+`)
+var (
+	notInNodeNames = regexp.MustCompile(`^.*@|^ssh://|[^A-Za-z0-9.-]+`)
+	safeName       = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
+)
 
 // nodeName derives the name of a node from that of its machine. It leaves room for a number.
 func nodeName(machine string) string {

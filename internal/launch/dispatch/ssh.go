@@ -31,7 +31,7 @@ type hosts struct {
 	show     func(machine string, t host.Transfer)
 
 	terminal sync.Mutex // held by an ssh that may prompt the user
-	prompted sync.Map   // the names of the hosts that need a prompt
+	declined sync.Map   // the names of the hosts for which a prompt has failed; the user is not asked again
 }
 
 // home is the directory of dlnode on a host, within that of the user.
@@ -57,15 +57,15 @@ const (
 	scriptReady = "dlnode-ready "
 	scriptStart = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; `
 
-	// serveScript reads the file name of the program, which is "installed" if there is none for this host. If it is missing, the script
-	// prints how much of it has arrived.
-	serveScript = scriptStart + `read p || exit; p=` + home + `/bin/$p; if [ "$p" = ` + home + `/bin/installed ]; then p=$(command -v dlnode); fi; ` +
+	// serveScript reads the name of the build, which is "installed" if there is none for this host. If that is missing, the script prints
+	// how much of it has arrived.
+	serveScript = scriptStart + `read b || exit; d=` + home + `/bin/$b; p=$d/dlnode; if [ $b = installed ]; then p=$(command -v dlnode); fi; ` +
 		`if [ -x "$p" ]; then exec "$p" host serve --bases ` + home + `/bases %[1]s; fi; ` +
-		`echo "` + host.Greeting + `missing $(cat "$p.%[2]s" 2>/dev/null | wc -c)"`
+		`echo "` + host.Greeting + `missing $(cat $d/part-%[2]s 2>/dev/null | wc -c)"`
 
 	// uploadScript appends its input to that part, and publishes the program if it then has the right size.
-	uploadScript = scriptStart + `p=` + home + `/bin/%[1]s; mkdir -p ` + home + `/bin && cat >>$p.%[2]s || { rm -f $p.%[2]s; exit 1; }; n=$(wc -c <$p.%[2]s); ` +
-		`if [ $n -eq %[3]d ]; then chmod 700 $p.%[2]s && mv $p.%[2]s $p; elif [ $n -gt %[3]d ]; then rm $p.%[2]s; fi`
+	uploadScript = scriptStart + `d=` + home + `/bin/%[1]s; p=$d/part-%[2]s; mkdir -p $d && cat >>$p || { rm -f $p; exit 1; }; n=$(wc -c <$p); ` +
+		`if [ $n -eq %[3]d ]; then chmod 700 $p && mv -f $p $d/dlnode; elif [ $n -gt %[3]d ]; then rm $p; fi`
 )
 
 func (h *hosts) start(ctx context.Context, m Machine) (*process, error) {
@@ -146,20 +146,15 @@ func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, 
 			system, err = p.expect(scriptReady, limit)
 		}
 	}
-	asked, again := h.prompted.Load(m.Name)
-	if !again || !asked.(bool) {
-		try(false, greetingLimit, "-o", "BatchMode=yes")
-		if err == nil || again || !needsPrompt.MatchString(err.Error()) || !proc.CanPrompt() { // a user who has declined is not asked again
-			return p, systemOf(system), err
+	try(false, greetingLimit, "-o", "BatchMode=yes")
+	if _, declined := h.declined.Load(m.Name); err != nil && needsPrompt.MatchString(err.Error()) && !declined && proc.CanPrompt() {
+		h.terminal.Lock()
+		defer h.terminal.Unlock()
+		if try(true, 0); err != nil && needsPrompt.MatchString(err.Error()) {
+			h.declined.Store(m.Name, true)
 		}
 	}
-	h.terminal.Lock()
-	defer h.terminal.Unlock()
-	try(true, 0)
-	if h.prompted.Store(m.Name, err == nil || !needsPrompt.MatchString(err.Error())); err != nil {
-		return nil, "", err
-	}
-	return p, systemOf(system), nil
+	return p, systemOf(system), err
 }
 
 // systemOf converts the output of "uname -sm" to GOOS/GOARCH.
@@ -170,7 +165,7 @@ func systemOf(uname string) string {
 // A program is a build of dlnode on this machine.
 type program struct {
 	path string
-	name string // of its file on a host, which differs for each build
+	name string // of its directory on a host, which differs for each build
 	size int64
 }
 
@@ -190,7 +185,7 @@ func readPrograms(paths []string) (map[string]*program, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[system] = &program{path: path, name: fmt.Sprintf("dlnode-%.8x", sha256.Sum256(text)), size: int64(len(text))}
+		all[system] = &program{path: path, name: fmt.Sprintf("%.8x", sha256.Sum256(text)), size: int64(len(text))}
 	}
 	return all, nil
 }

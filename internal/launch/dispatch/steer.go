@@ -25,7 +25,7 @@ import (
 type steering struct {
 	seeding  *machine  // nil unless one is being seeded
 	heldAt   time.Time // when a machine was last seen to hold the run
-	reached  bool      // a machine has answered this command
+	usableAt time.Time // when a machine could last take part; zero if none has
 	lastStep uint64    // the highest that a node has reported
 	needed   *bool     // what was last said about this machine; nil at first
 	changed  time.Time // since when that is no longer true; zero if it is
@@ -36,8 +36,9 @@ const (
 	preferFirstFor = 2 * time.Second  // a machine is seeded before earlier ones of the list only if these take longer to answer
 	reseedAfter    = 10 * time.Second // without a machine that holds the run
 	cutOffAfter    = 15 * time.Second // for a node to reach the others
-	pendingLimit   = 15 * time.Minute // for the first machine to appear
+	pendingLimit   = 15 * time.Minute // without a usable machine
 	listInterval   = 5 * time.Second  // between two looks for more machines
+	saveInterval   = 10 * time.Second // between two writes of a record in which only Machine.Newest may have changed
 	retractAfter   = 3 * time.Second  // longer than a change of the view
 )
 
@@ -83,10 +84,14 @@ func (c *client) provide(ctx context.Context, o Options) (err error) {
 			}
 			c.rec.Pods, c.platform = pods, pods
 		}
-		c.settings.Bind, c.settings.GRPC, c.settings.Threads = ":"+access.GossipPort, ":"+access.GRPCPort, cmp.Or(c.settings.Threads, k.CPUs)
+		if made := c.rec.Pods.Created; made != nil && (made.Image != k.Image || made.CPUs != k.CPUs || made.Patch != k.Patch) {
+			c.log.Warn("the pods keep the image, the CPUs and the patch that they were created with; to change them, first stop the run")
+			k.CPUs = made.CPUs
+		}
 		if err := c.rec.Pods.provide(ctx, *k, c.local.task, c.save); err != nil {
 			return err
 		}
+		c.settings.Bind, c.settings.GRPC, c.settings.Threads = ":"+access.GossipPort, ":"+access.GRPCPort, cmp.Or(c.settings.Threads, k.CPUs)
 	}
 	names, err := c.platform.machines(ctx)
 	if err != nil {
@@ -111,7 +116,7 @@ func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, erro
 		return true, nil
 	}
 	for _, m := range c.those((*machine).usable) {
-		c.reached = true
+		c.usableAt = time.Now()
 		if p := m.report.Progress; p != nil {
 			c.lastStep = max(c.lastStep, p.Step)
 		}
@@ -153,12 +158,14 @@ func (c *client) drop(m *machine, why error) {
 	c.log.Warn(m.Name + " is left out: " + why.Error())
 }
 
-// hopeless returns an error if no machine has answered this command, and none is on its way.
+// hopeless returns an error if no machine can take part, and none is worth waiting for. Those of a run that this command has seen are,
+// since this machine may be the one without a network.
 func (c *client) hopeless() error {
 	mayCome := func(m *machine) bool {
-		return !m.tried || errors.As(m.trouble, new(pendingError)) && time.Since(c.began) < pendingLimit
+		return m.dropped == nil && (m.link != nil || !m.tried || errors.As(m.trouble, new(pendingError)))
 	}
-	if c.reached || len(c.those(mayCome)) > 0 {
+	waits := len(c.those(mayCome)) > 0 || c.rec.Seeded && !c.usableAt.IsZero()
+	if waits && time.Since(cmp.Or(c.usableAt, c.began)) < pendingLimit {
 		return nil
 	}
 	return c.noMachine()
@@ -220,14 +227,14 @@ func (c *client) seed(ctx context.Context, m *machine, helpers *sync.WaitGroup) 
 	c.setTraining(false)
 	l, request := m.link, host.Seed{Orders: c.ordersFor(m), Version: c.local.version}
 	helpers.Go(func() {
-		err := l.CallJSON(ctx, host.CallSeed, request, nil)
+		err := c.local.send(ctx, l, request)
 		c.post(ctx, func() {
 			c.seeding = nil
 			switch {
 			case err == nil:
 				c.rec.Seeded, m.report.Seeded, c.unsaved = true, true, true
 			case !errors.Is(err, pipe.ErrLost): // the watcher reports that
-				c.drop(m, fmt.Errorf("cannot store %w", err))
+				c.drop(m, err)
 			}
 		})
 	})
@@ -274,7 +281,7 @@ func (c *client) giveOrders() error {
 	for _, m := range due {
 		m.Used, c.unsaved = true, c.unsaved || !m.Used
 	}
-	if c.unsaved {
+	if c.unsaved || time.Since(c.savedAt) > saveInterval {
 		if err := c.save(); err != nil {
 			return err
 		}
@@ -299,7 +306,7 @@ func (c *client) ordersFor(m *machine) *host.Orders {
 func (c *client) sayIfNeeded() {
 	holders := c.those(func(m *machine) bool { return m.usable() && m.report.Holds })
 	needed := len(holders) < min(2, len(c.machines))
-	if c.needed != nil && *c.needed == needed || needed && c.rec.Seeded && time.Since(c.began) < retractAfter && c.needed == nil || !c.reached {
+	if c.needed != nil && *c.needed == needed || needed && c.rec.Seeded && time.Since(c.began) < retractAfter && c.needed == nil || c.usableAt.IsZero() {
 		c.changed = time.Time{}
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -34,6 +35,15 @@ func (d Dir) run() rundir.Dir    { return rundir.Dir(d.path("run")) }
 // orders returns nil if there are none.
 func (d Dir) orders() (*Orders, error) { return jsonfile.ReadOptional[*Orders](d.ordersFile()) }
 
+// ordersOf is like orders, but fails if they are not those of the run with an ID.
+func (d Dir) ordersOf(id string) (*Orders, error) {
+	o, err := d.orders()
+	if o != nil && o.ID != id {
+		return nil, errors.New("it trains the same job for another run directory; choose another name with --dir")
+	}
+	return o, err
+}
+
 // state returns the zero State if there is none, or if that of an earlier attempt has failed.
 func (d Dir) state(o *Orders) (State, error) {
 	s, err := jsonfile.ReadOptional[State](d.stateFile())
@@ -61,6 +71,9 @@ func (d Dir) isKept() (bool, error) {
 	lock, err := files.Lock(d.path("lock"), os.O_CREATE)
 	if errors.Is(err, files.ErrLocked) {
 		return true, nil
+	}
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, fmt.Errorf("the file system of %s has no locks; make ~/.dlnode a link to a directory on a local disk", d)
 	}
 	return false, errors.Join(err, lock.Close())
 }

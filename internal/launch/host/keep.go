@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/internal/sys/repeat"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -41,6 +42,9 @@ type Config struct {
 
 // Keep carries out the orders in a directory until its node has ended, the orders are gone, or ctx ends.
 func Keep(ctx context.Context, cfg Config) (err error) {
+	log, flush := repeat.Logger(cfg.Log)
+	defer flush()
+	cfg.Log = log
 	k := &keeper{Config: cfg, probes: train.NewHealth()}
 	if cfg.Node.Health != "" {
 		if k.probes, err = train.ServeHealth(cfg.Node.Health, cfg.Log); err != nil {
@@ -66,7 +70,6 @@ type keeper struct {
 
 	mu    sync.Mutex
 	state State
-	saved time.Time
 }
 
 // carryOut runs a node if the orders ask for one.
@@ -88,7 +91,9 @@ func (k *keeper) carryOut(ctx context.Context) error {
 		return err
 	}
 	k.orders.Store(o)
-	k.update(func(s *State) { *s = State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory} })
+	if err := k.commit(func(s *State) { *s = State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory} }); err != nil {
+		return err
+	}
 
 	var following sync.WaitGroup
 	training, leave := context.WithCancel(ctx)
@@ -99,14 +104,13 @@ func (k *keeper) carryOut(ctx context.Context) error {
 	if phase == "" && k.orders.Load().Stop {
 		phase = Stopped
 	}
-	k.update(func(s *State) {
+	return files.IgnoreMissing(k.commit(func(s *State) { // a user may have removed the directory
 		s.Phase, s.Holds, s.Fatal = phase, false, errors.As(err, new(*train.FatalError))
 		if err != nil {
 			s.Error = err.Error()
 			k.Config.Log.Error(s.Error)
 		}
-	})
-	return nil
+	}))
 }
 
 // pending returns the orders, or nil if they ask for no node, and the state of the last one.
@@ -125,9 +129,12 @@ func (k *keeper) pending() (*Orders, State, error) {
 // needNode reports whether a machine has to start a node, if it has none.
 func (o *Orders) needNode(last State) bool { return !o.Hold && !last.Phase.Ended() }
 
+// followInterval is the time between two reads of the orders, and between two writes of the progress.
+const followInterval = 250 * time.Millisecond
+
 // follow obeys changes of the orders, and saves the progress, until ctx ends. leave ends the node.
 func (k *keeper) follow(ctx context.Context, leave func()) {
-	for notify.Wait(ctx, nil, 2*pollInterval) {
+	for notify.Wait(ctx, nil, followInterval) {
 		o, err := k.Dir.orders()
 		if err != nil { // the last ones apply
 			k.Config.Log.Debug("cannot read the orders", "error", err)
@@ -138,7 +145,11 @@ func (k *keeper) follow(ctx context.Context, leave func()) {
 			return
 		}
 		k.orders.Store(o)
-		s := k.refresh()
+		var s State
+		k.update(func(state *State) {
+			state.Holds = k.probes.Ready()
+			s = *state
+		})
 		if o.Stop && (s.Ready == nil || s.Phase == Scoring || !k.stopRun(ctx, o, s.Ready.GRPC)) {
 			leave()
 		}

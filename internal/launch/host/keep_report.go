@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -14,40 +13,25 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// saveInterval is the time between two writes of a state in which only the progress has changed.
-const saveInterval = 400 * time.Millisecond
-
-// update changes the state, and saves it.
-func (k *keeper) update(change func(*State)) {
+// commit changes the state, and saves it. It doesn't wait for the disk: a node that starts again finds out where it was.
+func (k *keeper) commit(change func(*State)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	change(&k.state)
-	k.save()
-}
-
-// refresh saves the progress from time to time, and returns the state.
-func (k *keeper) refresh() State {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if time.Since(k.saved) >= saveInterval {
-		k.state.Holds = k.probes.Ready()
-		k.save()
-	}
-	return k.state
-}
-
-// save doesn't wait for the disk: a node that starts again finds out where it was.
-func (k *keeper) save() {
-	k.saved = time.Now()
 	temp := k.Dir.stateFile() + ".new"
 	text, err := json.Marshal(k.state)
 	if err == nil {
 		err = os.WriteFile(temp, text, 0o600)
 	}
-	if err == nil {
-		err = files.Rename(temp, k.Dir.stateFile())
-	}
 	if err != nil {
+		return err
+	}
+	return files.Rename(temp, k.Dir.stateFile())
+}
+
+// update is commit for a change that the next one may save instead.
+func (k *keeper) update(change func(*State)) {
+	if err := k.commit(change); err != nil {
 		k.Config.Log.Warn("cannot save the state", "error", err)
 	}
 }

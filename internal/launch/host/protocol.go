@@ -37,7 +37,7 @@ const (
 	CallPoll   = "poll"   // Poll → Report
 	CallSeed   = "seed"   // Seed; the machine calls back for pull.Start, pull.Checkpoints and pull.Data
 	CallStatus = "status" // → report.Status, or null if no node answers
-	CallRemove = "remove" // ends the node, and deletes the Dir
+	CallRemove = "remove" // Orders.ID; ends the node, and deletes the Dir
 	CallFile   = "file/"  // followed by the name of a file in the node's run directory, as in pull.ReadPart
 )
 
@@ -94,6 +94,7 @@ type State struct {
 
 // Poll is the request for a Report.
 type Poll struct {
+	ID     string  // as in Orders
 	Orders *Orders // nil if they are unchanged
 	Offset int64   // of the first of the Lines that is wanted
 }

@@ -26,7 +26,7 @@ func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 	defer cancel()
 	o := seed.Orders
 	if err := s.beginSeed(o, cancel); err != nil {
-		return fmt.Errorf("its orders: %w", err)
+		return fmt.Errorf("cannot store its orders: %w", err)
 	}
 	j, err := startup.JoinedJob(&o.Invitation)
 	if err != nil {
@@ -43,17 +43,17 @@ func (s *session) seed(ctx context.Context, seed Seed) (err error) {
 	train, test, err := s.copyData(ctx, j.Data.(dataset.Spec))
 	defer func() { err = errors.Join(err, dataset.Close(train, test)) }()
 	if err != nil {
-		return fmt.Errorf("the data: %w", err)
+		return fmt.Errorf("cannot store the data: %w", err)
 	}
 	if o.Invitation.Forked {
 		fork := func(start *checkpoint.Snapshot) (*step.Task, error) { return step.Fork(j, train, test, start) }
 		if err := s.copyStart(ctx, o, fork); err != nil {
-			return fmt.Errorf("the model: %w", err)
+			return fmt.Errorf("cannot store the model: %w", err)
 		}
 	}
 	if seed.Version > 0 {
 		if _, err := CopyCheckpoint(ctx, s.client, s.Dir.run().Checkpoints(), o.Invitation.Run, seed.Version, s.show); err != nil {
-			return fmt.Errorf("the checkpoint: %w", err)
+			return fmt.Errorf("cannot store the checkpoint: %w", err)
 		}
 	}
 	return files.Replace(s.Dir.seededMark(), nil)

@@ -74,7 +74,7 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	case CallStatus:
 		return answerJSON(r, func(any) (any, error) { return s.status(ctx) })
 	case CallRemove:
-		return nil, s.remove(ctx)
+		return answerJSON(r, func(id string) (any, error) { return nil, s.remove(ctx, id) })
 	}
 	return nil, fmt.Errorf("unknown call %q", r.Name)
 }
@@ -96,7 +96,7 @@ func answerJSON[T any](r pipe.Request, answer func(T) (any, error)) ([]byte, err
 func (s *session) poll(p Poll) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o, err := s.Dir.orders()
+	o, err := s.Dir.ordersOf(p.ID)
 	if p.Orders != nil {
 		o, err = s.replaceOrders(p.Orders)
 	}
@@ -109,7 +109,7 @@ func (s *session) poll(p Poll) (any, error) {
 	}
 	if r.Phase == "" && o.needNode(r.State) && s.Keeper != nil {
 		if err := s.startKeeper(); err != nil {
-			r.Phase, r.Error = Failed, err.Error()
+			r.Phase, r.Attempt, r.Error = Failed, o.Attempt, err.Error()
 		}
 	}
 	if r.Ready != nil && r.Phase == Running {
@@ -125,12 +125,9 @@ func (s *session) poll(p Poll) (any, error) {
 // replaceOrders stores orders, and returns them, or nil after the removal. A stop is never taken back, since another command may have
 // asked for it.
 func (s *session) replaceOrders(o *Orders) (*Orders, error) {
-	old, err := s.Dir.orders()
+	old, err := s.Dir.ordersOf(o.ID)
 	if err != nil || s.removed {
 		return nil, err
-	}
-	if old != nil && old.ID != o.ID {
-		return nil, fmt.Errorf("%s belongs to a run that another command has started", s.Dir)
 	}
 	o.Stop = o.Stop || old != nil && old.Stop
 	if o.Hold = o.Hold && !o.Stop; o.Stop {
@@ -168,7 +165,7 @@ func (s *session) startKeeper() error {
 		return nil
 	}
 	if s.crashes.Load() >= maxCrashes {
-		return fmt.Errorf("its node has died %d times, perhaps for lack of memory; its log ends with: %s", maxCrashes, lastLine(s.Dir.logFile()))
+		return fmt.Errorf("its node has died %d times, perhaps for lack of memory or disk space; its log ends with: %s", maxCrashes, lastLine(s.Dir.logFile()))
 	}
 	log, err := os.OpenFile(s.Dir.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -238,9 +235,12 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 const removeLimit = 2 * time.Minute
 
 // remove ends the node, and deletes all that this machine has of the run.
-func (s *session) remove(ctx context.Context) error {
+func (s *session) remove(ctx context.Context, id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if _, err := s.Dir.ordersOf(id); err != nil {
+		return err
+	}
 	s.removed = true
 	s.abortSeed()
 	if err := files.IgnoreMissing(files.Remove(s.Dir.ordersFile())); err != nil || !files.Exists(string(s.Dir)) {

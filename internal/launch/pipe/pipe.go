@@ -92,8 +92,18 @@ func (c *Conn) Done() <-chan struct{} { return c.ctx.Done() }
 // Close ends the connection.
 func (c *Conn) Close() { c.end(nil) }
 
-// Call returns the answer to a request.
+// CallLimit is how long a call may take, although the other end lives. It may wait behind the parts of a copy on a slow link.
+const CallLimit = 3 * time.Minute
+
+// Call returns the answer to a request. It waits at most for CallLimit.
 func (c *Conn) Call(ctx context.Context, r Request) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, CallLimit, fmt.Errorf("no answer within %s; a disk may hang", CallLimit))
+	defer cancel()
+	return c.Await(ctx, r)
+}
+
+// Await is like Call, without a limit.
+func (c *Conn) Await(ctx context.Context, r Request) ([]byte, error) {
 	payload, err := json.Marshal(r)
 	if err != nil {
 		return nil, err

@@ -32,7 +32,8 @@ type Scoring struct {
 
 const (
 	scoresPoll     = 100 * time.Millisecond
-	scoresPatience = 3 * time.Second // for a node to answer, and for the others to ask once the scores are computed
+	scoresLimit    = 30 * time.Minute // for a node that answers to compute them, since its disk may hang
+	scoresPatience = 3 * time.Second  // for a node to answer, and for the others to ask once the scores are computed
 )
 
 // noteScorers records, once the run is finished, the nodes that take part in scoring. They are this node, and those that it knows then.
@@ -93,8 +94,10 @@ func (s *Scoring) Await(ctx context.Context, waiting func(node string)) *scoreca
 	return nil
 }
 
-// await returns the scores of a node, or nil if it is gone.
+// await returns the scores of a node, or nil if it is gone or takes too long.
 func (s *Scoring) await(ctx context.Context, f view.Fact, waiting func()) []byte {
+	ctx, cancel := context.WithTimeout(ctx, scoresLimit)
+	defer cancel()
 	for heard := time.Now(); time.Since(heard) < scoresPatience && ctx.Err() == nil; notify.Wait(ctx, nil, scoresPoll) {
 		scores, err := s.payload.Get(ctx, s.client, f.Addr, 0, 0)
 		if err != nil {

@@ -1,0 +1,80 @@
+package run
+
+import (
+	"archive/tar"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+// WriteArchive writes a run directory as a tar archive, also while its node trains. Of the checkpoints, it has the newest and what that
+// needs. It omits the copy of the data, and what only a running process needs.
+func WriteArchive(w io.Writer, dir rundir.Dir) error {
+	newest, store := NewestRun(dir.Checkpoints())
+	if newest == nil {
+		return StateError{fmt.Errorf("%s is not a run directory with checkpoints", dir)}
+	}
+	if err := store.Verify(newest.Newest.Path); err != nil {
+		return StateError{err}
+	}
+	omitted := []string{dir.Cache(), dir.Roster(), dir.Peers(), dir.Machines()}
+	isOther := func(path string) bool { // a checkpoint
+		return rundir.StoreOf(path) == filepath.Clean(dir.Checkpoints()) && path != filepath.Clean(newest.Newest.Path) && path != filepath.Clean(store.Path(newest.ID, 0))
+	}
+	var opened []*os.File // all before the first is written, since the node may remove the checkpoint meanwhile
+	defer func() {
+		for _, f := range opened {
+			_ = f.Close() // it was only read
+		}
+	}()
+	root := filepath.Clean(string(dir))
+	err := filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+		skipped := path != root && strings.HasPrefix(filepath.Base(path), ".") || slices.Contains(omitted, path)
+		switch {
+		case e != nil && e.IsDir() && (skipped || isOther(path)):
+			return fs.SkipDir
+		case err != nil || skipped || !e.Type().IsRegular():
+			return err
+		}
+		f, err := files.Open(path)
+		if err == nil {
+			opened = append(opened, f)
+		}
+		return err
+	})
+	archive := tar.NewWriter(w)
+	for _, f := range opened {
+		if err == nil {
+			err = addFile(archive, root, f)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return archive.Close()
+}
+
+// addFile adds a file below root with the size that it has now; a journal may grow.
+func addFile(archive *tar.Writer, root string, f *os.File) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	name, err := filepath.Rel(root, f.Name())
+	if err != nil {
+		return err
+	}
+	if err := archive.WriteHeader(&tar.Header{Name: filepath.ToSlash(name), Size: info.Size(), Mode: 0o644, ModTime: info.ModTime().Truncate(time.Second)}); err != nil {
+		return err
+	}
+	_, err = io.CopyN(archive, f, info.Size())
+	return err
+}
