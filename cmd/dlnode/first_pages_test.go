@@ -123,6 +123,6 @@ func cloneWithStandIns(ts *testscript.TestScript) {
 func standInSSH(ts *testscript.TestScript) {
 	dir := ts.MkAbs("hosts")
 	ts.Check(os.Mkdir(dir, 0o700))
-	ts.Check(os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nfor last; do :; done\nHOME=${0%/*} exec sh -c \"$last\"\n"), 0o700))
+	ts.Check(os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nfor last; do :; done\nPATH=/usr/bin:/bin HOME=${0%/*} exec sh -c \"$last\"\n"), 0o700))
 	ts.Setenv("PATH", dir+string(os.PathListSeparator)+ts.Getenv("PATH"))
 }

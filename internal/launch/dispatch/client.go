@@ -91,7 +91,8 @@ func newClient(dir rundir.Dir, rec *record, release string, o Options, r runner.
 
 // save writes the record.
 func (c *client) save() error {
-	if c.unsaved, c.savedAt = false, time.Now(); c.readOnly {
+	c.unsaved, c.savedAt = false, time.Now()
+	if c.readOnly {
 		return nil
 	}
 	return c.rec.write(c.dir)
@@ -255,7 +256,8 @@ func (c *client) disconnected(m *machine, err error) {
 	if err.Error() == m.named || pending.usual && time.Since(c.began) < usualStart {
 		return
 	}
-	if m.named = err.Error(); isPending {
+	m.named = err.Error()
+	if isPending {
 		c.log.Info("waiting for " + m.Name + ": " + m.named)
 	} else {
 		c.log.Warn(m.Name + " is left out until it answers: " + m.named)

@@ -239,7 +239,8 @@ func (c *client) removeAll(ctx context.Context) error {
 	errs := make([]error, len(used))
 	var removing sync.WaitGroup
 	for i, m := range used {
-		if errs[i] = cmp.Or(m.trouble, errors.New("no answer")); m.link != nil {
+		errs[i] = cmp.Or(m.trouble, errors.New("no answer"))
+		if m.link != nil {
 			removing.Go(func() { errs[i] = m.link.CallJSON(ctx, host.CallRemove, c.rec.ID, nil) })
 		}
 	}

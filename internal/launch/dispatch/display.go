@@ -94,7 +94,8 @@ func (d *display) setTraining(is bool) {
 func (d *display) showTransfer(machine string, t host.Transfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.transfers[machine] = t; t.What == "" {
+	d.transfers[machine] = t
+	if t.What == "" {
 		delete(d.transfers, machine)
 	}
 	if d.training || t.What == "" {

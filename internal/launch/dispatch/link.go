@@ -18,7 +18,6 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/sys/proc"
-	"github.com/dlnode/dlnode/train"
 )
 
 // A platform has the machines of a run. Its methods are safe for concurrent use.
@@ -88,7 +87,8 @@ func (p *process) expect(prefix string, limit time.Duration) (string, error) {
 		if err == nil {
 			continue
 		}
-		if err = p.end(); late.Load() {
+		err = p.end()
+		if late.Load() {
 			return "", fmt.Errorf("no answer within %s", limit)
 		}
 		return "", cmp.Or(err, errors.New("the command has ended without an answer"))
@@ -98,7 +98,7 @@ func (p *process) expect(prefix string, limit time.Duration) (string, error) {
 // greeted reads the rest of a line with host.Greeting. It ends the process unless this client can work with that program.
 func (p *process) greeted(text string) error {
 	err := json.Unmarshal([]byte(text), &p.hello)
-	if err == nil && (p.hello.Protocol != host.Protocol || p.hello.Numerics != train.Numerics) {
+	if err == nil && p.hello.Protocol != host.Protocol {
 		err = fmt.Errorf("its dlnode has the release %s, which does not work with this one", p.hello.Release)
 	}
 	if err != nil {

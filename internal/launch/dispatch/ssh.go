@@ -150,7 +150,8 @@ func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, 
 	if _, declined := h.declined.Load(m.Name); err != nil && needsPrompt.MatchString(err.Error()) && !declined && proc.CanPrompt() {
 		h.terminal.Lock()
 		defer h.terminal.Unlock()
-		if try(true, 0); err != nil && needsPrompt.MatchString(err.Error()) {
+		try(true, 0)
+		if err != nil && needsPrompt.MatchString(err.Error()) {
 			h.declined.Store(m.Name, true)
 		}
 	}

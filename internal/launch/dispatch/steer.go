@@ -306,14 +306,15 @@ func (c *client) ordersFor(m *machine) *host.Orders {
 func (c *client) sayIfNeeded() {
 	holders := c.those(func(m *machine) bool { return m.usable() && m.report.Holds })
 	needed := len(holders) < min(2, len(c.machines))
-	if c.needed != nil && *c.needed == needed || needed && c.rec.Seeded && time.Since(c.began) < retractAfter && c.needed == nil || c.usableAt.IsZero() {
+	if said := c.needed != nil && *c.needed == needed; said || c.usableAt.IsZero() {
 		c.changed = time.Time{}
 		return
 	}
-	if c.changed = cmp.Or(c.changed, time.Now()); needed && c.needed != nil && time.Since(c.changed) < retractAfter {
+	c.changed = cmp.Or(c.changed, time.Now())
+	if mayPass := needed && c.rec.Seeded; mayPass && time.Since(c.changed) < retractAfter { // as while the others are being connected
 		return
 	}
-	c.needed = &needed
+	c.needed, c.changed = &needed, time.Time{}
 	switch {
 	case needed && len(c.machines) == 1:
 		c.log.Info("this computer is needed until " + c.machines[0].Name + " has the run")

@@ -10,26 +10,27 @@
 package host
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
 
 // Greeting begins the first line that Serve writes. The rest is its [Hello] as JSON. What precedes it is the output of a login shell.
 const Greeting = "dlnode-host "
 
-// Protocol is the version of what this file defines.
-const Protocol = 1
+// Protocol must be the same on both ends. It has the version of what this file defines, and that of the numerics.
+var Protocol = fmt.Sprint("1.", train.Numerics)
 
 // Silence is the time after which a connection counts as lost.
 const Silence = 15 * time.Second
 
 // Hello describes the program on a machine.
 type Hello struct {
-	Protocol, Numerics int
-	Release            string
+	Protocol, Release string
 }
 
 // The calls that Serve answers. It also serves [pull.Checkpoints].

@@ -30,7 +30,7 @@ import (
 
 // Serve answers a client until its connection ends.
 func Serve(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
-	hello, err := json.Marshal(Hello{Protocol: Protocol, Numerics: train.Numerics, Release: cfg.Node.Version})
+	hello, err := json.Marshal(Hello{Protocol: Protocol, Release: cfg.Node.Version})
 	if err == nil {
 		_, err = fmt.Fprintf(out, "\n%s%s\n", Greeting, hello)
 	}
@@ -130,7 +130,8 @@ func (s *session) replaceOrders(o *Orders) (*Orders, error) {
 		return nil, err
 	}
 	o.Stop = o.Stop || old != nil && old.Stop
-	if o.Hold = o.Hold && !o.Stop; o.Stop {
+	o.Hold = o.Hold && !o.Stop
+	if o.Stop {
 		s.abortSeed()
 	}
 	text, err := json.Marshal(o)
