@@ -168,7 +168,7 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 	}
 	cmd.stdout.printf("wrote %s: check its comments, then train it:\n  %s\n", cmd.output, shellText([]string{"dlnode", "train", cmd.output}))
 	if cmd.machines > 1 {
-		cmd.stdout.printf("to train on %d machines, add --listen, and run the 'dlnode join' that it prints on each of the others\n", cmd.machines)
+		cmd.stdout.printf("to train on %d machines, add --hosts with their names; or add --listen, and run the 'dlnode join' that it prints on the others\n", cmd.machines)
 	}
 	return nil
 }

@@ -115,10 +115,13 @@ func (cmd *stopCommand) stopDispatched(ctx context.Context, dir rundir.Dir) erro
 	if err != nil {
 		return err
 	}
-	state := "stopped"
-	if result.Finished {
-		state = "finished"
+	switch {
+	case result.Finished:
+		cmd.stdout.printf("%s: finished at step %d, and fetched\n", dir, result.Step)
+	case result.Step > 0:
+		cmd.stdout.printf("%s: stopped at step %d, and fetched\n", dir, result.Step)
+	default:
+		cmd.stdout.printf("%s: stopped; its machines had no checkpoint\n", dir)
 	}
-	cmd.stdout.printf("%s: %s at step %d, and fetched\n", dir, state, result.Step)
 	return nil
 }

@@ -44,6 +44,7 @@ const (
 
 // train brings a run to its machines, follows it to its end, and collects it.
 func (c *client) train(ctx context.Context, node runner.Options, o Options) (report.Result, error) {
+	c.out.Line(report.Line{}) // the data and the model are loaded
 	if err := c.provide(ctx, o); err != nil {
 		return report.Result{}, c.abandon(ctx, err)
 	}
