@@ -34,7 +34,7 @@ type site struct {
 var hostNames = []string{"a", "b", "c"}
 
 // trainChats is the command of all tests, with a data file whose name a shell would split and expand.
-var trainChats = []string{"train", "my $chats;.jsonl", "--from", "llama", "--epochs", "8", "--machines", "3", "--output", "chats.yaml"}
+var trainChats = []string{"train", "my $chats;.jsonl", "--from", "llama", "--epochs", "24", "--machines", "3", "--output", "chats.yaml"}
 
 // newSite starts sshd on some of the hosts.
 func newSite(t *testing.T, up ...string) *site {
@@ -45,7 +45,7 @@ func newSite(t *testing.T, up ...string) *site {
 	s := &site{Network: newNetwork(t, len(hostNames)+1), t: t, dir: t.TempDir()}
 	s.laptop, s.brake = filepath.Join(s.dir, "laptop"), brake.File(filepath.Join(s.dir, "brake"))
 	check(t, s.Configure(len(hostNames), "rule add pref 10 ipproto tcp dport 22 lookup main", "rule add pref 20 prohibit"))
-	check(t, s.brake.Slow(s.dir, 150*time.Millisecond))
+	check(t, s.brake.Slow(s.dir, 500*time.Millisecond))
 	check(t, os.CopyFS(filepath.Join(s.laptop, "llama"), os.DirFS("../internal/family/testdata/llama")))
 	writeFile(t, s.laptop, "llama/chat_template.jinja", "{% for m in messages %}{{ m.content + eos_token }}{% endfor %}")
 	s.writeChats(200)
@@ -215,8 +215,8 @@ func (s *site) isClean(hosts ...string) {
 func (s *site) record() string { return filepath.Join(s.laptop, "runs", "chats", "machines.json") }
 
 const (
-	released = `the run is on [a-c](, [a-c])+, and continues without this computer`
-	training = `epoch \d/8 +[1-9]\d*/\d+`
+	released = `continues without this computer, since it has been copied to [a-c], [a-c]`
+	training = `epoch \d+/24 +[1-9]\d*/\d+`
 )
 
 func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
@@ -236,6 +236,7 @@ func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
 		t.Errorf("the secret is in:\n%s", public)
 	}
 	s.start("status", "runs/chats").exits(0, `view +generation \d+, 2 nodes|on standby`)
+	s.start("history", "runs/chats").exits(3, "is on other machines")
 	s.train().exits(2, "is on other machines", "dlnode stop runs/chats")
 	s.writeChats(201)
 	s.train("--hosts", "a,b").exits(4, "this has changed since it started:\n  data: records added: 1,", "To stop and fetch it")
@@ -252,6 +253,11 @@ func TestARunOnHostsOutlivesItsCommand(t *testing.T) {
 		t.Errorf("c has kept %d pieces of the base, or the curves are missing", len(pieces))
 	}
 	s.train("--hosts", "a,b,c").exits(0, "has already finished")
+
+	s.start("train", "chats.yaml", "--fork", "runs/chats", "--dir", "fork", "--hosts", "c,b").exits(0, `Scores on`)
+	if scores := readFile(t, filepath.Join(s.laptop, "fork", "scores.json")); strings.Contains(scores, "it is unknown whether") {
+		t.Errorf("the hosts don't know what the earlier run was trained on:\n%s", scores)
+	}
 }
 
 func TestARunOnHostsOutlivesTheFirstAndKeepsItsResult(t *testing.T) {
@@ -333,13 +339,22 @@ func TestHostsThatCannotTakePartAreNamed(t *testing.T) {
 // The first host takes 15 s to be given up.
 func TestHostsThatCannotReachTheFirstTrainWithoutIt(t *testing.T) {
 	s := newSite(t, "a")
-	check(t, s.brake.Slow(s.dir, time.Second))
 	check(t, s.Set(0, rig.Link{Cut: []int{1, 2}}))
 	c := s.train("--hosts", "a,b,c")
 	c.says("sending the run to a")
 	s.powerOn("b")
 	s.powerOn("c")
-	c.says("(?s)a is left out: b, c can't reach it.*the run is on b, c")
+	c.says("(?s)a is left out: b, c can't reach it.*has been copied to b, c")
 	c.finishes()
 	s.isClean("a", "b", "c")
+}
+
+func TestARunThatIsExtendedOnHostsHasOneHistory(t *testing.T) {
+	s := newSite(t, "a")
+	check(t, s.brake.Release())
+	writeFile(t, s.laptop, "t.csv", "x,y\n"+strings.Repeat("1,3\n2,5\n4,9\n", 20))
+	for _, epochs := range []string{"2", "3"} {
+		s.start("train", "t.csv", "--target", "y", "--task", "regression", "--epochs", epochs, "--hosts", "a").exits(0, "finished at step")
+	}
+	s.start("history", "runs/t").exits(0, `\n1 .*\n2 .*\n3 `)
 }

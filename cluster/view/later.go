@@ -12,7 +12,8 @@ import (
 //     if recomputing is known to take less time, as it usually does for a node on standby.
 //   - Each member that knows of the later state warns when a view starts without it.
 //
-// A state that is one version ahead does not count, since an interrupted step is always repeated. Neither does one that was rolled back.
+// Nobody waits for a state that is one version ahead, since an interrupted step is always repeated. Only a node that has not trained yet
+// warns of it. A state that was rolled back does not count.
 
 // Memory is what a restarted node needs in order to know that its checkpoint is not the latest state.
 type Memory struct {
@@ -22,7 +23,7 @@ type Memory struct {
 
 // Memory returns the value of Config.Earlier for the next process of this node.
 func (m *Machine) Memory() Memory {
-	ahead, _ := m.peers.latest(func(p *peer) bool { return m.peers.isAhead(p, 0, m.member.state.Recall) })
+	ahead, _ := m.peers.latest(func(p *peer) bool { return m.peers.isAhead(p, 1, m.member.state.Recall) })
 	return Memory{ahead, m.member.versionTime}
 }
 
@@ -43,11 +44,11 @@ func (m *member) onProgress() {
 	}
 }
 
-// isAhead reports whether a peer has a valid state that is more than one version later than the given one.
+// isAhead reports whether a peer has a valid state that is later than the given version.
 func (ps *peers) isAhead(p *peer, version uint64, r Rollback) bool {
 	rolledBack := r.Generation > 0 && p.furthest.Generation <= r.Generation
 	valid := p.fact.Trajectory == ps.self.Trajectory && !rolledBack && !ps.isExpelled(p)
-	return valid && !p.forgone && p.furthest.Transition > version+1
+	return valid && !p.forgone && p.furthest.Transition > version
 }
 
 // latest returns the fact with the highest version among the peers that fulfil a condition.
@@ -92,7 +93,7 @@ func (m *member) laterState() (ahead Fact, missing uint64) {
 	}
 	ahead, found := ps.latest(func(p *peer) bool {
 		restarted := p.gone && running[p.fact.ID]
-		return !restarted && ps.isAhead(p, have, m.state.Recall)
+		return !restarted && ps.isAhead(p, have+1, m.state.Recall)
 	})
 	if !found {
 		return Fact{}, 0
@@ -104,10 +105,14 @@ func (m *member) laterState() (ahead Fact, missing uint64) {
 func (m *member) forgoLaterState(v *View, s Start) {
 	ps := m.peers
 	m.missingSince = time.Time{}
-	if ps.newest <= s.Transition+1 {
+	repeated := s.Transition + 1
+	if m.self.Entry == 0 && s.Transition == 0 {
+		repeated = 0
+	}
+	if ps.newest <= repeated {
 		return
 	}
-	omitted := func(p *peer) bool { return v.Rank(p.fact.Node()) < 0 && ps.isAhead(p, s.Transition, s.Recall) }
+	omitted := func(p *peer) bool { return v.Rank(p.fact.Node()) < 0 && ps.isAhead(p, repeated, s.Recall) }
 	ahead, found := ps.latest(omitted)
 	if !found {
 		return

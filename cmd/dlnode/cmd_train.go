@@ -175,7 +175,7 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File, train f
 // trainHere runs a node on this machine.
 func (cmd *trainCommand) trainHere(ctx context.Context) (runner.Result, error) {
 	if cmd.elsewhere != nil { // the run has finished
-		cmd.node.Network = runner.Network{}
+		cmd.node.Network, cmd.node.Page.Addr = runner.Network{}, "off"
 	}
 	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
 		cmd.node.Page.Addr = loopbackPage()

@@ -30,6 +30,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -41,6 +42,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
@@ -104,6 +106,9 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 	}
 	if !started { // cobra rejected an argument or a flag
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
+	}
+	if i := slices.IndexFunc(args, dispatch.IsDispatched); i >= 0 && codeOf(err) == codeData {
+		err = fmt.Errorf("%w\nThe run in %s is on other machines. 'dlnode status %[2]s' shows it, and its 'dlnode train' command fetches it.", err, args[i])
 	}
 	return m.fail(err)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/net/bucket"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
@@ -56,7 +57,7 @@ func findRun(path string) (*locate.Checkpoints, error) {
 // suggestRun adds the newest run to the error that there is none at a path.
 func suggestRun(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		if newest, _ := rundir.NewestCheckpoints(); newest != "" {
+		if newest, _ := rundir.NewestCheckpoints(); newest != "" && !dispatch.IsDispatched(string(newest)) {
 			return fmt.Errorf("%w (the newest run is %s)", err, newest)
 		}
 	}

@@ -232,6 +232,9 @@ func (c *client) reported(m *machine, l *link, r host.Report, past bool) {
 	if m.link == nil && m.named != "" {
 		c.log.Info(m.Name + " answers now")
 	}
+	if p := r.Progress; p != nil && p.World == 0 && p.Step > 0 && time.Since(c.began) < retractAfter { // another machine may be the one that trains
+		r.Progress = nil
+	}
 	c.show(m, r, past, m.link == nil)
 	r.Lines, m.Newest = nil, r.Newest
 	if !c.rec.Seeded && (r.Seeded || r.Holds || r.Newest > 0) {

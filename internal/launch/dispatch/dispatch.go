@@ -105,7 +105,7 @@ func settle(ctx context.Context, l *local, rec *record, release string, o Option
 		other.End = fmt.Sprintf("epochs is %d now, and was %d", l.task.Job.Epochs, earlier.Job.Epochs)
 		return nil, other
 	case earlier.Trajectory != l.task.Trajectory:
-		r.Log().Info("the job has another end now; stopping the run on its machines, to continue it from there")
+		r.Log().Info("epochs or patience has changed; the run is stopped and fetched first, and then continues")
 	case !rec.Stopping:
 		return rec, nil
 	}
@@ -203,7 +203,7 @@ func Status(ctx context.Context, dir rundir.Dir, release string, r runner.Report
 		asking.Go(func() {
 			if statuses[i], errs[i] = c.statusOf(ctx, m); errs[i] != nil {
 				errs[i] = fmt.Errorf("%s: %w", m.Name, errs[i])
-			} else if statuses[i].State != "starting" { // any other knows the run as a whole
+			} else if knowsRun(statuses[i]) {
 				cancel()
 			}
 		})
@@ -213,10 +213,13 @@ func Status(ctx context.Context, dir rundir.Dir, release string, r runner.Report
 	if len(statuses) == 0 {
 		return nil, fmt.Errorf("no machine of the run in %s answers:\n%w", dir, errors.Join(errs...))
 	}
-	best := statuses[max(0, slices.IndexFunc(statuses, func(s *report.Status) bool { return s.State != "starting" }))]
+	best := statuses[max(0, slices.IndexFunc(statuses, knowsRun))]
 	best.Job = cmp.Or(best.Job, rundir.Name(string(dir)))
 	return best, nil
 }
+
+// knowsRun reports whether a status is as good as that of any other node.
+func knowsRun(s *report.Status) bool { return s.State != "starting" && s.State != "standby" }
 
 func (c *client) statusOf(ctx context.Context, m *machine) (s *report.Status, err error) {
 	l, err := c.connect(ctx, m)

@@ -33,7 +33,7 @@ func newDisplay(r runner.Reporter) *display {
 }
 
 // ownEvents are about the machine of a node. The client says for itself which machines the run needs.
-var ownEvents = []report.EventKind{report.EventSafe, report.EventNeeded, report.EventStopped}
+var ownEvents = []report.EventKind{report.EventSafe, report.EventNeeded, report.EventStopped, report.EventFinished}
 
 // show shows a report. Of the lines from the past, it shows only the epochs. first says that it is the first of its connection.
 func (d *display) show(m *machine, r host.Report, past, first bool) {

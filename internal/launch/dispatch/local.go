@@ -3,10 +3,12 @@ package dispatch
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -15,6 +17,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/node/swarm"
@@ -88,9 +91,12 @@ func (l *local) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var resumed report.Event
 	state, err := replica.LoadState(l.task, store, func(e report.Event) {
 		if e.EventKind() == report.EventCorrupt {
 			l.log.Warn(e.Text)
+		} else {
+			resumed = e
 		}
 	})
 	if other, ok := errors.AsType[*replica.OtherRunError](err); ok {
@@ -102,7 +108,12 @@ func (l *local) load(ctx context.Context) error {
 	if _, err := l.existing.KeepStart(l.task); err != nil {
 		return err
 	}
-	if l.version > 0 && !files.Exists(store.Path(l.task.Trajectory, l.version)) { // it is from a shorter run
+	if resumed.Run != "" { // a shorter run, of which the machines know nothing
+		if err := l.recordContinuation(resumed); err != nil {
+			return err
+		}
+	}
+	if l.version > 0 && !files.Exists(store.Path(l.task.Trajectory, l.version)) {
 		if _, err := store.Save(step.Snapshot(l.task, state)); err != nil {
 			return err
 		}
@@ -115,6 +126,23 @@ func (l *local) load(ctx context.Context) error {
 	})
 	l.data = sync.OnceValues(func() (*dataset.Share, error) { return l.task.Share(ctx) })
 	return errors.Join(run.KeepLedger(ctx, l.checkpoints, l.task, l.ledger), l.dir.RememberJob(l.jobFile))
+}
+
+// recordContinuation writes what a node's journal has if its run continues another, so that both have one history.
+func (l *local) recordContinuation(e report.Event) error {
+	w, err := journal.Open(string(l.dir))
+	if err != nil {
+		return err
+	}
+	const node = "client"
+	t, now := l.task, time.Now()
+	w.Write(journal.Record{T: "event", Time: now, Node: node, Kind: e.Kind, Text: e.Text, Step: e.Step, Run: e.Run})
+	w.Write(journal.Record{
+		T: "start", Time: now, Node: node, Transition: l.version, Step: l.step, Text: hex.EncodeToString(t.Trajectory[:]),
+		Job: t.Job.Name, Epochs: t.Job.Epochs, Steps: t.TotalSteps(), PositiveClass: t.PositiveText(), Tokens: t.PredictsTokens(),
+	})
+	w.Write(journal.Record{T: "end", Time: now, Node: node, Transition: l.version, Step: l.step, Text: "left the run to its machines"})
+	return w.Close()
 }
 
 // answer serves a machine that is seeded. l may be nil.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
@@ -194,6 +195,9 @@ func readPrograms(paths []string) (map[string]*program, error) {
 // systemOfProgram returns the GOOS/GOARCH of a build of dlnode.
 func systemOfProgram(path string) (string, error) {
 	info, err := buildinfo.ReadFile(path)
+	if !files.Exists(path) {
+		return "", run.Invalid("--program: %s does not exist", path)
+	}
 	if err != nil {
 		return "", run.Invalid("--program: %w (want the program dlnode itself, not an archive)", err)
 	}

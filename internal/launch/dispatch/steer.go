@@ -322,7 +322,7 @@ func (c *client) sayIfNeeded() {
 	case needed:
 		c.log.Info("this computer is needed until two machines have the run")
 	default:
-		c.log.Info("the run is on " + namesOf(holders) + ", and continues without this computer; the same command attaches to it again, and Ctrl-C stops it")
+		c.log.Info("the run now continues without this computer, since it has been copied to " + namesOf(holders) + "; the same command attaches to it again, and Ctrl-C stops it")
 	}
 }
 

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"runtime/debug"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/node/pull"
@@ -66,6 +69,22 @@ func (s *session) beginSeed(o *Orders, abort func()) error {
 	s.abortSeed = abort
 	_, err := s.replaceOrders(o)
 	return err
+}
+
+// copyLedger copies the ledger of a run that may start from another run. A node can compute only the part that follows from the data.
+func (s *session) copyLedger(ctx context.Context, o *Orders) error {
+	dir := s.Dir.run().Checkpoints()
+	path := filepath.Join(dir, ledger.Name)
+	if !o.Invitation.Forked || o.KeepBase || o.Stop || s.removed || files.Exists(path) {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := CopyFile(ctx, s.client, pull.Checkpoints.Join(ledger.Name).Name, path+".copy", func(_, _ int64) {}); err != nil {
+		return err
+	}
+	return files.Rename(path+".copy", path)
 }
 
 func (s *session) show(t Transfer) { s.transfer.Store(&t) }

@@ -68,7 +68,7 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	}
 	switch r.Name {
 	case CallPoll:
-		return answerJSON(r, s.poll)
+		return answerJSON(r, func(p Poll) (any, error) { return s.poll(ctx, p) })
 	case CallSeed:
 		return answerJSON(r, func(seed Seed) (any, error) { return nil, s.seed(ctx, seed) })
 	case CallStatus:
@@ -93,11 +93,14 @@ func answerJSON[T any](r pipe.Request, answer func(T) (any, error)) ([]byte, err
 }
 
 // poll stores new orders, starts the keeper if they need one, and returns a Report.
-func (s *session) poll(p Poll) (any, error) {
+func (s *session) poll(ctx context.Context, p Poll) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, err := s.Dir.ordersOf(p.ID)
-	if p.Orders != nil {
+	if p.Orders != nil && err == nil {
+		if err := s.copyLedger(ctx, p.Orders); err != nil {
+			return nil, fmt.Errorf("cannot store the ledger: %w", err)
+		}
 		o, err = s.replaceOrders(p.Orders)
 	}
 	if o == nil || err != nil {

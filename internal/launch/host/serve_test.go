@@ -21,12 +21,12 @@ func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 	s := newSession(t, "echo out of memory >&2; kill -9 $$")
 	poll := Poll{ID: "1", Orders: &Orders{ID: "1", Attempt: "now"}}
 	for range maxCrashes {
-		if _, err := s.poll(poll); err != nil {
+		if _, err := s.poll(t.Context(), poll); err != nil {
 			t.Fatal(err)
 		}
 		<-s.exited
 	}
-	got, err := s.poll(poll)
+	got, err := s.poll(t.Context(), poll)
 	if r, _ := got.(Report); err != nil || r.Phase != Failed || r.Attempt != "now" || !strings.HasSuffix(r.Error, ": out of memory") {
 		t.Errorf("got %+v and the error %v", got, err)
 	}
@@ -35,11 +35,11 @@ func TestAKeeperThatKeepsDyingFailsTheAttempt(t *testing.T) {
 func TestOrdersKeepTheirOwnerAndTheirStop(t *testing.T) {
 	s := newSession(t, "true")
 	for _, o := range []*Orders{{ID: "1", Stop: true}, {ID: "1", Hold: true}} {
-		if _, err := s.poll(Poll{ID: "1", Orders: o}); err != nil {
+		if _, err := s.poll(t.Context(), Poll{ID: "1", Orders: o}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.poll(Poll{ID: "2"}); err == nil || s.remove(t.Context(), "2") == nil {
+	if _, err := s.poll(t.Context(), Poll{ID: "2"}); err == nil || s.remove(t.Context(), "2") == nil {
 		t.Error("the command of another run is accepted")
 	}
 	if o, err := s.Dir.orders(); err != nil || !o.Stop || o.Hold {
@@ -48,7 +48,7 @@ func TestOrdersKeepTheirOwnerAndTheirStop(t *testing.T) {
 	if err := s.remove(t.Context(), "1"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.poll(Poll{ID: "1", Orders: &Orders{ID: "1"}}); err != nil || files.Exists(string(s.Dir)) {
+	if _, err := s.poll(t.Context(), Poll{ID: "1", Orders: &Orders{ID: "1"}}); err != nil || files.Exists(string(s.Dir)) {
 		t.Errorf("a late poll has created the directory again, or has failed: %v", err)
 	}
 }

@@ -274,6 +274,9 @@ func (p *peerData) read(ctx context.Context, file string, limit time.Duration, g
 
 // round asks each candidate once. The error is that of the last one.
 func (p *peerData) round(ctx context.Context, file string, limit time.Duration, get func(ctx context.Context, addr string) error) error {
+	if file == startIndex.Name {
+		file = "the model"
+	}
 	last := fmt.Errorf("cannot find a node that has %s", file)
 	for _, f := range p.candidates(time.Now()) {
 		call, cancel := context.WithTimeout(ctx, limit)

@@ -16,8 +16,8 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 )
 
-// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, its files, and a shared base.
-var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?|base-(pieces-)?[0-9a-f]{64}/(frozen\.safetensors)?)?$`)
+// served matches the paths that a node serves: its checkpoint directory, a run in it, a checkpoint, its files, a shared base, and the ledger.
+var served = regexp.MustCompile(`^([0-9a-f]{16}/([0-9]{12}/([a-z]+\.(json|safetensors))?)?|base-(pieces-)?[0-9a-f]{64}/(frozen\.safetensors)?|ledger\.bin)?$`)
 
 // Answer serves [Checkpoints] from dir. A directory name ends in a slash, and the answer lists its entries, one per line. A request for
 // zero bytes of a file returns its size.
