@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -352,9 +353,13 @@ func TestHostsThatCannotReachTheFirstTrainWithoutIt(t *testing.T) {
 func TestARunThatIsExtendedOnHostsHasOneHistory(t *testing.T) {
 	s := newSite(t, "a")
 	check(t, s.brake.Release())
-	writeFile(t, s.laptop, "t.csv", "x,y\n"+strings.Repeat("1,3\n2,5\n4,9\n", 20))
+	table := "x,y\n"
+	for i := range 200 {
+		table += fmt.Sprintf("%.3f,%.3f\n", math.Sin(float64(i)), math.Cos(float64(i)))
+	}
+	writeFile(t, s.laptop, "t.csv", table)
 	for _, epochs := range []string{"2", "3"} {
-		s.start("train", "t.csv", "--target", "y", "--task", "regression", "--epochs", epochs, "--hosts", "a").exits(0, "finished at step")
+		s.start("train", "t.csv", "--target", "y", "--epochs", epochs, "--hosts", "a").exits(0, "finished at step")
 	}
 	s.start("history", "runs/t").exits(0, `\n1 .*\n2 .*\n3 `)
 }
