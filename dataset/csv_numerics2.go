@@ -3,6 +3,7 @@ package dataset
 import (
 	"context"
 
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -13,7 +14,7 @@ func (c *CSV) fillNumerics2(ctx context.Context, w *setWriter, r *source.Records
 	if err != nil {
 		return err
 	}
-	if err := r.IdentifyBy(ctx, tabular.Fields(f.Transform)); err != nil {
+	if err := r.IdentifyBy(ctx, tabular.Fields(f.Transform), record.Unrelated); err != nil {
 		return err
 	}
 	return w.write(ctx, r, Info{

@@ -120,11 +120,11 @@ func (w *setWriter) writeFiles(ctx context.Context, r *source.Records, info Info
 // arrangeFiles identifies the files of a folder by their content, and orders them by that. decode returns the text of a file, and is nil
 // for images.
 func arrangeFiles(ctx context.Context, r *source.Records, decode func(file []byte) (string, error)) error {
-	scheme := record.Text
+	scheme, alike := record.Text, record.SameTexts
 	if decode == nil {
-		scheme = record.Image
+		scheme, alike = record.Image, record.SameBytes
 	}
-	err := r.Identify(ctx, scheme, func(dst []byte, fields [][]byte) []byte {
+	err := r.Identify(ctx, scheme, alike, func(dst []byte, fields [][]byte) []byte {
 		if decode == nil {
 			return fields[source.ContentField]
 		}

@@ -28,10 +28,11 @@ type setWriter struct {
 	dir            string
 	manifest       manifest
 	parts          []*part
-	validationFrom uint64         // training samples from this ID onward are the validation set; 0 for none
-	numerics       int            // numerics version whose reading rules apply
-	fitted         *Preprocessing // as in Env; nil if everything is fitted to the data
-	inputs         []record.Key   // digests of the samples that were written for shuffled, by ID
+	validationFrom uint64                 // training samples from this ID onward are the validation set; 0 for none
+	together       func(a, b uint64) bool // reports whether a split must not divide the samples with two IDs; may be nil
+	numerics       int                    // numerics version whose reading rules apply
+	fitted         *Preprocessing         // as in Env; nil if everything is fitted to the data
+	inputs         []record.Key           // digests of the samples that were written for shuffled, by ID
 	budget         imagefile.Budget
 	progress       func(done, total int)
 }
@@ -71,6 +72,11 @@ func (w *setWriter) finish() error {
 		if i == 0 && w.validationFrom > 0 {
 			for w.manifest.Validation < d.Len() && record.IDOf(d.ID(d.Len()-1-w.manifest.Validation)) >= w.validationFrom {
 				w.manifest.Validation++
+			}
+		}
+		for k := 1; i == 0 && w.together != nil && k < d.Len(); k++ {
+			if w.together(d.ID(k-1), d.ID(k)) {
+				w.manifest.Groups.Join(k)
 			}
 		}
 		print, err := d.fingerprint()

@@ -32,7 +32,7 @@ func (p *Pairs) write(ctx context.Context, w *setWriter, rows *source.Records, s
 		return err
 	}
 	c := &pairWriter{Pairs: p, w: w, rows: rows, reader: reader, steps: steps}
-	if err := rows.Identify(ctx, record.Pair, c.appendInputs); err != nil {
+	if err := rows.Identify(ctx, record.Pair, record.SamePair, c.appendInputs); err != nil {
 		return err
 	}
 	if err := c.scan(ctx); err != nil {
@@ -112,14 +112,15 @@ func (c *pairWriter) scan(ctx context.Context) error {
 	return cmp.Or(err, rows.Failures.Err(len(rows.Rows("train"))))
 }
 
-// arrange shuffles the training rows by query, and cuts off the test set.
+// arrange shuffles the training rows by query, and cuts off the test set. The queries of a pair that occurs in both orders stay together.
 func (c *pairWriter) arrange() error {
 	rows, own := c.rows, c.rows.Rows("train")
 	held := rows.Train[len(own):]
-	record.Shuffle(rows.Order.Seed, own, func(row int) record.Key { return c.queries[row] })
+	rows.Unite(own, func(row int) record.Key { return c.queries[row] }) // the rows of a group that is too large still stay with their query
+	record.Shuffle(rows.Order.Seed, own, func(row int) record.Key { return cmp.Or(rows.Group(rows.ID(row)), c.queries[row]) })
 	trained := map[record.Key]bool{}
 	for i, row := range own {
-		if trained[c.queries[row]] {
+		if trained[c.queries[row]] || i > 0 && rows.Together(rows.ID(own[i-1]), rows.ID(row)) {
 			c.w.manifest.Groups.Join(i)
 		}
 		trained[c.queries[row]] = true

@@ -20,12 +20,13 @@ type manifestKeys struct {
 	Files  []string      `json:"files,omitempty"` // as in record.List
 	Bytes  int64         `json:"bytes"`
 	Sum    pack.Sum      `json:"sum"`
+	record.Layout
 }
 
 // writeKeys stores the keys of the records, which are indexed by sample ID.
 func (w *setWriter) writeKeys(all record.List) error {
-	content := record.AppendKeys(nil, all.Keys)
-	w.manifest.Keys = &manifestKeys{all.Scheme, all.Files, int64(len(content)), sha256.Sum256(content)}
+	content, layout := record.Encode(all)
+	w.manifest.Keys = &manifestKeys{all.Scheme, all.Files, int64(len(content)), sha256.Sum256(content), layout}
 	return files.Replace(filepath.Join(w.dir, keysName), content)
 }
 
@@ -73,10 +74,9 @@ type RecordKeys = record.List
 // Tables, chats, folders and arrays have records. The keys of other data, such as the windows of a corpus, are only the sample IDs, so their
 // scheme includes the fingerprint of all samples.
 func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
-	keys := make([]record.Key, d.Len())
 	p := packedBelow(wholeOf(d))
 	if p == nil || p.set.Keys == nil {
-		all := wholeOf(d).Fingerprint()
+		keys, all := make([]record.Key, d.Len()), wholeOf(d).Fingerprint()
 		first := record.OfBytes(all[:])
 		for i := range keys {
 			keys[i] = first + record.Key(d.ID(i))
@@ -87,15 +87,15 @@ func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 	if err != nil {
 		return RecordKeys{}, err
 	}
-	byID := record.DecodeKeys(content)
-	for i := range keys {
-		id := record.IDOf(d.ID(i))
-		if id >= uint64(len(byID)) {
-			return RecordKeys{}, fmt.Errorf("%s has no key for the sample with ID %d", keysName, id)
-		}
-		keys[i] = byID[id]
+	list, err := record.Decode(content, p.set.Keys.Layout)
+	if err == nil {
+		list.Scheme, list.Files = p.set.Keys.Scheme, p.set.Keys.Files
+		list, err = record.Select(list, d.Len(), d.ID)
 	}
-	return RecordKeys{Scheme: p.set.Keys.Scheme, Keys: keys, Files: p.set.Keys.Files}, nil
+	if err != nil {
+		return RecordKeys{}, fmt.Errorf("%s: %w", keysName, err)
+	}
+	return list, nil
 }
 
 // wholeOf returns the dataset that d is a view of.

@@ -114,8 +114,11 @@ func decodeRecords(ctx context.Context, env Env, spec Spec, more func(*source.Ta
 			if err := fill(ctx, w, r); err != nil {
 				return err
 			}
-			w.validationFrom = r.ValidationID
-			return w.writeKeys(record.List{Scheme: r.Scheme, Keys: r.Keys, Files: r.Files()})
+			if r.Divided > 0 {
+				w.Note("records that share their input with more than 1 %% of all, and so are not kept on one side of a split: %d", r.Divided)
+			}
+			w.validationFrom, w.together = r.ValidationID, r.Together
+			return w.writeKeys(record.List{Scheme: r.Scheme, Keys: r.Keys, Files: r.Files(), Kin: r.Kin, Series: r.Series})
 		})
 	})
 }
@@ -132,6 +135,8 @@ func prepareRecords(env Env, spec Spec, r *source.Records) error {
 	if lookupErr == nil || numerics.SplitByPosition.In(env.Numerics) { // a published dataset doesn't change
 		r.Order = source.Order{}
 	}
+	mayBeCut := r.ValidationID == 0 || Describe(spec).TestSplit > 0
+	r.Order.Grouped = r.Order.Seed != 0 && mayBeCut && !numerics.UngroupedRecords.In(env.Numerics)
 	return nil
 }
 

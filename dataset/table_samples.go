@@ -36,8 +36,9 @@ func (r RowRoles) supported(env Env, texts bool) error {
 	return nil
 }
 
-// SplitPoint returns the index nearest to cut at which a training set can be split without dividing a group of split_by_group or
-// a moment of split_by_time. It returns train.Len() if there is no such index. train must not be a [Slice].
+// SplitPoint returns the index nearest to cut at which a training set can be split without dividing a record, the records
+// with the same input, a group of split_by_group or a moment of split_by_time. It returns train.Len() if there is no such index. train
+// must not be a [Slice].
 func SplitPoint(train Dataset, cut int) int { return manifestOf(train).Groups.Cut(cut, train.Len()) }
 
 // fillTable fits the preprocessing that o does not give, then writes the training and test sets. describe is called in between.

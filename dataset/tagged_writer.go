@@ -15,7 +15,6 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
-	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/data/tagged"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -77,7 +76,7 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 	if t.part != "" {
 		r.Select(t.part)
 	}
-	err := r.Identify(ctx, record.Text, func(dst []byte, fields [][]byte) []byte {
+	err := r.Identify(ctx, record.Text, record.SameTexts, func(dst []byte, fields [][]byte) []byte {
 		parsed, _ := tagged.Parse(r.Header, fields) // survey reports an invalid record
 		return record.AppendField(dst, []byte(parsed.Text))
 	})
@@ -88,8 +87,8 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 	if err := t.survey(ctx, r); err != nil {
 		return err
 	}
-	if w.manifest.Groups, err = t.write(ctx, w, r, r.Train); err == nil && r.Test != nil {
-		_, err = t.write(ctx, w, r, r.Test)
+	if err = t.write(ctx, w, r, r.Train); err == nil && r.Test != nil {
+		err = t.write(ctx, w, r, r.Test)
 	}
 	w.manifest.Skipped, w.manifest.SkippedCount = r.Failures.Listed(), r.Failures.Count
 	return cmp.Or(err, r.Failures.Err(w.least()), t.report(w.Log))
@@ -130,14 +129,14 @@ func (t *taggedWriter) survey(ctx context.Context, r *source.Records) error {
 	return nil
 }
 
-// write packs a split. The windows of each text form a group.
-func (t *taggedWriter) write(ctx context.Context, w *setWriter, r *source.Records, rows []int) (groups split.Groups, err error) {
+// write packs a split.
+func (t *taggedWriter) write(ctx context.Context, w *setWriter, r *source.Records, rows []int) error {
 	n := t.tokenizer.MaxLen
 	p, err := w.part(packMeta{Encoding: inTokens, Info: Info{
 		Name: "tagged", Input: []int{n}, Target: n, Sequence: true, Classes: len(t.tags), ClassNames: t.tags, Preprocess: &Preprocess{Text: t.tokenizer},
 	}})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var weights []float32
 	reported := func(error) {}
@@ -156,9 +155,6 @@ func (t *taggedWriter) write(ctx context.Context, w *setWriter, r *source.Record
 			for i, at := range positions {
 				y[at] = float32(classes[window.Lo+i])
 			}
-			if k > 0 {
-				groups.Join(p.n)
-			}
 			weights = append(weights, float32(len(positions)))
 			if err := p.addFloats(record.PartID(r.ID(row), k), x, y); err != nil {
 				return err
@@ -167,7 +163,7 @@ func (t *taggedWriter) write(ctx context.Context, w *setWriter, r *source.Record
 		return nil
 	})
 	p.Weigh(weights)
-	return groups, err
+	return err
 }
 
 // report describes the texts. It fails if the model has no tags for their entities.

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -32,7 +33,7 @@ func (t *TextCSV) fillNumerics3(ctx context.Context, w *setWriter, r *source.Rec
 	if err != nil {
 		return err
 	}
-	if err := r.IdentifyBy(ctx, []string{t.Text}); err != nil {
+	if err := r.IdentifyBy(ctx, []string{t.Text}, record.SameTexts); err != nil {
 		return err
 	}
 	c := &labeledTexts{name: "text_csv", classes: classes, options: t.Options}

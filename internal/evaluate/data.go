@@ -72,7 +72,7 @@ func (e *evaluation) openJobData(ctx context.Context) error {
 	case "validation":
 		s.leftOut = t.LeftOut()
 	}
-	return s.leaveOutTrained(ctx, own.Ledger)
+	return s.removeTrained(ctx, own.Ledger)
 }
 
 // chooseSplit returns the requested split of a task, or its default.

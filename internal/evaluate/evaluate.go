@@ -64,6 +64,7 @@ type Result struct {
 	Samples    int            `json:"samples"`
 	LeftOut    int            `json:"left_out,omitempty"`         // further samples of the split, on which the model was trained
 	Trained    int            `json:"trained_samples,omitempty"`  // those of Samples on which it was trained, for other data
+	Related    int            `json:"related_samples,omitempty"`  // others of Samples that have the input of a trained record in some form
 	Values     []report.Value `json:"values"`                     // the loss, and then the metrics
 	Confusion  [][]uint64     `json:"confusion_matrix,omitempty"` // [true class][predicted class]
 	Worst      []Mistake      `json:"worst,omitempty"`
@@ -148,6 +149,12 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 			return fmt.Errorf("--against %s: %w", e.Against.Name, err)
 		}
 	}
+	if err := e.set.countRelated(ctx); err != nil {
+		return err
+	}
+	if heldOut := !e.Data.isOther() && e.set.source.Split != "train"; heldOut && e.set.related == 0 {
+		e.set.warnOfDuplicates(ctx)
+	}
 	for _, n := range e.set.notes {
 		e.note(n)
 	}
@@ -160,7 +167,7 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	r, t := &e.result, e.set.task
 	r.Checkpoint, r.Step, r.Epoch = e.Model.Path, e.Model.Snapshot.Step, e.Model.Snapshot.Epoch
 	r.Split, r.On, r.Threshold = e.set.source.Split, e.Data.Path, e.Threshold
-	r.Samples, r.LeftOut, r.Trained = e.set.data.Len(), e.set.leftOut, e.set.trained
+	r.Samples, r.LeftOut, r.Trained, r.Related = e.set.data.Len(), e.set.leftOut, e.set.trained, e.set.related
 	r.ClassNames, r.Positives, r.PositiveClass, r.Language = t.ClassNames(), t.Positives(), t.PositiveText(), t.PredictsTokens()
 	return nil
 }

@@ -25,6 +25,8 @@ type set struct {
 	source Data           // names the same data for another model
 	notes  []dataset.Note // how the data was parsed, and what was skipped
 
+	known   *ledger.Ledger  // of the model; may be nil
+	related int             // samples of data that have the input of a trained record in some form
 	trained int             // samples of data that the model is known to have been trained on
 	leftOut int             // samples of the split that are not in data for that reason
 	removed map[uint64]bool // the IDs of the samples that removeTrained has removed
@@ -67,6 +69,7 @@ const uncovered = "it is unknown whether the model was trained on some of these 
 
 // trainedIn returns the indices of the samples that a model was trained on. It warns if there may be more.
 func (s *set) trainedIn(ctx context.Context, known *ledger.Ledger) ([]int, error) {
+	s.known = known
 	own, err := dataset.KeysOf(ctx, s.data)
 	if err != nil {
 		return nil, err
@@ -105,19 +108,26 @@ func (s *set) removeTrained(ctx context.Context, known *ledger.Ledger) error {
 	return nil
 }
 
-// leaveOutTrained is removeTrained for a held-out split of the model's own data. It also warns of duplicates of training samples.
-func (s *set) leaveOutTrained(ctx context.Context, known *ledger.Ledger) error {
-	isTest := s.data == s.task.Test
-	if err := s.removeTrained(ctx, known); err != nil {
-		return err
+// countRelated sets related, and warns of these samples.
+func (s *set) countRelated(ctx context.Context) error {
+	if s.known == nil {
+		return nil
 	}
+	own, err := dataset.KeysOf(ctx, s.data)
+	if s.related = s.known.Related(own); s.related > 0 {
+		s.warn("%d of %d samples also occur in the training set in some form, so the scores may be too optimistic", s.related, s.data.Len())
+	}
+	return err
+}
+
+// warnOfDuplicates warns of the samples in a held-out split of the model's own data that equal training samples after preprocessing.
+func (s *set) warnOfDuplicates(ctx context.Context) {
 	validation, test := s.data, dataset.Dataset(nil)
-	if isTest {
+	if s.source.Split == "test" {
 		validation, test = test, validation
 	}
-	duplicates := diagnose.Overlap(ctx, s.task.Train, validation, test, diagnose.Quick) // they are other records
+	duplicates := diagnose.Overlap(ctx, s.task.Train, validation, test, diagnose.Quick)
 	s.notes = append(s.notes, slices.DeleteFunc(duplicates, func(n dataset.Note) bool { return !n.Warning })...)
-	return nil
 }
 
 func (s *set) warn(format string, args ...any) {

@@ -75,4 +75,6 @@ const (
 	UnlimitedMessages  Rule = 5 // A chat may have any number of messages.
 	InheritedDateOrder Rule = 5 // A fork or an evaluation reads dates in the order of the model's training set, whatever its own rows show.
 	FailureDropsCurve  Rule = 5 // A failed trial loses its earlier scores, so with several workers, pruning may depend on timing.
+
+	UngroupedRecords Rule = 6 // Texts, pairs, chats and images with the same input may fall on both sides of a split.
 )

@@ -48,13 +48,6 @@ var kinds = map[string]string{
 	"text": "table", "pair": "table", "csv": "table", "text_csv": "table", "text_folder": "table", "image_folder": "image", "chats": "chat", "npz": "array",
 }
 
-// A List holds the key of each sample of a dataset.
-type List struct {
-	Scheme Scheme
-	Keys   []Key
-	Files  []string // the names of the files of a table
-}
-
 // partShift is the first bit of a sample ID that numbers the samples of one record, such as the windows of a long text.
 const partShift = 40
 
@@ -127,17 +120,9 @@ func mayBeNumber(field []byte) bool {
 // Number converts the digests of inputs, in file order, to the keys of records. The first of equal inputs keeps its digest. It returns the
 // number of the others. A digest of 0 stands for no record.
 func Number(keys []Key) (repeats int) {
-	// A map of all keys would take longer than hashing them, so two bit sets first find the few that may be repeated.
-	words := Key(len(keys)/4 + 1)
-	once, twice := make([]uint64, words), make([]uint64, words)
-	for _, k := range keys {
-		word, bit := k/64%words, uint64(1)<<(k%64)
-		twice[word] |= once[word] & bit
-		once[word] |= bit
-	}
-	seen := map[Key]Key{}
+	mayRepeat, seen := repeatsIn(keys), map[Key]Key{}
 	for i, k := range keys {
-		if k == 0 || twice[k/64%words]>>(k%64)&1 == 0 {
+		if k == 0 || !mayRepeat(k) {
 			continue
 		}
 		if before := seen[k]; before > 0 {
@@ -147,6 +132,40 @@ func Number(keys []Key) (repeats int) {
 		seen[k]++
 	}
 	return repeats
+}
+
+// repeatsIn returns a test that passes for each key that occurs twice in some lists, and for few others. A map of all keys would take
+// longer than hashing them.
+func repeatsIn(lists ...[]Key) func(Key) bool {
+	words := Key(1)
+	for _, keys := range lists {
+		words += Key(len(keys) / 4)
+	}
+	once, twice := make([]uint64, words), make([]uint64, words)
+	for _, keys := range lists {
+		for _, k := range keys {
+			word, bit := k/64%words, uint64(1)<<(k%64)
+			twice[word] |= once[word] & bit
+			once[word] |= bit
+		}
+	}
+	return func(k Key) bool { return twice[k/64%words]>>(k%64)&1 == 1 }
+}
+
+// Among reports for each of some keys whether it is in one of the lists.
+func Among(keys []Key, lists ...[]Key) map[Key]bool {
+	found := make(map[Key]bool, len(keys))
+	for _, k := range keys {
+		found[k] = false
+	}
+	for _, list := range lists {
+		for _, k := range list {
+			if _, wanted := found[k]; wanted {
+				found[k] = true
+			}
+		}
+	}
+	return found
 }
 
 // Shuffle sorts rows by a random function of their keys, so that no row changes the order of the others. Seed 0 keeps the order.

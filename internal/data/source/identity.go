@@ -18,11 +18,12 @@ import (
 type Order struct {
 	Seed    uint64 // of the shuffle
 	CutTest bool   // the test set is a fraction of the training files
+	Grouped bool   // related records stay on one side of each cut
 }
 
-// Identify sets Scheme, Keys and Repeats. inputs appends what the model reads of a record to dst; it is called concurrently. A record that can't be
-// read gets some key, and is reported when it is encoded.
-func (r *Records) Identify(ctx context.Context, scheme record.Scheme, inputs func(dst []byte, fields [][]byte) []byte) error {
+// Identify sets Scheme, Keys, Kin and Repeats. inputs appends what the model reads of a record to dst; it is called concurrently. A record that
+// can't be read gets some key, and is reported when it is encoded.
+func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike record.Likeness, inputs func(dst []byte, fields [][]byte) []byte) error {
 	raw := *r
 	raw.Clean = nil // it depends on the job
 	rows := split.Permutation(0, 0, r.Len())
@@ -30,29 +31,46 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, inputs fun
 	for _, row := range rows {
 		ids = max(ids, r.ID(row)+1)
 	}
-	r.Scheme, r.Keys = scheme, make([]record.Key, ids)
+	r.Scheme, r.Keys, r.Kin = scheme, make([]record.Key, ids), record.Kin{}
+	if alike != record.Unrelated {
+		r.Kin.Forms = make([]record.Key, ids)
+	}
 	if r.Evaluated != nil {
 		rows = InFileOrder(r.Evaluated)
 	}
 	const rowsPerTask = 512
-	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (struct{}, error) {
+	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (starts []record.Start, _ error) {
 		var fields [][]byte
 		var content []byte
 		for _, row := range rows {
 			var broken error
-			if fields, broken = raw.Fields(row, fields); broken == nil {
-				content = inputs(content[:0], fields)
-				r.Keys[r.ID(row)] = record.OfBytes(content)
+			if fields, broken = raw.Fields(row, fields); broken != nil {
+				continue
+			}
+			id := r.ID(row)
+			content = inputs(content[:0], fields)
+			r.Keys[id] = record.OfBytes(content)
+			if alike == record.Unrelated {
+				continue
+			}
+			var forms []record.Key
+			r.Kin.Forms[id], forms = alike.Form(content)
+			for _, form := range forms {
+				starts = append(starts, record.Start{Record: int(id), Form: form})
 			}
 		}
-		return struct{}{}, ctx.Err()
-	}, func(struct{}) error { return nil })
+		return starts, ctx.Err()
+	}, func(starts []record.Start) error {
+		r.Kin.Starts = append(r.Kin.Starts, starts...)
+		return nil
+	})
+	slices.SortStableFunc(r.Kin.Starts, func(a, b record.Start) int { return a.Record - b.Record }) // a split column reorders the IDs
 	r.Repeats = record.Number(r.Keys)
 	return err
 }
 
 // IdentifyBy is Identify for the named columns of a table, in any order. It ignores those that the table lacks.
-func (r *Records) IdentifyBy(ctx context.Context, columns []string) error {
+func (r *Records) IdentifyBy(ctx context.Context, columns []string, alike record.Likeness) error {
 	var places []int
 	for _, name := range columns {
 		if at := match.Column(r.Header, name); at >= 0 && !slices.Contains(places, at) {
@@ -74,7 +92,7 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string) error {
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder
 		scheme = record.Text
 	}
-	return r.Identify(ctx, scheme, func(dst []byte, fields [][]byte) []byte {
+	return r.Identify(ctx, scheme, alike, func(dst []byte, fields [][]byte) []byte {
 		for _, at := range places {
 			dst = record.AppendField(dst, fields[at])
 		}
@@ -82,20 +100,62 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string) error {
 	})
 }
 
-// Arrange shuffles the rows of the training files by their keys, and cuts off the test set again. The splits keep their sizes.
+// Arrange shuffles the rows of the training files by their keys, and cuts off the test set again. The splits keep their sizes, unless that
+// would divide a group.
 func (r *Records) Arrange() {
 	if r.Order.Seed == 0 {
 		return
 	}
 	rows := slices.Clone(r.Rows("train"))
-	cut := len(rows)
+	cut, held := len(rows), r.Train[len(rows):]
 	if r.Order.CutTest {
 		rows = append(rows, r.Test...)
+	}
+	rows = InFileOrder(rows) // in which their keys are read faster
+	r.Divided = r.Unite(rows, func(row int) record.Key { return r.Kin.Forms[r.ID(row)] })
+	record.Shuffle(r.Order.Seed, rows, func(row int) record.Key {
+		id := r.ID(row)
+		return cmp.Or(r.Group(id), r.Keys[id])
+	})
+	if r.Order.CutTest {
+		var groups split.Groups
+		for i := 1; i < len(rows) && r.groups != nil; i++ {
+			if r.Together(r.ID(rows[i-1]), r.ID(rows[i])) {
+				groups.Join(i)
+			}
+		}
+		cut = groups.Cut(cut, len(rows))
 		r.Test = rows[cut:]
 	}
-	rows = append(rows[:0], InFileOrder(rows)...) // in which their keys are read faster
-	record.Shuffle(r.Order.Seed, rows, func(row int) record.Key { return r.Keys[r.ID(row)] })
-	r.Train = slices.Concat(rows[:cut], r.Train[cut:])
+	r.Train = slices.Concat(rows[:cut], held)
+}
+
+// Unite forms the groups of some rows, as [record.Kin.Unite] does, if the Order asks for groups. It returns the
+// number of rows whose groups are too large.
+func (r *Records) Unite(rows []int, digest func(row int) record.Key) (divided int) {
+	if !r.Order.Grouped || r.Kin.Forms == nil {
+		return 0
+	}
+	digests := make([]record.Key, len(r.Keys))
+	for _, row := range rows {
+		digests[r.ID(row)] = digest(row)
+	}
+	r.groups, divided = r.Kin.Unite(digests)
+	return divided
+}
+
+// Group returns the key by which the record with an ID is shuffled together with others, or 0 if it is in no group.
+func (r *Records) Group(id uint64) record.Key {
+	if r.groups == nil {
+		return 0
+	}
+	return r.groups[id]
+}
+
+// Together reports whether the samples with two IDs belong on one side of a split: they are parts of one record, or of one group.
+func (r *Records) Together(a, b uint64) bool {
+	a, b = record.IDOf(a), record.IDOf(b)
+	return a == b || r.Group(a) != 0 && r.Group(a) == r.Group(b)
 }
 
 // Files returns the short names of the files of a table, or nil for a folder.

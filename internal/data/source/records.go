@@ -54,6 +54,9 @@ type Records struct {
 	Order       Order
 	Scheme      record.Scheme // of Keys
 	Keys        []record.Key  // by ID; nil until the records are identified
+	Kin         record.Kin    // by ID
+	Series      []record.Key  // by ID, as in record.List
+	Divided     int           // rows whose groups are too large to stay on one side of a split
 	Repeats     int           // rows with the inputs of an earlier one
 	Evaluated   []int         // if not nil, the only rows to identify, so that a copy of a training row has the key of that row
 	SplitColumn string        // the column that named the splits, and is hidden; "" if there is none
@@ -62,9 +65,10 @@ type Records struct {
 	Clean func(fields [][]byte)
 
 	parts   []part
-	ids     []uint64 // by row, if a column has changed them
-	inputs  []int    // the columns from which Keys were computed
-	several bool     // the path of a table matched several files
+	ids     []uint64     // by row, if a column has changed them
+	groups  []record.Key // by ID; see Group
+	inputs  []int        // the columns from which Keys were computed
+	several bool         // the path of a table matched several files
 }
 
 // part is a run of consecutive rows: a file of a table, or a whole folder.

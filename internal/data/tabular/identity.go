@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/record"
 )
 
 // The split of a row follows from its features, but which columns are features is decided on the training rows. So the rows are first split
@@ -33,11 +35,27 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 	if names == nil {
 		names = r.likelyFeatures()
 	}
-	if err := r.IdentifyBy(ctx, names); err != nil {
+	if err := r.IdentifyBy(ctx, names, r.likeness(names)); err != nil {
 		return err
 	}
+	r.Order.Grouped = r.Order.Grouped && r.Grouping.Time == "" && r.Grouping.Group == ""
 	r.Arrange()
 	return nil
+}
+
+// likeness says when rows with some features are the same input.
+func (r *Fitted) likeness(features []string) record.Likeness {
+	texts := r.Texts
+	if r.Given.Features != nil {
+		texts = r.Given.Features.Texts
+	}
+	switch {
+	case len(texts)+len(r.Pictures) == 0:
+		return record.Unrelated
+	case len(texts) == 2 && len(slices.Compact(slices.Sorted(slices.Values(features)))) == 2:
+		return record.SamePair
+	}
+	return record.SameTexts
 }
 
 // confirmFeatures identifies the rows by the features that were selected. In the first attempt, it fails if that changes their order.
@@ -50,7 +68,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}
-	if err := r.IdentifyBy(ctx, r.features); err != nil {
+	if err := r.IdentifyBy(ctx, r.features, r.likeness(r.features)); err != nil {
 		return err
 	}
 	if first && r.Order.Seed != 0 && !slices.Equal(assumed, r.Keys) {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"hash/maphash"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
@@ -21,24 +23,36 @@ const (
 	readCost = 64      // the overhead of reading a sample, in values
 )
 
-// Overlap reports how many validation and test samples also occur in the training set, with the same input and label. From 1 % of a
-// split, that is a warning. validation and test may be nil. It does not read a remote dataset.
+// Overlap reports how many validation and test samples also occur in the training set: as a related record, or with the same input and
+// label after preprocessing. That is a warning if there are related records, or from 1 % of a split. validation and test may be nil. It
+// does not read a remote dataset.
 func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit int64) (notes []dataset.Note) {
 	if validation == nil && test == nil || dataset.Remote(train) {
 		return nil
 	}
 	held, sizes := map[uint64][2]int32{}, [2]int{} // how often each sample occurs in the two splits; how many samples were read
-	var shared [2]int32
+	var related [2][]bool
+	var equal [2]int32
 	splits, trained := [2]dataset.Dataset{validation, test}, 0
 	err := guarded(func() (err error) {
+		if related, err = relatives(ctx, train, splits); err != nil {
+			return err
+		}
 		for i, d := range splits {
-			if sizes[i], err = eachHash(ctx, d, limit, maxHeld, func(h uint64) { n := held[h]; n[i]++; held[h] = n }); err != nil {
+			sizes[i], err = eachHash(ctx, d, limit, maxHeld, func(sample int, h uint64) {
+				if related[i] == nil || !related[i][sample] {
+					n := held[h]
+					n[i]++
+					held[h] = n
+				}
+			})
+			if err != nil {
 				return err
 			}
 		}
-		trained, err = eachHash(ctx, train, limit, train.Len(), func(h uint64) {
+		trained, err = eachHash(ctx, train, limit, train.Len(), func(_ int, h uint64) {
 			n := held[h]
-			shared[0], shared[1] = shared[0]+n[0], shared[1]+n[1]
+			equal[0], equal[1] = equal[0]+n[0], equal[1]+n[1]
 			delete(held, h)
 		})
 		return err
@@ -47,14 +61,19 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 		return []dataset.Note{{Text: "the splits could not be checked for duplicates: " + err.Error()}}
 	}
 	for i, name := range []string{"validation", "test"} {
-		if shared[i] == 0 {
+		alike := len(slices.DeleteFunc(related[i], func(is bool) bool { return !is }))
+		shared := alike + int(equal[i])
+		if shared == 0 {
 			continue
 		}
-		n := dataset.Note{Text: fmt.Sprintf("%d of %d %s samples also occur in the training set", shared[i], splits[i].Len(), name)}
+		n := dataset.Note{Text: fmt.Sprintf("%d of %d %s samples also occur in the training set", shared, splits[i].Len(), name)}
 		if trained < train.Len() || sizes[i] < splits[i].Len() {
 			n.Text = "at least " + n.Text
 		}
-		if n.Warning = 100*int(shared[i]) >= sizes[i]; n.Warning {
+		if alike > 0 {
+			n.Text += " in some form"
+		}
+		if n.Warning = alike > 0 || 100*shared >= sizes[i]; n.Warning {
 			n.Text += ", so their metrics may be too optimistic (remove duplicates from the data)"
 		}
 		notes = append(notes, n)
@@ -62,8 +81,30 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 	return notes
 }
 
+// relatives reports for each sample of some splits whether its record is related to one of the training set. The result is nil for a split
+// that is nil, or whose kind of data has no related records.
+func relatives(ctx context.Context, train dataset.Dataset, splits [2]dataset.Dataset) (related [2][]bool, err error) {
+	var trained record.List
+	for i, d := range splits {
+		if d == nil {
+			continue
+		}
+		own, err := dataset.KeysOf(ctx, d)
+		if err != nil || own.Kin.Forms == nil {
+			return related, err
+		}
+		if trained.Keys == nil {
+			if trained, err = dataset.KeysOf(ctx, train); err != nil {
+				return related, err
+			}
+		}
+		related[i] = own.Kin.RelatedTo(record.TracesOf(trained, train.Len()), trained.Keys)
+	}
+	return related, nil
+}
+
 // eachHash passes the hashes of the first samples of d to use, and returns their number. d may be nil.
-func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int, use func(uint64)) (int, error) {
+func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int, use func(sample int, hash uint64)) (int, error) {
 	if d == nil {
 		return 0, nil
 	}
@@ -74,7 +115,7 @@ func eachHash(ctx context.Context, d dataset.Dataset, values int64, samples int,
 		if _, err := dataset.ReadContext(ctx, d, i, xy[:nx], xy[nx:]); err != nil {
 			return 0, fmt.Errorf("dataset %s: sample %d: %w", d.Info().Name, i, err)
 		}
-		use(hash(xy))
+		use(i, hash(xy))
 	}
 	return n, nil
 }

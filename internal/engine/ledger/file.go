@@ -14,8 +14,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Train, HeldOut and
-// Inherited, and then the SHA-256 of all that.
+// Name is the file of the ledger in a directory of checkpoints. It has a header as one line of JSON, then the keys of Train, HeldOut,
+// Inherited and Traces, and then the SHA-256 of all that.
 const Name = "ledger.bin"
 
 type header struct {
@@ -23,17 +23,19 @@ type header struct {
 	*Ledger
 	TrainKeys uint32 `json:"own"`
 	HeldKeys  uint32 `json:"held"`
+	Forms     uint32 `json:"forms,omitempty"`
+	Starts    uint32 `json:"starts,omitempty"`
 }
 
 const version = 1
 
 // Write replaces the ledger in a directory of checkpoints, which it creates if necessary.
 func (l *Ledger) Write(dir string) error {
-	content, err := json.Marshal(header{version, l, uint32(len(l.Train)), uint32(len(l.HeldOut))})
+	content, err := json.Marshal(header{version, l, uint32(len(l.Train)), uint32(len(l.HeldOut)), uint32(len(l.Traces.Forms)), uint32(len(l.Traces.Starts))})
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o777)); err != nil {
 		return err
 	}
-	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Train, l.HeldOut, l.Inherited))
+	content = record.AppendKeys(append(content, '\n'), slices.Concat(l.Train, l.HeldOut, l.Inherited, l.Traces.Forms, l.Traces.Starts))
 	sum := sha256.Sum256(content)
 	return files.Replace(filepath.Join(dir, Name), append(content, sum[:]...))
 }
@@ -58,10 +60,12 @@ func Read(dir string) (*Ledger, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	keys, own := record.DecodeKeys(rest), int(h.TrainKeys)
-	held := own + int(h.HeldKeys)
-	if h.Version != version || held > len(keys) || len(h.Schemes) == 0 {
+	held, starts := own+int(h.HeldKeys), len(keys)-int(h.Starts)
+	forms := starts - int(h.Forms)
+	if h.Version != version || held > forms || len(h.Schemes) == 0 {
 		return nil, fmt.Errorf("%s is not a ledger of version %d", path, version)
 	}
-	h.Train, h.HeldOut, h.Inherited = keys[:own:own], keys[own:held:held], keys[held:]
+	h.Train, h.HeldOut, h.Inherited = keys[:own:own], keys[own:held:held], keys[held:forms:forms]
+	h.Traces = record.Traces{Forms: keys[forms:starts:starts], Starts: keys[starts:]}
 	return h.Ledger, nil
 }

@@ -1,5 +1,5 @@
 // Package ledger records which records a model was trained on, in its own run and in the runs that it started from, so that none of them
-// is scored as held out. A run stores its ledger once, beside its checkpoints, with 8 bytes per record. Exports don't have it.
+// is scored as held out. A run stores its ledger once, beside its checkpoints, with 8 or 16 bytes per record. Exports don't have it.
 package ledger
 
 import (
@@ -22,6 +22,8 @@ type Ledger struct {
 	Train     []record.Key `json:"-"` // the training set
 	HeldOut   []record.Key `json:"-"` // the validation and test sets
 	Inherited []record.Key `json:"-"` // other records, on which earlier runs were trained
+
+	Traces record.Traces `json:"-"` // of Train and Inherited; earlier releases stored none
 }
 
 // Of returns the ledger of a task that starts from no other run.
@@ -32,6 +34,7 @@ func Of(ctx context.Context, t *step.Task) (*Ledger, error) {
 	}
 	cut := t.Train.Len()
 	l := &Ledger{Data: t.DataUse().Fingerprint, Schemes: []record.Scheme{all.Scheme}, Files: all.Files, Train: all.Keys[:cut:cut], HeldOut: all.Keys[cut:]}
+	l.Traces = record.TracesOf(all, cut)
 	if t.Test == nil {
 		return l, nil
 	}
@@ -53,6 +56,8 @@ func (l *Ledger) addScheme(s record.Scheme) {
 // Inherit adds the trained records of the run that l's run starts from.
 func (l *Ledger) Inherit(earlier *Ledger) {
 	l.Inherited = without(slices.Concat(earlier.Train, earlier.Inherited), l.Train)
+	l.Traces.Forms = append(l.Traces.Forms, without(slices.Clone(earlier.Traces.Forms), l.Traces.Forms)...)
+	l.Traces.Starts = append(l.Traces.Starts, without(slices.Clone(earlier.Traces.Starts), l.Traces.Starts)...)
 	l.Partial = !earlier.Covers(l.Schemes[0])
 	for _, s := range earlier.Schemes {
 		l.addScheme(s)
@@ -61,13 +66,30 @@ func (l *Ledger) Inherit(earlier *Ledger) {
 
 // Trained returns the indices of those keys that the model was trained on.
 func (l *Ledger) Trained(keys []record.Key) (indices []int) {
-	trained := among(keys, l.Train, l.Inherited)
+	trained := record.Among(keys, l.Train, l.Inherited)
 	for i, k := range keys {
 		if trained[k] {
 			indices = append(indices, i)
 		}
 	}
 	return indices
+}
+
+// Related counts the records that the model was not trained on, but that have the input of a trained one in some form.
+func (l *Ledger) Related(records record.List) (n int) {
+	related := records.Kin.RelatedTo(l.Traces, l.Train, l.Inherited)
+	if related == nil {
+		return 0
+	}
+	for _, i := range l.Trained(records.Keys) {
+		related[i] = false
+	}
+	for _, is := range related {
+		if is {
+			n++
+		}
+	}
+	return n
 }
 
 // Covers reports whether Trained finds all trained records of a scheme. It doesn't if the model has seen data of the same kind whose keys
@@ -107,24 +129,8 @@ func Changes(ctx context.Context, dir string, t *step.Task) (lines []string, err
 	return append(lines, fmt.Sprintf("data: records added: %d, removed: %d", added, removed)), nil
 }
 
-// among reports for each of some keys whether it is in one of the lists.
-func among(keys []record.Key, lists ...[]record.Key) map[record.Key]bool {
-	found := make(map[record.Key]bool, len(keys))
-	for _, k := range keys {
-		found[k] = false
-	}
-	for _, list := range lists {
-		for _, k := range list {
-			if _, wanted := found[k]; wanted {
-				found[k] = true
-			}
-		}
-	}
-	return found
-}
-
 // without deletes the keys that are in one of the lists.
 func without(keys []record.Key, lists ...[]record.Key) []record.Key {
-	found := among(keys, lists...)
+	found := record.Among(keys, lists...)
 	return slices.DeleteFunc(keys, func(k record.Key) bool { return found[k] })
 }

@@ -21,6 +21,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/dates", "InheritedDateOrder"},
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
+	{"dataset", "RepeatedRecords", "UngroupedRecords"},
 	{"internal/node/startup", "CheckpointsIdentifyTheData", "UntrackedData"},
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},

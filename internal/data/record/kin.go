@@ -1,0 +1,129 @@
+package record
+
+import (
+	"bytes"
+	"slices"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A Likeness says when the inputs of two records are the same in another form. A model that is trained on one of them has seen the other.
+type Likeness int
+
+// The values of Likeness. Texts are compared without their case and their whitespace.
+const (
+	Unrelated Likeness = iota // never: equal rows of numeric and categorical features are independent observations
+	SameBytes
+	SameTexts
+	SamePair  // two texts, in either order
+	SameStart // the texts of one are the first texts of the other
+)
+
+// Form returns the digest of the normal form of some inputs, or 0 if they are empty. The inputs are results of [AppendText] or
+// [AppendField], unless l is SameBytes. starts holds the forms of the shorter inputs that they begin with.
+func (l Likeness) Form(inputs []byte) (form Key, starts []Key) {
+	if len(inputs) <= 1 {
+		return 0, nil
+	}
+	if l != SameBytes {
+		inputs = fold(inputs)
+	}
+	switch l {
+	case SamePair:
+		end := bytes.IndexByte(inputs, 0) + 1
+		if first, second := inputs[:end], inputs[end:]; bytes.Compare(first, second) > 0 {
+			inputs = slices.Concat(second, first)
+		}
+	case SameStart:
+		var h xxhash.Digest
+		h.Reset()
+		for text := range bytes.SplitAfterSeq(inputs, []byte{0}) {
+			if len(text) > 0 {
+				_, _ = h.Write(text) // it never fails
+				starts = append(starts, Key(h.Sum64()))
+			}
+		}
+		return starts[len(starts)-1], starts[:len(starts)-1]
+	}
+	return OfBytes(inputs), nil
+}
+
+// fold does for all other characters what AppendText does for ASCII. It keeps invalid UTF-8, such as the bytes of a number.
+func fold(text []byte) []byte {
+	at := slices.IndexFunc(text, func(c byte) bool { return c >= utf8.RuneSelf })
+	if at < 0 {
+		return text
+	}
+	folded := append(make([]byte, 0, len(text)), text[:at]...)
+	for at < len(text) {
+		switch r, n := utf8.DecodeRune(text[at:]); {
+		case n == 1:
+			folded, at = append(folded, text[at]), at+1
+		case unicode.IsSpace(r):
+			at += n
+		default:
+			folded, at = utf8.AppendRune(folded, unicode.ToLower(unicode.ToUpper(r))), at+n
+		}
+	}
+	return folded
+}
+
+// Kin tells which records are related: those with equal forms, and those of which one has the form of a start of the other.
+type Kin struct {
+	Forms  []Key   // of each record, or 0; nil if the records are Unrelated
+	Starts []Start // in the order of their records
+}
+
+// A Start is the form of a beginning of a record.
+type Start struct {
+	Record int
+	Form   Key
+}
+
+func (k Kin) startForms() []Key {
+	forms := make([]Key, len(k.Starts))
+	for i, s := range k.Starts {
+		forms[i] = s.Form
+	}
+	return forms
+}
+
+// Traces are what it takes, beside their keys, to recognize the relatives of some records.
+type Traces struct {
+	Forms  []Key // those that differ from the key of their record
+	Starts []Key
+}
+
+// TracesOf returns the traces of the first n records of a list.
+func TracesOf(l List, n int) (t Traces) {
+	for i, form := range l.Kin.Forms[:min(n, len(l.Kin.Forms))] {
+		if form != l.Keys[i] && form != 0 {
+			t.Forms = append(t.Forms, form)
+		}
+	}
+	for _, s := range l.Kin.Starts {
+		if s.Record < n {
+			t.Starts = append(t.Starts, s.Form)
+		}
+	}
+	return t
+}
+
+// RelatedTo reports for each record whether it is related to one of those with some traces and keys. The result is nil if Forms is.
+func (k Kin) RelatedTo(others Traces, keys ...[]Key) []bool {
+	if k.Forms == nil {
+		return nil
+	}
+	isForm := Among(slices.Concat(k.Forms, k.startForms()), append(slices.Clip(keys), others.Forms)...)
+	isStart := Among(k.Forms, others.Starts)
+	related := make([]bool, len(k.Forms))
+	for i, form := range k.Forms {
+		related[i] = form != 0 && (isForm[form] || isStart[form])
+	}
+	for _, s := range k.Starts {
+		related[s.Record] = related[s.Record] || isForm[s.Form]
+	}
+	return related
+}
