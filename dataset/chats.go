@@ -33,6 +33,7 @@ type Chats struct {
 	Delimiter      string  `yaml:"delimiter,later,omitempty" json:"delimiter,omitempty"` // field delimiter of a CSV file, as for csv; detected by default
 	Encoding       string  `yaml:"encoding,later,omitempty" json:"encoding,omitempty"`   // character encoding, such as "windows-1252"; detected by default
 	Sheet          string  `yaml:"sheet,later,omitempty" json:"sheet,omitempty"`         // name of the sheet in an Excel workbook; the first sheet by default
+	Where          string  `yaml:"where,later,omitempty" json:"where,omitempty"`         // conditions that select the records, as for csv
 	ChatKeys       `yaml:",inline"`
 	RowOrder       `yaml:",inline"`
 }
@@ -88,7 +89,7 @@ func (*Chats) Kind() string { return "chats" }
 func (c *Chats) clone() Spec { return new(*c) }
 
 func (c *Chats) traits() traits {
-	d := Description{Path: c.Path, Table: true}
+	d := Description{Path: c.Path, Table: true, Where: c.Where}
 	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
 }
 
@@ -105,7 +106,7 @@ func (c *Chats) Validate() error {
 func (c *Chats) table() Table {
 	t := tableDefaults()
 	t.Path, t.Test, t.TestSplit, t.OnBroken, t.Shuffle = c.Path, c.Test, c.TestSplit, c.OnBroken, c.orderKey(0)
-	t.Delimiter, t.Encoding, t.Sheet = cmp.Or(c.Delimiter, t.Delimiter), c.Encoding, c.Sheet
+	t.Delimiter, t.Encoding, t.Sheet, t.Where = cmp.Or(c.Delimiter, t.Delimiter), c.Encoding, c.Sheet, c.Where
 	return t
 }
 
@@ -229,7 +230,7 @@ func (c *chatWriter) identify(ctx context.Context) error {
 			return parsed.AppendInputs(dst, scheme == record.ChatWithSystem)
 		})
 	}
-	most := cmp.Or(len(c.rows.Evaluated), c.rows.Len()) / 2
+	most := cmp.Or(len(c.rows.Evaluated), c.rows.Len()-c.rows.Omitted) / 2
 	if err := by(c.rows, record.Chat); err != nil || c.rows.Repeats <= most {
 		return err
 	}

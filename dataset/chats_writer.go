@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -83,7 +84,31 @@ func (c *chatWriter) writeAll(ctx context.Context) error {
 	}, c.encode); err != nil {
 		return err
 	}
-	return c.summarize()
+	return cmp.Or(c.account(ctx), c.summarize())
+}
+
+// account records the roles of the keys, unless they follow the rule numerics.UncheckedChats. Every answer is taken as right.
+func (c *chatWriter) account(ctx context.Context) error {
+	if len(c.keys.OfRecord()) == 0 {
+		return nil
+	}
+	unread := map[string]bool{}
+	for _, f := range c.facts {
+		for _, key := range f.unused {
+			unread[key] = true
+		}
+	}
+	c.keys.Account(c.rows.Census, c.rows.Header, unread)
+	err := c.rows.Observe(ctx)
+	c.w.account(c.rows.Census)
+	return err
+}
+
+// isAccounted reports whether a key that the chats don't read has a role or a warning of its own.
+func (c *chatWriter) isAccounted(key string) bool {
+	return slices.ContainsFunc(c.w.manifest.Fields, func(f account.Field) bool {
+		return f.Name == key && (f.Role == account.Selector || f.Verdict != nil)
+	})
 }
 
 // encode tokenizes a row.
@@ -162,7 +187,7 @@ func (c *chatWriter) remarks(rows []int) (log diag.Log) {
 				kinds = append(kinds, n)
 			}
 		}
-		for i, key := range c.facts[row].unused {
+		for i, key := range slices.DeleteFunc(slices.Clone(c.facts[row].unused), c.isAccounted) {
 			unused[key] = true
 			if i == 0 {
 				withUnused = append(withUnused, row)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -28,6 +29,8 @@ type Other struct {
 	Directory string
 	// Required makes it an error, ErrNoSplit, if the data has no split named Part.
 	Required bool `json:",omitempty"`
+	// Where, if set, replaces the field where of a table. A condition on a column that the table lacks is not applied.
+	Where string `json:",omitempty"`
 }
 
 // ErrNoSplit is matched by the error for data that lacks the split of an [Other].
@@ -85,6 +88,10 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	default:
 		return nil, fmt.Errorf("%s: the model expects samples of shape %v, which cannot be read from such files", path, like.Input)
 	}
+	if Describe(o.Spec).Table {
+		o.Where = Describe(job).Where
+		return o, guess.CheckTables(path, path)
+	}
 	return o, nil
 }
 
@@ -98,7 +105,7 @@ func sameKindOr[S Spec](job Spec, fallback S) S {
 
 // at returns the table's options for another file.
 func (t Table) at(path string) Table {
-	t.Path, t.Test, t.TestSplit, t.Shuffle, t.OnBroken = path, "", 0, 0, "skip"
+	t.Path, t.Test, t.Where, t.TestSplit, t.Shuffle, t.OnBroken = path, "", "", 0, 0, "skip"
 	return t
 }
 
@@ -107,7 +114,7 @@ func (o *Other) Kind() string { return o.Spec.Kind() }
 
 // Validate implements [Spec].
 func (o *Other) Validate() error {
-	return errors.Join(field.OneOf("part", o.Part, "train", "validation", "test"), o.Spec.Validate())
+	return errors.Join(field.OneOf("part", o.Part, "train", "validation", "test"), checkFilter(o.Where), o.Spec.Validate())
 }
 
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {

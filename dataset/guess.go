@@ -13,6 +13,8 @@ import (
 	"github.com/dlnode/dlnode/dataset/archive"
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -39,6 +41,7 @@ type Hints struct {
 	Encoding string // of texts and tables that are not Unicode; detected if empty
 	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
 	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
+	Where    string // selects the rows of a table, as in [Table]
 	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
 
 	Embeds bool     // the model was published as an embedding model
@@ -49,6 +52,9 @@ type Hints struct {
 // may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
 // audio, the error names the kind.
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
+	if _, err := account.ParseFilter(known.Where); err != nil {
+		return nil, fmt.Errorf("dataset: where: %w", err)
+	}
 	g, notes := guessTagged(ctx, path, known, env)
 	if g != nil && known.Input == "" {
 		return nil, fmt.Errorf("dataset: %s has texts with entities, which need a published encoder (add --from, with a model such as sentence-transformers/all-MiniLM-L6-v2, "+
@@ -68,6 +74,9 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		}
 		*encoding = known.Encoding
 	}
+	if Describe(g.Spec).Where != known.Where {
+		return nil, fmt.Errorf("dataset: where selects labeled rows or chats, but %s is read as %s", path, g.Spec.Kind())
+	}
 	if kind := g.Spec.Kind(); known.Prompt != "" && kind != "chats" && kind != "pairs" {
 		return nil, fmt.Errorf("dataset: prompt: %s is not read as chats for a published language model", path)
 	}
@@ -80,7 +89,7 @@ func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	case err != nil: // a pattern, or the reader reports the error
 		return guessTable(ctx, path, known, env)
 	case table != "":
-		return guessTable(ctx, filepath.Join(path, table), known, env)
+		return guessTableIn(ctx, path, table, known, env)
 	case source.IsArrays(env.at(path)):
 		return guessNPZ(ctx, path, known.Target, env)
 	case known.Input == languageInput && source.HasRecords(path):
@@ -162,10 +171,27 @@ func isProse(path string, table *Guess) bool {
 	return noColumns && slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path)))
 }
 
+// guessTableIn is guessTable for a result of [source.TableIn].
+func guessTableIn(ctx context.Context, dir, table string, known Hints, env Env) (*Guess, error) {
+	g, err := guessTable(ctx, filepath.Join(dir, table), known, env)
+	if err != nil || table == "." { // the reader names the unused files of a directory
+		return g, err
+	}
+	files, err := source.FindFiles(env.at(dir))
+	others := slices.DeleteFunc(mapped(slices.Concat(files.All(), files.Unused, files.Others), filepath.Base), func(name string) bool { return name == table })
+	if len(others) > 0 {
+		g.Notes = append(g.Notes, fmt.Sprintf("Only %s is read, and not %s", table, diag.List(others)))
+	}
+	return g, err
+}
+
 // guessTable returns the guess for records of any kind.
 func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
+	if err := guess.CheckTables(env.at(path), path); err != nil {
+		return nil, err
+	}
 	rows := tableDefaults()
-	rows.Path, rows.Encoding = path, known.Encoding
+	rows.Path, rows.Encoding, rows.Where = path, known.Encoding, known.Where
 	if known.Input == languageInput {
 		return guessRecords(ctx, rows, known, env)
 	}
@@ -242,8 +268,20 @@ func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, e
 }
 
 // Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set, and then
-// with invalid samples skipped. It updates g.Spec accordingly.
+// with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an unused field whose values look
+// like a verdict, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	train, test, err = g.open(ctx, env)
+	if _, chats := g.Spec.(*Chats); err != nil || chats { // chats often have such fields for other purposes, so they only get a warning
+		return train, test, err
+	}
+	if err := manifestOf(train).checkVerdicts(); err != nil {
+		return nil, nil, errors.Join(err, Close(train, test))
+	}
+	return train, test, nil
+}
+
+func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	t := traitsOf(g.Spec)
 	if t.testSplit == nil || t.PathOptional {
 		return Open(ctx, g.Spec, env)

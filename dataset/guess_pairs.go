@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -32,6 +31,7 @@ func guessPairsOrLabeled(ctx context.Context, rows Table, known Hints, env Env) 
 	}
 	columns := g.Spec.(*Pairs).columns()
 	switch {
+	case err == nil && known.Target+known.Prompt == "" && survey.IsJudged(columns):
 	case known.Prompt != "", err != nil && (columns.HaveUsualNames() || known.Embeds && errors.Is(err, guess.ErrNoTarget)):
 		return g, nil
 	case err == nil && columns.HaveUsualNames() && !hasHeader(other.Spec): // the other guess takes those names for a record
@@ -94,11 +94,7 @@ func guessPairs(ctx context.Context, rows Table, known Hints, env Env) (_ *Guess
 	}
 	spec := newPairs()
 	spec.Table = rows
-	g := &Guess{Spec: spec, Notes: []string{spec.adopt(columns, survey)}}
-	if unused := survey.UnusedTexts(columns); len(unused) > 0 {
-		g.Notes = append(g.Notes, "Columns that are not used: "+diag.List(unused))
-	}
-	return g, survey, nil
+	return &Guess{Spec: spec, Notes: []string{spec.adopt(columns, survey)}}, survey, nil
 }
 
 // adopt sets the columns, and describes their roles.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -28,10 +29,11 @@ func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Gue
 		if err := rejectBarePairs(r, rows.Path); err != nil {
 			return err
 		}
-		if g, err = guessKeys(r.Header, rows.Path, known); err != nil {
+		keys := slices.DeleteFunc(slices.Clone(r.Header), func(key string) bool { return r.Census.Role(key) == account.Selector })
+		if g, err = guessKeys(keys, rows.Path, known); err != nil {
 			return err
 		}
-		g.records = r.Failures.Total
+		g.records = r.Failures.Total - r.Omitted
 		if spec, ok := g.Spec.(*Chats); ok && known.Model != nil {
 			g.ChatLengths, err = measureChats(ctx, r, spec.mapping(), known.Model)
 		}
@@ -77,7 +79,7 @@ func guessKeys(header []string, path string, known Hints) (*Guess, error) {
 		g.Notes = append(g.Notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add reasoning: %s to the job's chats", key))
 	}
 	spec := newChats()
-	spec.Path, spec.ChatKeys = path, chatKeysOf(keys)
+	spec.Path, spec.Where, spec.ChatKeys = path, known.Where, chatKeysOf(keys)
 	g.Spec = spec
 	return g, nil
 }

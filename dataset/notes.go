@@ -13,9 +13,9 @@ import (
 // Skipped counts the rows that were skipped for the reason in Text.
 type Note = diag.Note
 
-// Notes returns the notes made while the files of a training set were decoded and, for a table, the types of its columns.
+// Notes returns the notes made while the files of a training set were decoded and, for a table, the roles and types of its columns.
 func Notes(train Dataset) []Note {
-	notes := slices.Clone(manifestOf(train).Notes)
+	notes := slices.Concat(manifestOf(train).Notes, manifestOf(train).fieldNotes())
 	if p := train.Info().Preprocess; p != nil && p.Table != nil {
 		for _, line := range tabular.Summary(p.Table) {
 			notes = append(notes, Note{Text: line})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset/pack"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -33,6 +34,7 @@ type manifest struct {
 	SkippedCount int             `json:"skipped_count,omitempty"` // total; Skipped may be truncated
 	Unused       []diag.Unused   `json:"unused,omitempty"`        // other files that were not used
 	Notes        diag.Log        `json:"notes,omitempty"`
+	Fields       []account.Field `json:"fields,omitempty"`
 	Validation   int             `json:"validation,omitempty"` // number of samples at the end of Train that are the validation set
 	Groups       split.Groups    `json:"groups,omitempty"`     // of the samples of Train
 	Train        manifestPart    `json:"train"`
@@ -93,6 +95,7 @@ func (s *manifest) describe(train Dataset) {
 	s.Skipped = from.Skipped
 	s.Notes = from.Notes
 	s.Unused = from.Unused
+	s.Fields = from.Fields
 	s.Validation = HeldOut(train)
 	s.Groups = from.Groups
 	s.Keys = from.Keys

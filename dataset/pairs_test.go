@@ -32,11 +32,12 @@ func TestTablesThatAreTakenForPairs(t *testing.T) {
 		{"question,answer\n", both, "classification", "text_csv"},
 		{"question,answer\n", question + ",depot$2", "", "text_csv"},
 		{"narrative,issue\n", "parcel $n of my order is late," + answer, "", "text_csv"},
-		{"premise,hypothesis,label\n", both + ",kind$2", "retrieval", "column label seems to mark pairs that do not match"},
 		{"text,label\n", both, "", "text_csv"},
 		{"query,passage,label\n", both + ",$2", "", "csv"},
 		{"query,passage,label\n", both + ",$2", "similarity", "{query passage [] label}"},
-		{"query,passage,label\n", both + ",$2", "retrieval", "column label seems to mark pairs that do not match"},
+		{"query,passage,label\n", both + ",$2", "retrieval", "{query passage [] }"},
+		{"query,document\n", "q$n,d$20", "retrieval", "the columns query, document hold IDs"},
+		{"query-id,corpus-id,score\n", "q$n,d$20,1", "retrieval", "the columns query-id, corpus-id, score hold IDs"},
 		{"x,y,z\n", both + "," + answer, "retrieval", "cannot find a query and its document"},
 	} {
 		path := tableOfPairs(t, "t.csv", c.header, c.row)

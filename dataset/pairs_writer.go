@@ -35,6 +35,9 @@ func (p *Pairs) write(ctx context.Context, w *setWriter, rows *source.Records, s
 	if err := rows.Identify(ctx, record.Pair, record.SamePair, c.appendInputs); err != nil {
 		return err
 	}
+	if err := c.account(ctx); err != nil {
+		return err
+	}
 	if err := c.scan(ctx); err != nil {
 		return err
 	}
@@ -42,6 +45,17 @@ func (p *Pairs) write(ctx context.Context, w *setWriter, rows *source.Records, s
 		return err
 	}
 	return w.write(ctx, rows, c.relate(), c.encode)
+}
+
+// account records the roles of the columns. Without a score, every pair is taken as right.
+func (c *pairWriter) account(ctx context.Context) (err error) {
+	c.columns().Account(c.rows.Census)
+	if c.Score == "" {
+		c.rows.Census.Suspect(pairs.Scores(c.rows.Header)...)
+		err = c.rows.Observe(ctx)
+	}
+	c.w.account(c.rows.Census)
+	return err
 }
 
 func (c *pairWriter) appendInputs(dst []byte, fields [][]byte) []byte {

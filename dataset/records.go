@@ -59,6 +59,9 @@ func (t Table) sourceFor(use tableUse, env Env, other *Other) (*source.Table, er
 	if other == nil && !numerics.FileOrder.In(env.Numerics) {
 		t.Shuffle = use.order.orderKey(t.Shuffle)
 	}
+	if other != nil {
+		t.Where = cmp.Or(other.Where, t.Where)
+	}
 	open := t.source
 	if use.jsonFields {
 		open = t.records

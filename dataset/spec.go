@@ -132,6 +132,7 @@ type Description struct {
 	Path         string  // the field path
 	Table        bool    // Path always names a table, in one of the forms that [Table] accepts
 	PathOptional bool    // an empty Path stands for a published dataset, which is downloaded
+	Where        string  // the field where
 	TestSplit    float64 // the field test_split
 	ByTime       bool    // the samples are sorted and split by time
 }

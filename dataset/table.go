@@ -1,10 +1,12 @@
 package dataset
 
 import (
+	"cmp"
 	"errors"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
@@ -19,15 +21,16 @@ import (
 //
 // A sample's ID is its row number, not counting headers, with training rows first.
 type Table struct {
-	Path      string  `yaml:"path" json:"-"`                            // path of the table: a file, a directory, a zip file, or a pattern such as data/train-*.parquet
-	Test      string  `yaml:"test" json:"-"`                            // path of the table with the test set, in the same forms as path
-	Delimiter string  `yaml:"delimiter" json:"delimiter"`               // field delimiter: "comma", "semicolon", "tab", "bar", "blank" for any run of whitespace, or "auto" to detect it
-	Encoding  string  `yaml:"encoding,later" json:"encoding,omitempty"` // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
-	Sheet     string  `yaml:"sheet,later" json:"sheet,omitempty"`       // name of the sheet in an Excel workbook; the first sheet by default
-	Header    bool    `yaml:"header" json:"header"`                     // whether the first row contains the column names; otherwise the columns are named 1, 2, 3, …
-	Shuffle   uint64  `yaml:"shuffle,omitempty" json:"shuffle"`         // seed for shuffling the rows before they are split; 0 is the same as 1 (set keep_order to turn shuffling off)
-	TestSplit float64 `yaml:"test_split" json:"test_split"`             // fraction of the samples, taken from the end, to use as the test set
-	OnBroken  string  `yaml:"on_broken" json:"on_broken"`               // how to handle an invalid row: "fail" or "skip"
+	Path      string  `yaml:"path" json:"-"`                                // path of the table: a file, a directory, a zip file, or a pattern such as data/train-*.parquet
+	Test      string  `yaml:"test" json:"-"`                                // path of the table with the test set, in the same forms as path
+	Delimiter string  `yaml:"delimiter" json:"delimiter"`                   // field delimiter: "comma", "semicolon", "tab", "bar", "blank" for any run of whitespace, or "auto" to detect it
+	Encoding  string  `yaml:"encoding,later" json:"encoding,omitempty"`     // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
+	Sheet     string  `yaml:"sheet,later" json:"sheet,omitempty"`           // name of the sheet in an Excel workbook; the first sheet by default
+	Header    bool    `yaml:"header" json:"header"`                         // whether the first row contains the column names; otherwise the columns are named 1, 2, 3, …
+	Where     string  `yaml:"where,later,omitempty" json:"where,omitempty"` // conditions that select the rows, separated by semicolons, such as "label=1" or "rating=4,5; lang=en"; the value * selects all; COLUMN.KEY selects the entries of a list of objects
+	Shuffle   uint64  `yaml:"shuffle,omitempty" json:"shuffle"`             // seed for shuffling the rows before they are split; 0 is the same as 1 (set keep_order to turn shuffling off)
+	TestSplit float64 `yaml:"test_split" json:"test_split"`                 // fraction of the samples, taken from the end, to use as the test set
+	OnBroken  string  `yaml:"on_broken" json:"on_broken"`                   // how to handle an invalid row: "fail" or "skip"
 }
 
 func tableDefaults() Table { return Table{Delimiter: "auto", Header: true, OnBroken: "fail"} }
@@ -37,27 +40,35 @@ func (t *Table) check() error {
 		field.Given("path", t.Path, "the path of a CSV or TSV file"),
 		field.OneOf("delimiter", t.Delimiter, "auto", "comma", "semicolon", "tab", "bar", reader.Blank),
 		checkEncoding(t.Encoding),
+		checkFilter(t.Where),
 		checkSplit(t.TestSplit),
 		field.Check(t.TestSplit == 0 || t.Test == "", "test_split", t.TestSplit, "0 when test is set"),
 		checkBroken(t.OnBroken))
 }
 
+func checkFilter(where string) error {
+	_, err := account.ParseFilter(where)
+	return field.Check(err == nil, "where", where, "COLUMN=VALUE, such as label=1 or rating=4,5")
+}
+
 // traits returns the traits of a kind that embeds t.
 func (t *Table) traits() traits {
-	d := Description{Path: t.Path, Table: true}
+	d := Description{Path: t.Path, Table: true, Where: t.Where}
 	return traits{Description: d, mayHoldOut: true, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding}
 }
 
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
+	filter, invalid := account.ParseFilter(t.Where)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
+		Filter: filter,
 	}
 	if !numerics.SplitByPosition.In(env.Numerics) {
 		src.SplitColumns = source.SplitColumns
 	}
-	return src, err
+	return src, cmp.Or(err, invalid)
 }
 
 // records is like source, for records whose fields are JSON and may be absent.

@@ -51,6 +51,8 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o 
 		noteTexts(w, r.TextStats, r.Transform.Tokenizer)
 	}
 	info := describe(r)
+	r.Account()
+	w.account(t.Census)
 	next := func() (tabular.Sink, error) {
 		return w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
 	}

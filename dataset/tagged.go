@@ -44,7 +44,7 @@ func (i Info) Tagged() bool { return i.Sequence && i.Preprocess != nil && i.Prep
 
 // reading returns the options for the files of a source.
 func (t *Tagged) reading(src *source.Table) tagged.Options {
-	return tagged.Options{Text: t.Text, Tags: t.Tags, TagNames: t.TagNames, Format: src.Format, TempDir: src.TempDir}
+	return tagged.Options{Text: t.Text, Tags: t.Tags, TagNames: t.TagNames, Filter: src.Filter, Format: src.Format, TempDir: src.TempDir}
 }
 
 func (t *Tagged) open(ctx context.Context, env Env) (train, test Dataset, err error) {
@@ -92,7 +92,7 @@ func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Gue
 		return nil, nil
 	}
 	spec := newTagged()
-	spec.Path, spec.Encoding, spec.Tags = path, known.Encoding, known.Target
+	spec.Path, spec.Encoding, spec.Where, spec.Tags = path, known.Encoding, known.Where, known.Target
 	var found *tagged.Found
 	if src, err := spec.source(env); err == nil {
 		found = spec.reading(src).Detect(ctx, src.Path)

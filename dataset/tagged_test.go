@@ -99,7 +99,7 @@ func TestMistakesInTaggedFilesAreReported(t *testing.T) {
 		spans + `[[5, 11, "X"]]}`:                                           "a.txt:2: the span from 5 to 11 is not a part of the text",
 		spans + `[{"start": 0, "end": 4, "text": "bad", "labels": ["X"]}]}`: `a.txt:2: the span from 0 to 4 should be "bad"`,
 		"sentence,tags\nbad film,O B-X\nthe good film,O B-X\n":              "a.txt:3: 3 words, but 2 tags",
-		"bad O\nfilm B-X\n\nthe O\nsoup 0\n":                                `a.txt:5: "0" is not a tag`,
+		"bad O\nfilm B-X\n\nthe O\nsoup 1\n":                                `a.txt:5: "1" is not a tag`,
 		"bad O\nfilm B-X\n\nthe O\nsoup\n":                                  `a.txt:5: "soup" has no column 2`,
 		`{"tokens": ["bad", "film"], "ner_tags": [0, 1]}`:                   "the tags in column ner_tags are numbers",
 		"bad O\nfilm B-X\nsoup B-x\n":                                       `"X" and "x" are learned as different types`,

@@ -84,6 +84,7 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 		return err
 	}
 	r.Arrange()
+	w.account(r.Census)
 	if err := t.survey(ctx, r); err != nil {
 		return err
 	}
@@ -190,7 +191,7 @@ func (t *taggedWriter) report(log *diag.Log) error {
 		spellings[key] = kind
 	}
 	if t.cut != nil {
-		log.Warn("spans that cut a word or a token, and are widened to include it: %d: %s (offsets must count code points, not UTF-16 units)", len(t.cut), field.FirstFew(t.cut))
+		log.Warn("spans that cut a word or a token, and are widened to include it: %d: %s", len(t.cut), field.FirstFew(t.cut))
 	}
 	switch {
 	case len(t.unknown) == 0:

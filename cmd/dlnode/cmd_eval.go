@@ -47,6 +47,7 @@ func newEvalCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.split, "split", "test", "`split` to evaluate on: train, validation or test; without a test set, the default is validation, or else train")
 	fl.StringVar(&cmd.jobFile, "job", "", jobUsage)
 	fl.StringVar(&cmd.on, "on", "", "evaluate on other labeled `data`: a directory, an archive, a table, a job file, or a dataset such as mnist")
+	addWhereFlag(c, &cmd.where)
 	fl.Float64Var(&cmd.threshold, "threshold", 0, "predict the positive class, or a label, if its probability is above this `number` (default 0.5)")
 	fl.IntVar(&cmd.worst, "worst", 0, "print this `number` of wrong answers with their source files, the worst first")
 	fl.StringVar(&cmd.against, "against", "", "compare with this `model`, in any form that CHECKPOINT can have")
@@ -65,6 +66,7 @@ type evalCommand struct {
 	*Main
 	split, jobFile, on, plotDir string
 	against, answersFile        string
+	where                       []string
 	records                     recordCount
 	worst, threads              int
 	threshold                   float64 // 0 if not given
@@ -193,7 +195,7 @@ func (cmd *evalCommand) request(ctx context.Context, model string) (req evaluate
 
 // data returns the data of --split, --job and --on.
 func (cmd *evalCommand) data() (evaluate.Data, error) {
-	d := evaluate.Data{JobFile: cmd.jobFile, Path: cmd.on}
+	d := evaluate.Data{JobFile: cmd.jobFile, Path: cmd.on, Where: strings.Join(cmd.where, "; ")}
 	if cmd.given("split") {
 		d.Split = cmd.split
 	}

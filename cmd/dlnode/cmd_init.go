@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
@@ -38,6 +39,7 @@ type initCommand struct {
 	from     string
 	task     string
 	target   []string // each may be a comma-separated list
+	where    []string
 	encoding string
 	prompt   string
 	machines int
@@ -89,6 +91,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	fl.StringVar(&cmd.task, "task", "", "`task` to fine-tune for, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")
+	addWhereFlag(c, &cmd.where)
 	fl.IntVar(&cmd.machines, "machines", 1, "`number` of machines to configure the job for; it still runs on any number")
 	setLink := func(text string) (err error) {
 		cmd.link, err = draft.ParseLink(text)
@@ -102,6 +105,16 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	cmd.addSetting(c, draft.LearningRate, "float", "learning `rate`, or the peak of its schedule")
 	cmd.addSetting(c, draft.BatchSize, "int", "`number` of samples in a step, across all machines; for retrieval, on each")
 	cmd.addSetting(c, draft.MaxLength, "int", "maximum `number` of tokens in a chat or a text")
+}
+
+// addWhereFlag adds --where, which may be repeated.
+func addWhereFlag(c *cobra.Command, conditions *[]string) {
+	add := func(text string) error {
+		*conditions = append(*conditions, text)
+		_, err := account.ParseFilter(text)
+		return err
+	}
+	c.Flags().Var(funcFlag{"string", add}, "where", "use only the rows that meet this `condition`, such as label=1 or rating=4,5; may be repeated")
 }
 
 // addSetting adds one of draft.SettingNames. kind is int or float.
@@ -131,6 +144,7 @@ func (cmd *initCommand) flags() (args []string) {
 	add("from", filepath.ToSlash(cmd.from), "")
 	add("task", cmd.task, "")
 	add("target", strings.Join(cmd.target, ","), "")
+	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
@@ -247,7 +261,7 @@ var measuredFor = 300 * time.Millisecond
 func (cmd *initCommand) request(name string) draft.Request {
 	r := draft.Request{
 		Name: cmp.Or(cmd.name, name), File: cmd.output, From: cmd.from, Machines: cmd.machines, Link: cmd.link, Settings: cmd.settings, Env: cmd.dataEnv(),
-		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task},
+		Hints:    dataset.Hints{Target: strings.Join(cmd.target, ","), Prompt: cmd.prompt, Encoding: cmd.encoding, Task: cmd.task, Where: strings.Join(cmd.where, "; ")},
 		Timer:    draft.Timer{Threads: cores.Among(supervise.Processors()), Trial: measuredFor, Passive: slurm.Read(cmd.getenv).InJob},
 		Override: cmd.override,
 		Notify:   func(text string) { cmd.stdout.lines("note: " + text) },
@@ -278,6 +292,9 @@ func printReading(out *printer, train dataset.Dataset) {
 func (cmd *initCommand) sourceNamed(name string) (jobSource, error) {
 	if cmd.prompt != "" {
 		return nil, usage("--prompt applies only to files of chats, but there is no file %s", name)
+	}
+	if cmd.where != nil {
+		return nil, usage("--where applies only to files, but there is no file %s", name)
 	}
 	var known []string
 	for _, e := range examples.All() {

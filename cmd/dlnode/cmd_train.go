@@ -26,7 +26,7 @@ type trainCommand struct {
 
 // The flags that train shares with init and with run.
 var (
-	trainInitFlags = slices.Concat([]string{"from", "task", "target", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
+	trainInitFlags = slices.Concat([]string{"from", "task", "target", "where", "prompt", "encoding", "machines", "link", "output"}, draft.SettingNames)
 	trainNodeFlags = strings.Fields("dir threads fork http tensorboard listen expect expect-for wait-for-state bind grpc advertise advertise-grpc secret-file shared left-code")
 )
 

@@ -63,6 +63,7 @@ func (b *writer) data(d subject) {
 	case *dataset.Chats:
 		b.line("    path: %s", quotePath(s.Path))
 		b.encoding(s.Encoding)
+		b.where(s.Where)
 		b.key("messages", s.Messages, "the list of messages")
 		if s.Prompt != nil {
 			b.line("    prompt: %s # the user's message", list(*s.Prompt))
@@ -179,7 +180,10 @@ func (b *writer) rows(t *dataset.Table) {
 		b.line("    delimiter: %s # the field separator", t.Delimiter)
 	}
 	b.encoding(t.Encoding)
+	b.where(t.Where)
 }
+
+func (b *writer) where(conditions string) { b.key("where", conditions, "selects the rows") }
 
 func (b *writer) encoding(name string) {
 	if name != "" {

@@ -27,6 +27,7 @@ type Data struct {
 	Path       string          // a file or a directory; with Spec, only a name for messages
 	Spec       dataset.Spec    // a dataset as written in a job file
 	Validation *job.Validation // of the job file that has Spec; may be nil
+	Where      string          // selects the rows of a table at Path; by default, the conditions of the model's job do
 
 	required bool // it is an error if other data has no such split
 }
@@ -146,7 +147,11 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 		if err != nil {
 			return nil, inference.Incompatible(err)
 		}
-		spec.Spec = at.Spec
+		if d.Where != "" && !dataset.Describe(at.Spec).Table {
+			return nil, run.Invalid("--where selects rows, but %s is not read as a table", d.Path)
+		}
+		d.Where = cmp.Or(d.Where, at.Where) // a model to compare with gets the same rows
+		spec.Spec, spec.Where = at.Spec, d.Where
 	}
 	data, _, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
 	if err != nil {

@@ -132,6 +132,9 @@ func Run(ctx context.Context, req Request) (*Result, error) {
 
 // open opens the records on which the models are evaluated, and gives the first model its weights.
 func (e *evaluation) open(ctx context.Context) (err error) {
+	if e.Data.Where != "" && (e.Data.Path == "" || e.Data.Spec != nil) {
+		return run.Invalid("--where applies only to files that --on names (for a job or a dataset, set its field where)")
+	}
 	e.warn(e.Model.Unfinished())
 	open := e.openJobData
 	if e.Data.isOther() {

@@ -76,5 +76,6 @@ const (
 	InheritedDateOrder Rule = 5 // A fork or an evaluation reads dates in the order of the model's training set, whatever its own rows show.
 	FailureDropsCurve  Rule = 5 // A failed trial loses its earlier scores, so with several workers, pruning may depend on timing.
 
-	UngroupedRecords Rule = 6 // Texts, pairs, chats and images with the same input may fall on both sides of a split.
+	UngroupedRecords   Rule = 6 // Texts, pairs, chats and images with the same input may fall on both sides of a split.
+	LiteralAnnotations Rule = 6 // Each row of an annotation tool is a text, tags have one spelling, and offsets without a quote count code points.
 )

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -65,6 +66,25 @@ func Others(header []string, used ...string) []string {
 // OfRecord returns the keys that k names in a record.
 func (k Keys) OfRecord() []string {
 	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools, k.Reasoning}, k.Prompt...), func(key string) bool { return key == "" })
+}
+
+// Account tells a census the roles of the keys in a header. unread holds those that some chat has left unused.
+func (k Keys) Account(census *account.Census, header []string, unread map[string]bool) {
+	for _, key := range header {
+		if _, isMark := marks[strings.ToLower(key)]; isMark && !unread[key] && first(k.Ignore, key) == "" && census.Role(key) == account.Unused {
+			census.Assign("mark of what to learn", key)
+		}
+		if first(k.Ignore, key) != "" {
+			census.Excuse(key)
+		}
+	}
+	census.Assign("messages", k.Messages)
+	census.Assign("prompt", k.Prompt...)
+	census.Assign(account.Target, k.Completion)
+	census.Assign("reasoning", k.Reasoning)
+	census.Assign("system prompt", k.System)
+	census.Assign("history", k.History)
+	census.Assign("tools", k.Tools)
 }
 
 // Within returns k without the keys that a header lacks, so that it applies to other files.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // ErrUnsupported is wrapped by the errors for data that was recognized, but for which no job can be written.
@@ -26,6 +28,8 @@ type clues struct {
 	columns      []string // of a table
 	imageTarget  bool     // the target of each sample is an image
 	targetOfStep bool     // each step of a sequence has a target
+	structured   bool     // the target holds objects, or lists of objects or lists
+	tables       []string // the names of the files of a table
 	series       bool     // a table has only numeric targets and their times
 }
 
@@ -59,6 +63,10 @@ var unsupported = []struct {
 	{"images with boxes or outlines for object detection", annotated(`txt|xml|json`), "to classify the objects, crop them and save them with one folder per class"},
 	{"a time series without features", func(c *clues) bool { return c.series },
 		"to forecast it, add the previous values as columns, such as table[\"lag_1\"] = table[TARGET].shift(1) in pandas, and run dlnode init again with --target"},
+	{"a table whose target holds spans or other objects", func(c *clues) bool { return c.structured },
+		"they are no classes; for spans, use --task entities with a text encoder in --from; otherwise put the value to predict in a column of its own, and name that with --target"},
+	{"the layout of BEIR and MTEB", func(c *clues) bool { return hasTable(c.tables, "corpus") && hasTable(c.tables, "queries") },
+		"join the IDs in qrels with the texts of the queries and the corpus into one table with the columns query and document, without the pairs that have a score of 0"},
 }
 
 const languageModel = "unless --from names a language model to fine-tune, such as HuggingFaceTB/SmolLM2-135M-Instruct, and the file's extension is that of its format"
@@ -82,6 +90,11 @@ func contains(pattern string) func(*clues) bool {
 func hasAll(columns []string, names ...string) bool {
 	_, err := match.Columns(columns, false, names...)
 	return err == nil
+}
+
+// hasTable reports whether one of some files, or its directory, has a name.
+func hasTable(files []string, name string) bool {
+	return slices.ContainsFunc(files, regexp.MustCompile(`(^|/)`+name+`([-.][^/]*|/[^/]+)$`).MatchString)
 }
 
 func mostly(name *regexp.Regexp) func(*clues) bool {
@@ -128,6 +141,19 @@ func CheckColumns(columns []string, path string) error {
 		return fmt.Errorf("%s looks like %s, which %w (%s)", path, what, ErrUnsupported, remedy)
 	}
 	return (&clues{columns: columns}).check(path)
+}
+
+// CheckTables returns an error if the tables at a path, which is called name, have an unsupported layout. Reading them reports other errors.
+func CheckTables(path, name string) error {
+	files, notFound := source.FindFiles(path)
+	if notFound != nil {
+		return nil
+	}
+	c := &clues{}
+	for _, file := range slices.Concat(files.All(), files.Unused) {
+		c.tables = append(c.tables, filepath.ToSlash(strings.TrimPrefix(file, filepath.Clean(path))))
+	}
+	return c.check(name)
 }
 
 // CheckFolder returns an error if a folder is empty, or if its files are of an unsupported kind.

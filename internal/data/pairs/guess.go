@@ -1,6 +1,7 @@
 package pairs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -9,7 +10,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -51,18 +54,22 @@ func (n names) among(columns ...string) (found []string) {
 type Survey struct {
 	header  []string
 	columns map[string]*contents
+	census  *account.Census
 }
 
 type contents struct {
 	texts, numbers int
-	questions      int     // texts with a question mark
+	questions      int    // texts with a question mark
+	codes          int    // values that look like IDs
+	first          string // of the values
+	varies         bool
 	words          float64 // in all texts
 	low, high      float64 // of the numbers
 }
 
 // Look surveys a table whose fields are JSON.
 func Look(ctx context.Context, r *source.Records) (*Survey, error) {
-	s := &Survey{slices.Clone(r.Header), map[string]*contents{}}
+	s := &Survey{slices.Clone(r.Header), map[string]*contents{}, r.Census}
 	for _, name := range r.Header {
 		s.columns[name] = &contents{low: math.Inf(1), high: math.Inf(-1)}
 	}
@@ -80,6 +87,11 @@ func (c *contents) add(field []byte) {
 		c.texts++
 	}
 	for _, text := range texts {
+		c.first = cmp.Or(c.first, text)
+		c.varies = c.varies || text != c.first
+		if isCode(text) {
+			c.codes++
+		}
 		if v, err := scoreOf(text); err == nil {
 			c.numbers++
 			c.low, c.high = min(c.low, v), max(c.high, v)
@@ -91,6 +103,21 @@ func (c *contents) add(field []byte) {
 			c.questions++
 		}
 	}
+}
+
+// isCode reports whether a text is one word of ASCII with a digit, such as q17 or MED-10.
+func isCode(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > unicode.MaxASCII }) && strings.ContainsAny(text, "0123456789")
+}
+
+// holdsIDs reports whether nearly all values of a column look like IDs.
+func (s *Survey) holdsIDs(name string) bool {
+	at := match.Column(s.header, name)
+	if at < 0 {
+		return false
+	}
+	c := s.columns[s.header[at]]
+	return 10*c.codes > 9*(c.texts+c.numbers)
 }
 
 // words estimates the number of words in a text. In a script without spaces, two characters count as one.
@@ -145,7 +172,6 @@ func (s *Survey) describe() string {
 func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	texts, numbers := s.kinds()
 	scores := scoreNames.among(numbers...)
-	chosen := c.Document != ""
 	if task == Retrieval {
 		c.Negatives = negativeNames.among(texts...)
 	}
@@ -169,16 +195,26 @@ func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 	switch found := c.Query != "" && c.Document != ""; {
 	case task == Similarity && (!found || c.Score == ""):
 		return c, fmt.Errorf("cannot find two texts and a numeric score among the columns %s (name them sentence1, sentence2 and score)", s.describe())
+	case found && s.holdsIDs(c.Query) && s.holdsIDs(c.Document), !found && !slices.ContainsFunc(texts, func(name string) bool { return !s.holdsIDs(name) }):
+		return c, fmt.Errorf("the columns %s hold IDs or numbers, but an embedding model learns from texts (join the texts of the queries and of "+
+			"the documents into one table, with the columns query and document)", s.describe())
 	case !found:
 		return c, fmt.Errorf("cannot find a query and its document among the columns %s (name them query and document, or select them with "+
 			"--prompt and --target of dlnode train)", s.describe())
 	}
-	if labels := c.Unused(scoreNames.among(slices.Concat(numbers, texts)...)); task == Retrieval && len(labels) > 0 && !chosen {
-		return c, fmt.Errorf("column %s seems to mark pairs that do not match, but retrieval takes every pair for a match "+
-			"(use --task %s; if all rows are matches, add --target %s)", labels[0], Similarity, c.Document)
-	}
 	_, err := c.In(s.header)
 	return c, err
+}
+
+// Scores returns the columns of a header that are named like the score of a pair.
+func Scores(header []string) []string { return scoreNames.among(header...) }
+
+// selects reports whether the filter of the job has a condition on a column.
+func (s *Survey) selects(name string) bool { return s.census.Role(name) == account.Selector }
+
+// IsJudged reports whether a column without a role seems to say how well each pair matches.
+func (s *Survey) IsJudged(c Columns) bool {
+	return slices.ContainsFunc(c.Unused(Scores(s.header)), func(name string) bool { return s.columns[name].varies && !s.selects(name) })
 }
 
 // Unused returns those of some columns that have no role.
@@ -186,12 +222,6 @@ func (c Columns) Unused(columns []string) []string {
 	return slices.DeleteFunc(slices.Clone(columns), func(name string) bool {
 		return slices.ContainsFunc(c.Names(), func(used string) bool { return strings.EqualFold(used, name) })
 	})
-}
-
-// UnusedTexts returns the columns of texts that have no role.
-func (s *Survey) UnusedTexts(c Columns) []string {
-	texts, _ := s.kinds()
-	return c.Unused(texts)
 }
 
 // HaveUsualNames reports whether the names of both texts tell their roles.
@@ -234,12 +264,12 @@ func (s *Survey) IsSearch(c Columns, target string) bool {
 // Like returns the columns on which to evaluate a model that was trained on some columns: the same, or else those of either task.
 func (s *Survey) Like(trained Columns) (Columns, error) {
 	_, numbers := s.kinds()
-	scores := scoreNames.among(numbers...)
+	scores := slices.DeleteFunc(scoreNames.among(numbers...), s.selects)
 	_, missing := trained.In(s.header)
 	switch {
 	case missing == nil && trained.Score != "":
 		return trained, nil
-	case scores != nil && (missing != nil || s.columns[scores[0]].low <= 0):
+	case len(scores) > 0 && (missing != nil || s.columns[scores[0]].low <= 0):
 		return s.Guess(Similarity, Columns{})
 	case missing == nil && trained.Negatives != nil:
 		return trained, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/pyliteral"
@@ -30,6 +31,19 @@ func (c Columns) Names() []string {
 		names = append(names, c.Score)
 	}
 	return names
+}
+
+// Account tells a census the roles of the columns.
+func (c Columns) Account(census *account.Census) {
+	if c.Score != "" {
+		census.Assign(account.Input, c.Query, c.Document)
+		census.Assign(account.Target, c.Score)
+		return
+	}
+	census.Assign("query", c.Query)
+	census.Assign("document", c.Document)
+	census.Assign("negatives", c.Negatives...)
+	census.Enter(c.Document, func(key string) bool { return strings.EqualFold(key, "text") || strings.EqualFold(key, "title") })
 }
 
 // A Record is a row of a table. It has at least one positive, and no empty text.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -20,8 +21,10 @@ import (
 type Conversion struct {
 	Extensions []string          // of its files in a directory without tables; .txt files count if they are named after a split
 	SplitNames *strings.Replacer // from the names that such files have for splits to the usual ones
-	// Convert returns JSON Lines, with each record in the line where the file has it.
-	Convert func(ctx context.Context, content []byte, notes *diag.Log) ([]byte, error)
+	// Convert returns JSON Lines, with each record in the line where the file has it. It accounts for the columns of the file.
+	Convert func(ctx context.Context, content []byte, census *account.Census, notes *diag.Log) ([]byte, error)
+	// Select calls [Records.Omit] for those converted rows of a split that are not records. rows is in file order.
+	Select func(ctx context.Context, r *Records, rows []int) error
 }
 
 // lists reports whether a file in a directory is one to convert. c may be nil, also for splitOf and FindFiles.
@@ -37,7 +40,7 @@ func (c *Conversion) splitOf(name string) split.Split {
 }
 
 // openConverted reads one of the files into memory, and converts it.
-func (s *Table) openConverted(ctx context.Context, file string, log *diag.Log) (*reader.Table, error) {
+func (s *Table) openConverted(ctx context.Context, file string, r *Records) (*reader.Table, error) {
 	f, err := OpenFile(file)
 	if err != nil {
 		return nil, err
@@ -50,14 +53,14 @@ func (s *Table) openConverted(ctx context.Context, file string, log *diag.Log) (
 		content, err = io.ReadAll(in)
 	}
 	if err == nil {
-		content, err = s.Conversion.Convert(ctx, content, &notes)
+		content, err = s.Conversion.Convert(ctx, content, r.Census, &notes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for _, n := range notes {
 		n.Text = filepath.Base(file) + ": " + n.Text
-		*log = append(*log, n)
+		r.Notes = append(r.Notes, n)
 	}
 	return reader.Read(ctx, bytes.NewReader(content), file, s.TempDir, reader.Options{JSONFields: true, Numerics: s.Format.Numerics})
 }

@@ -26,6 +26,7 @@ import (
 type Files struct {
 	Train, Validation, Test []string
 	Unused                  []string // files that are not named after a split, although the training files are
+	Others                  []string // files that may hold records, but are not read because others have a preferred format
 
 	replaced []string          // test files in whose place a job has another test set
 	listing  [sha256.Size]byte // digest of the names of all files that were found; zero for a single file
@@ -37,7 +38,7 @@ func FindFiles(path string) (Files, error) { return (*Conversion)(nil).FindFiles
 
 // FindFiles is like the function, and also finds the files that c converts.
 func (c *Conversion) FindFiles(path string) (Files, error) {
-	root, names, err := listTables(path, c)
+	root, names, others, err := listTables(path, c)
 	if err != nil {
 		return Files{}, err
 	}
@@ -50,6 +51,9 @@ func (c *Conversion) FindFiles(path string) (Files, error) {
 		by[s] = append(by[s], filepath.Join(root, filepath.FromSlash(name)))
 	}
 	f := Files{listing: digestNames(names)}
+	for _, name := range others {
+		f.Others = append(f.Others, filepath.Join(root, filepath.FromSlash(name)))
+	}
 	switch {
 	case len(by) == 1:
 		f.Train = by[c.splitOf(names[0])]
@@ -84,37 +88,37 @@ func isZip(info fs.FileInfo) bool {
 }
 
 // listTables returns the names of the tables at path, relative to root and in natural order. There are none if path is a
-// single file.
-func listTables(path string, c *Conversion) (root string, names []string, err error) {
+// single file. others is as in [Files].
+func listTables(path string, c *Conversion) (root string, names, others []string, err error) {
 	root, pattern, info, err := cutPath(path)
 	if err != nil {
-		return "", nil, err
+		return "", nil, nil, err
 	}
 	tree := os.DirFS(root)
 	switch {
 	case isZip(info):
 		z, err := zip.OpenReader(root)
 		if err != nil {
-			return "", nil, fmt.Errorf("%s: %w", root, err)
+			return "", nil, nil, fmt.Errorf("%s: %w", root, err)
 		}
 		defer z.Close() // only read from
 		tree = z
 	case !info.IsDir(), pattern != "." && !strings.ContainsAny(pattern, "*?["): // a single file; opening it reports any error
-		return "", nil, nil
+		return "", nil, nil, nil
 	}
-	if names, err = matchTables(tree, pattern, c); err == nil && len(names) == 0 {
+	if names, others, err = matchTables(tree, pattern, c); err == nil && len(names) == 0 {
 		err = errors.New("no tables found (expected files that end in .csv, .tsv, .xlsx, .parquet or .jsonl)")
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("%s: %w", path, err)
+		return "", nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(padNumbers(a), padNumbers(b)), cmp.Compare(a, b)) })
-	return root, names, nil
+	return root, names, others, nil
 }
 
 // matchTables returns the files that match a pattern, and the tables below the directories that match it. Files that end in .json
 // count as tables only if there are no others.
-func matchTables(tree fs.FS, pattern string, c *Conversion) (names []string, err error) {
+func matchTables(tree fs.FS, pattern string, c *Conversion) (names, others []string, err error) {
 	matches, err := fs.Glob(tree, pattern)
 	artifacts := artifact.In(tree)
 	var converted, json []string
@@ -139,13 +143,13 @@ func matchTables(tree fs.FS, pattern string, c *Conversion) (names []string, err
 			return nil
 		}))
 	}
-	if names == nil {
-		names = converted
+	switch {
+	case names != nil:
+		return names, slices.Concat(converted, json), err
+	case converted != nil:
+		return converted, json, err
 	}
-	if names == nil {
-		names = json
-	}
-	return names, err
+	return json, nil, err
 }
 
 var digitRuns = regexp.MustCompile(`[0-9]+`)

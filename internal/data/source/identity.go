@@ -37,6 +37,8 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike reco
 	}
 	if r.Evaluated != nil {
 		rows = InFileOrder(r.Evaluated)
+	} else if r.omitted != nil {
+		rows = slices.DeleteFunc(rows, r.isOmitted)
 	}
 	const rowsPerTask = 512
 	err := parallel.Chunks(ctx, rows, rowsPerTask, func(rows []int) (starts []record.Start, _ error) {

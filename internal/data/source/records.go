@@ -19,6 +19,7 @@ import (
 	"sort"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
@@ -40,11 +41,12 @@ type Source interface {
 // the order of their files: first those of the training files, then the validation files, then the test files.
 type Records struct {
 	Header       []string
-	Train, Test  []int          // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
-	ValidationID uint64         // ID of the first row of the validation files; 0 if there are none
-	Failures     *diag.Failures // rows that cannot be parsed or encoded
-	Notes        diag.Log       // how the files were chosen and parsed
-	Unused       []diag.Unused  // files of a folder that are not records
+	Train, Test  []int           // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
+	ValidationID uint64          // ID of the first row of the validation files; 0 if there are none
+	Failures     *diag.Failures  // rows that cannot be parsed or encoded
+	Notes        diag.Log        // how the files were chosen and parsed
+	Unused       []diag.Unused   // files of a folder, or rows, that are not records
+	Census       *account.Census // what the columns of a table are used as; nil for a folder
 
 	Commas  bool     // the fields of a table are separated by commas, which suggests decimal points
 	Path    string   // of a folder
@@ -56,6 +58,7 @@ type Records struct {
 	Keys        []record.Key  // by ID; nil until the records are identified
 	Kin         record.Kin    // by ID
 	Series      []record.Key  // by ID, as in record.List
+	Omitted     int           // valid rows that are not records
 	Divided     int           // rows whose groups are too large to stay on one side of a split
 	Repeats     int           // rows with the inputs of an earlier one
 	Evaluated   []int         // if not nil, the only rows to identify, so that a copy of a training row has the key of that row
@@ -65,7 +68,9 @@ type Records struct {
 	Clean func(fields [][]byte)
 
 	parts   []part
-	ids     []uint64     // by row, if a column has changed them
+	ids     []uint64 // by row, if a column has changed them
+	filter  account.Filter
+	omitted []bool       // by row; nil if all are records
 	groups  []record.Key // by ID; see Group
 	inputs  []int        // the columns from which Keys were computed
 	several bool         // the path of a table matched several files
@@ -135,6 +140,9 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 	}
 	for err == nil && len(all) < len(r.Header) { // the keys of later files
 		all = append(all, nil)
+	}
+	if err == nil && r.filter.Prunes() {
+		r.filter.Apply(all)
 	}
 	if r.Clean != nil {
 		r.Clean(all)

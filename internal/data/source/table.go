@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -21,11 +22,12 @@ import (
 type Table struct {
 	Path, Test   string // as in [FindFiles]; Test may be empty
 	Format       reader.Options
-	Shuffle      uint64   // seed for the order of the rows; 0 keeps the file order
-	TestSplit    float64  // fraction of the training rows, from the end, for the test set
-	Skip         bool     // skip invalid rows instead of failing
-	AnyKeys      bool     // the files may have different columns; a field that a file lacks is empty
-	SplitColumns []string // the columns that may name the split of each row
+	Shuffle      uint64         // seed for the order of the rows; 0 keeps the file order
+	TestSplit    float64        // fraction of the training rows, from the end, for the test set
+	Skip         bool           // skip invalid rows instead of failing
+	AnyKeys      bool           // the files may have different columns; a field that a file lacks is empty
+	SplitColumns []string       // the columns that may name the split of each row
+	Filter       account.Filter // selects the rows; a Conversion applies it itself
 	TempDir      string
 	Conversion   *Conversion // may be nil
 
@@ -84,6 +86,9 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 	if f.Unused != nil || f.replaced != nil { // the notes name them
 		h.Write(f.listing[:])
 	}
+	for _, path := range f.Others { // likewise
+		fmt.Fprintf(h, "%q\n", filepath.Base(path))
+	}
 	hashed := map[string]bool{}
 	for _, path := range f.All() {
 		zipFile, _, zipped := inZip(path)
@@ -114,7 +119,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 
 // With implements [Source]. It fails if a file changes in the meantime.
 func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) {
-	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}}, anyKeys: s.AnyKeys}
+	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Census: &account.Census{}}, anyKeys: s.AnyKeys}
 	defer func() {
 		for _, f := range g.files {
 			err = errors.Join(err, f.Close())
@@ -176,8 +181,21 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 	} else if err != nil {
 		return err
 	}
-	if held, err = g.obeySplitColumn(ctx, s.SplitColumns, held); err != nil {
+	for _, f := range g.files {
+		f.name = g.shortName(f.path)
+	}
+	if s.Conversion == nil {
+		g.Census.List(g.Header...)
+	}
+	if held, err = g.obeySplitColumn(ctx, slices.DeleteFunc(slices.Clone(s.SplitColumns), s.Filter.Names), held); err != nil {
 		return err
+	}
+	g.Census.Assign("split", g.SplitColumn)
+	if err := g.selectRecords(ctx, s, &g.Train, &held, &g.Test); err != nil {
+		return err
+	}
+	if held == nil {
+		g.ValidationID = 0
 	}
 	if g.Failures.Count > 0 && !g.Failures.Skip && !s.Format.Released {
 		return g.Failures.Err(0)
@@ -208,7 +226,7 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 	}
 	first, n := g.Failures.Total-g.Failures.Count, 0
 	for _, path := range paths {
-		open, err := s.openFile(ctx, path, &g.Notes)
+		open, err := s.openFile(ctx, path, &g.Records)
 		if err != nil {
 			return nil, err
 		}
@@ -223,9 +241,9 @@ func (g *openTable) addSplit(ctx context.Context, s *Table, paths []string) ([]i
 	return split.Permutation(s.Shuffle, first, n), nil
 }
 
-func (s *Table) openFile(ctx context.Context, path string, log *diag.Log) (*reader.Table, error) {
+func (s *Table) openFile(ctx context.Context, path string, r *Records) (*reader.Table, error) {
 	if s.Conversion != nil {
-		return s.openConverted(ctx, path, log)
+		return s.openConverted(ctx, path, r)
 	}
 	if _, _, zipped := inZip(path); !zipped {
 		return reader.Open(ctx, path, s.TempDir, s.Format)
@@ -274,10 +292,10 @@ func (g *openTable) add(f *tableFile) error {
 
 // noteFiles reports which files were chosen for each split.
 func (g *openTable) noteFiles(s *Table, f Files) {
-	if !g.several && f.Unused == nil && f.replaced == nil {
+	if !g.several && f.Unused == nil && f.replaced == nil && f.Others == nil {
 		return
 	}
-	for i, paths := range [][]string{f.Train, f.Validation, f.Test, f.replaced} {
+	for i, paths := range [][]string{f.Train, f.Validation, f.Test, slices.Concat(f.replaced, f.Others)} {
 		if len(paths) > 0 {
 			g.Notes.Note("%s files: %s", []string{"training", "validation", "test", "unused"}[i], g.shortNames(paths))
 		}
@@ -291,12 +309,11 @@ func (g *openTable) noteFiles(s *Table, f Files) {
 	}
 }
 
-// noteParsing names the files, and adds the notes of the parser, each prefixed with that name. What was detected in several files is
-// reported once.
+// noteParsing adds the notes of the parser, each prefixed with the name of its file. What was detected in several files is reported
+// once.
 func (g *openTable) noteParsing() {
 	seen := map[string]bool{}
 	for _, f := range g.files {
-		f.name = g.shortName(f.path)
 		for _, n := range f.Notes() {
 			if !g.several || !seen[n.Text] || n.Warning || n.Skipped > 0 {
 				g.Notes = append(g.Notes, diag.Note{Warning: n.Warning, Text: f.name + ": " + n.Text, Skipped: n.Skipped})

@@ -1,12 +1,16 @@
 package tabular
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
 )
 
 // This file describes a transform and its samples for the user.
@@ -153,4 +157,32 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 		return r.Date + " " + column.Decimal(v), false
 	}
 	return column.Decimal(v), false
+}
+
+// Account tells the census of the table the roles of its columns, and warns of classes that are structured values.
+func (r *Fitted) Account() {
+	assign := func(role string, names ...string) {
+		for _, name := range names {
+			if at := match.Column(r.Header, name); at >= 0 && name != "" {
+				r.Census.Assign(role, r.Header[at])
+			}
+		}
+	}
+	assign(account.Feature, Fields(r.Transform)...)
+	if r.OnlyText {
+		assign(account.Input, r.Transform.Texts...)
+	}
+	assign("time of the split", r.Grouping.Time)
+	assign("group of the split", r.Grouping.Group)
+	assign("sample weight", r.SampleWeight)
+	assign(account.Target, r.TargetNames()...)
+	targets, classes := r.ClassNames()
+	for k, names := range classes {
+		isSpan := func(name string) bool {
+			return r.MultiLabel != "" && strings.HasPrefix(name, "[") && json.Valid([]byte(name))
+		}
+		if i := slices.IndexFunc(names, func(name string) bool { return account.IsStructured(name) || isSpan(name) }); i >= 0 {
+			r.log.Warn("column %s: structured values such as %s are taken for the names of classes (for spans, use data of the kind tagged)", targets[k], diag.Short(names[i]))
+		}
+	}
 }

@@ -2,13 +2,14 @@ package tagged
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -22,6 +23,8 @@ type conll struct {
 	word, tag int // indices of the columns
 	census    *census
 	sentences int
+	width     int // the usual number of fields
+	literal   bool
 }
 
 // lines yields the number and the fields of each line, except for comments. A line between sentences has no fields.
@@ -45,12 +48,34 @@ func (c *conll) lines(yield func(int, []string) bool) {
 			continue
 		case len(fields) == 1 && fields[0] == Outside: // the word is whitespace
 			continue
+		case len(fields) == 10 && separator == '\t' && !c.literal && universalID.MatchString(fields[0]):
+			if !isNumber(fields[0]) { // it repeats or inserts words
+				continue
+			}
+			fields[9] = entityIn(fields[9])
 		}
 		between = fields == nil
 		if !yield(number, fields) {
 			return
 		}
 	}
+}
+
+// CoNLL-U numbers its words, and its last column has attributes, among which some corpora put the tag.
+var (
+	universalID  = regexp.MustCompile(`^\d+([-.]\d+)?$`)
+	tagAttribute = regexp.MustCompile(`(?:^|\|)\w+=(O|[BI]-[^|]+)(?:\||$)`)
+)
+
+// entityIn returns the tag among attributes such as SpaceAfter=No|name=B-PER, or _ if they have none. It returns other values as they are.
+func entityIn(field string) string {
+	if m := tagAttribute.FindStringSubmatch(field); m != nil {
+		return m[1]
+	}
+	if strings.Contains(field, "=") {
+		return "_"
+	}
+	return field
 }
 
 func isTag(field string) bool { return field == Outside || hasPrefix(field) }
@@ -62,7 +87,7 @@ func (o Options) asCoNLL(content []byte) *conll {
 	if notText != nil || jsonStart.MatchString(text) {
 		return nil
 	}
-	c := &conll{text: text, word: -1, tag: -1}
+	c := &conll{text: text, word: -1, tag: -1, literal: o.literal()}
 	var first, previous []string
 	var numbers []int       // in each column
 	widths := map[int]int{} // the number of lines with so many fields
@@ -77,7 +102,7 @@ func (o Options) asCoNLL(content []byte) *conll {
 		widths[len(fields)]++
 		for i, f := range fields {
 			if i == len(c.columns) {
-				c.columns, numbers = append(c.columns, census{}), append(numbers, 0)
+				c.columns, numbers = append(c.columns, census{literal: c.literal}), append(numbers, 0)
 			}
 			if isNumber(f) {
 				numbers[i]++
@@ -90,7 +115,7 @@ func (o Options) asCoNLL(content []byte) *conll {
 	}
 	for i, column := range c.columns {
 		switch tags := column.likely() && 2*column.all > c.columns[0].all; {
-		case tags && (c.tag < 0 || c.columns[c.tag].chunks || c.columns[c.tag].outside == 0):
+		case tags && (c.tag < 0 || c.columns[c.tag].chunks || c.columns[c.tag].outsides() == 0):
 			c.tag = i
 		case !tags && c.word < 0 && 2*numbers[i] <= column.all:
 			c.word = i
@@ -100,11 +125,16 @@ func (o Options) asCoNLL(content []byte) *conll {
 		c.tag = named - 1 // most words are in entities, and the tags have no prefix
 	}
 	delete(widths, 0)
-	if c.tag < 0 || c.word < 0 || 2*slices.Max(slices.Collect(maps.Values(widths))) <= c.columns[0].all { // the lines may be sentences
+	for width, lines := range widths {
+		if 2*lines > c.columns[0].all {
+			c.width = width
+		}
+	}
+	if c.tag < 0 || c.word < 0 || c.width == 0 { // the lines may be sentences
 		return nil
 	}
 	c.census = &c.columns[c.tag]
-	if slices.ContainsFunc(first, isTag) {
+	if slices.ContainsFunc(first, func(field string) bool { return isTag(c.census.read(field)) }) {
 		return c
 	}
 	if c.sentences == 1 || strings.ContainsAny(first[0], ",;") || slices.ContainsFunc(first, sentenceColumn.MatchString) { // a table
@@ -130,7 +160,7 @@ func (c *conll) column(name string, detected int) (int, error) {
 	return 0, fmt.Errorf("there is no column %q (want a number from 1 to %d)", name, len(c.columns))
 }
 
-func (c *conll) records(o Options) (all []record, err error) {
+func (c *conll) records(o Options, uses *account.Census, log *diag.Log) (all []record, err error) {
 	word, noWord := c.column(o.Text, c.word)
 	tag, noTag := c.column(o.Tags, c.tag)
 	err = cmp.Or(noWord, noTag)
@@ -139,7 +169,12 @@ func (c *conll) records(o Options) (all []record, err error) {
 	} else if err != nil {
 		return nil, err
 	}
+	if err := c.account(o, word, tag, uses, log); err != nil {
+		return nil, err
+	}
 	var s sentence
+	tags := &c.columns[tag]
+	spacedTypes := tag == c.width-1 && !c.literal && !strings.Contains(c.text, "\t") // the tag runs to the end of its line
 	for line, fields := range c.lines {
 		switch {
 		case fields == nil || slices.Equal(fields, c.header):
@@ -147,8 +182,26 @@ func (c *conll) records(o Options) (all []record, err error) {
 		case len(fields) <= max(word, tag):
 			s.add(line, "", Outside, fmt.Errorf("%q has no column %d", diag.Short(strings.Join(fields, " ")), max(word, tag)+1))
 		default:
-			s.add(line, fields[word], fields[tag], c.columns[tag].check(fields[tag]))
+			read := tags.read(fields[tag])
+			if spacedTypes && hasPrefix(read) {
+				read = strings.Join(append([]string{read}, fields[tag+1:]...), " ")
+			}
+			s.add(line, fields[word], read, tags.check(read))
 		}
 	}
 	return s.end(all), nil
+}
+
+// account tells the census and the user how the columns are read.
+func (c *conll) account(o Options, word, tag int, fields *account.Census, log *diag.Log) error {
+	if o.Filter != nil && !o.Format.Lenient {
+		return errors.New("where selects rows of a table, but this is a CoNLL file")
+	}
+	for i := range max(c.width, word+1, tag+1) {
+		fields.List(strconv.Itoa(i + 1))
+	}
+	fields.Assign(account.Input, strconv.Itoa(word+1))
+	fields.Assign(account.Target, strconv.Itoa(tag+1))
+	c.columns[tag].noteSpelling(log)
+	return nil
 }

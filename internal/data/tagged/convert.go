@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -16,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
@@ -24,14 +25,18 @@ import (
 type Options struct {
 	Text, Tags string   // the names of the columns; in a CoNLL file, their numbers from 1
 	TagNames   []string // of the tags 0, 1, 2, …
+	Filter     account.Filter
 	Format     table.Options
 	TempDir    string
 }
+
+func (o Options) literal() bool { return numerics.LiteralAnnotations.In(o.Format.Numerics) }
 
 // A record is a text of a file, or what is wrong with it.
 type record struct {
 	Text
 	Invalid string `json:",omitempty"`
+	selection
 
 	line   int
 	splits map[string]any // its fields in the columns that may name its split
@@ -48,6 +53,7 @@ func (o Options) Conversion() *source.Conversion {
 		Extensions: strings.Fields(".conll .conllu .iob .iob2 .bio .bioes .bmes .train .dev .test .testa .testb"),
 		SplitNames: strings.NewReplacer("development", "dev", "devel", "dev", "testa", "dev", "testb", "test"),
 		Convert:    o.convert,
+		Select:     selectTexts,
 	}
 }
 
@@ -63,8 +69,8 @@ func Parse(header []string, fields [][]byte) (Text, error) {
 	return r.Text, nil
 }
 
-func (o Options) convert(ctx context.Context, content []byte, log *diag.Log) ([]byte, error) {
-	records, err := o.read(ctx, content, log)
+func (o Options) convert(ctx context.Context, content []byte, fields *account.Census, log *diag.Log) ([]byte, error) {
+	records, err := o.read(ctx, content, fields, log)
 	if err != nil {
 		return nil, err
 	}
@@ -85,9 +91,9 @@ func (o Options) convert(ctx context.Context, content []byte, log *diag.Log) ([]
 	return out.Bytes(), nil
 }
 
-func (o Options) read(ctx context.Context, content []byte, log *diag.Log) ([]record, error) {
+func (o Options) read(ctx context.Context, content []byte, fields *account.Census, log *diag.Log) ([]record, error) {
 	if c := o.asCoNLL(content); c != nil {
-		return c.records(o)
+		return c.records(o, fields, log)
 	}
 	o.Format.JSONFields = true
 	t, err := table.Read(ctx, bytes.NewReader(content), "", o.TempDir, o.Format)
@@ -102,25 +108,37 @@ func (o Options) read(ctx context.Context, content []byte, log *diag.Log) ([]rec
 	if err != nil {
 		return nil, err
 	}
-	return c.records(ctx)
+	return c.records(ctx, o, fields, log)
 }
 
 // Found describes a file of tagged texts.
 type Found struct {
 	Text, Tags string // as in Options
 	Label      string // a column that looks like the class of each whole text, or ""
+
+	blank bool // the column Tags has only empty lists
 }
 
-// Detect returns what the first training file at a path begins with, or nil if that does not clearly have entities or can't be read.
+// Detect returns what the first training file at a path begins with, or nil if that does not clearly have entities or can't be read. It
+// passes over the files of annotators who have marked nothing.
 func (o Options) Detect(ctx context.Context, path string) *Found {
 	files, err := o.Conversion().FindFiles(path)
-	if err != nil || files.Train == nil {
+	if err != nil {
 		return nil
 	}
-	if info, err := os.Stat(files.Train[0]); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
+	for _, name := range files.Train {
+		if found := o.detectFile(ctx, name); found == nil || !found.blank {
+			return found
+		}
+	}
+	return nil
+}
+
+func (o Options) detectFile(ctx context.Context, name string) *Found {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
 		return nil
 	}
-	file, err := source.OpenFile(files.Train[0])
+	file, err := source.OpenFile(name)
 	if err != nil {
 		return nil
 	}
@@ -142,7 +160,7 @@ func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 	if len(head) == headBytes && bytes.IndexByte(head, 0) < 0 { // it may end within a character
 		lines = head[:bytes.LastIndexAny(head, "\r\n")+1]
 	}
-	if c := o.asCoNLL(lines); c != nil && (c.census.clear() || c.sentences > 1 && c.census.outside > 0) {
+	if c := o.asCoNLL(lines); c != nil && (c.census.clear() || c.sentences > 1 && c.census.outsides() > 0) {
 		return &Found{Text: strconv.Itoa(c.word + 1), Tags: cmp.Or(o.Tags, strconv.Itoa(c.tag+1))}
 	}
 	o.Format.JSONFields = true
@@ -153,47 +171,11 @@ func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 		return nil
 	}
 	c, err := o.columnsOf(t)
-	if err != nil || !c.clear {
+	if err != nil || !c.clear && !c.blank {
 		return nil
 	}
-	return &Found{Text: t.Columns()[c.text], Tags: t.Columns()[c.tags], Label: c.label}
+	return &Found{Text: t.Columns()[c.text], Tags: t.Columns()[c.tags], Label: c.label, blank: c.blank}
 }
-
-// A census counts the values of a column, to tell whether they are tags.
-type census struct {
-	all, outside, prefixed int
-	typed                  bool // a tag is like B-PER or I-PER
-	chunks                 bool // they mark noun phrases, as the third column of CoNLL-2003 does
-}
-
-func (c *census) add(tag string) {
-	c.all++
-	if tag == Outside {
-		c.outside++
-	} else if hasPrefix(tag) {
-		c.prefixed++
-		c.typed = c.typed || len(tag) > 1 && (tag[0] == 'B' || tag[0] == 'I' || tag[0] == 'S')
-		c.chunks = c.chunks || tag[1:] == "-NP"
-	}
-}
-
-func (c *census) likely() bool { return 2*(c.outside+c.prefixed) > c.all }
-
-// clear reports whether the values can't be mistaken for categories, such as blood groups.
-func (c *census) clear() bool { return c.likely() && c.outside > 0 && c.typed }
-
-// check returns an error unless a value is a tag. Types without a prefix are allowed only if that is the rule in the column.
-func (c *census) check(tag string) error {
-	if isNumber(tag) && !c.likely() {
-		return fmt.Errorf("the tag %s has no name (use names such as B-PER; for a table, tag_names can list them)", tag)
-	}
-	if tag == "" || tag != Outside && !hasPrefix(tag) && 2*c.prefixed >= c.all-c.outside {
-		return fmt.Errorf("%q is not a tag (want O, or a type with a prefix, such as B-PER)", diag.Short(tag))
-	}
-	return nil
-}
-
-func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 // A sentence collects words and their tags.
 type sentence struct {
@@ -220,7 +202,7 @@ func (s *sentence) end(all []record) []record {
 		starts = append(starts, starts[i]+len(word)+1)
 	}
 	s.Text = Text{Text: strings.Join(s.words, " "), Split: true}
-	for _, e := range Decode(s.tags) {
+	for _, e := range decodeAsSpelled(s.tags) {
 		s.Entities = append(s.Entities, Span{starts[e.Start], starts[e.End] - 1, e.Type})
 	}
 	all = append(all, s.record)

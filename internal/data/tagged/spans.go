@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
@@ -78,26 +77,22 @@ func annotationOf(value any) (annotation, error) {
 	return annotation{}, fmt.Errorf("%s is not a span (want a start, an end and the name of one type)", diag.Short(fmt.Sprint(parts)))
 }
 
-// withSpans returns the text in a value, with the entities in another. Offsets count code points. If the file quotes the spans, they may
-// also count UTF-16 units, as JavaScript does.
-func withSpans(text, spans any) (t Text, err error) {
-	t.Text, _ = text.(string)
+// An annotatedText is a text with its spans, whose offsets are not interpreted yet.
+type annotatedText struct {
+	text  string
+	spans []annotation
+}
+
+// withSpans returns the text in a value, with the spans in another.
+func withSpans(text, spans any) (t annotatedText, err error) {
+	t.text, _ = text.(string)
 	if data, isTask := text.(map[string]any); isTask {
 		if list, _ := spans.([]any); len(list) == 0 {
 			return t, errUnlabeled
 		}
-		t.Text = textOfTask(data)
+		t.text = textOfTask(data)
 	}
-	all, err := spansIn(spans)
-	if err != nil {
-		return t, err
-	}
-	t.Entities, err = locate(t.Text, all, func(rune) int { return 1 })
-	if err != nil && all[0].quote != "" {
-		if entities, again := locate(t.Text, all, utf16.RuneLen); again == nil {
-			t.Entities, err = entities, nil
-		}
-	}
+	t.spans, err = spansIn(spans)
 	return t, err
 }
 
@@ -112,28 +107,4 @@ func textOfTask(data map[string]any) (text string) {
 		}
 	}
 	return text
-}
-
-// locate converts annotations, in whose offsets each character has some units, to sorted and distinct spans of bytes.
-func locate(text string, all []annotation, units func(rune) int) (spans []Span, err error) {
-	var offsets []int
-	for i, r := range text {
-		for range units(r) {
-			offsets = append(offsets, i)
-		}
-	}
-	offsets = append(offsets, len(text))
-	bare := func(s string) []string { return strings.Fields(strings.ReplaceAll(s, `\n`, " ")) } // Label Studio escapes line breaks in a quote
-	for _, a := range all {
-		if a.Start < 0 || a.Start >= a.End || a.End >= len(offsets) {
-			return nil, fmt.Errorf("the span from %d to %d is not a part of the text, which has %d characters", a.Start, a.End, len(offsets)-1)
-		}
-		s := Span{offsets[a.Start], offsets[a.End], a.Type}
-		if found := text[s.Start:s.End]; a.quote != "" && !slices.Equal(bare(found), bare(a.quote)) {
-			return nil, fmt.Errorf("the span from %d to %d should be %q, but the text has %q there", a.Start, a.End, diag.Short(a.quote), diag.Short(found))
-		}
-		spans = append(spans, s)
-	}
-	slices.SortStableFunc(spans, func(a, b Span) int { return a.Start - b.Start })
-	return slices.Compact(spans), nil
 }

@@ -1,8 +1,7 @@
 package tagged
 
 import (
-	"context"
-	"errors"
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
-	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // The usual names of columns, in the order of preference.
@@ -48,6 +46,7 @@ type survey struct {
 	census       census
 	names        []string // of tags that are numbers
 	spans, lists bool
+	blank        bool // all values are empty lists, as those of an annotator who has marked nothing
 	numbers      bool // all tags are numbers without names
 	clear        bool // the column can't be mistaken for another kind
 	bytes        int
@@ -57,20 +56,21 @@ type survey struct {
 func (o Options) survey(t *table.Table, column int, rows [][][]byte) survey {
 	const enoughOthers = 200
 	name := t.Columns()[column]
-	s := survey{names: o.TagNames, numbers: true}
+	s := survey{census: census{literal: o.literal()}, names: o.TagNames, numbers: true, blank: !o.literal() && len(rows) > 0}
 	if s.names == nil {
 		s.names = t.ClassNames(name)
 	}
 	for _, fields := range rows {
 		s.bytes += len(fields[column])
-		if s.spans || s.census.all > enoughOthers && !s.census.likely() {
+		s.blank = s.blank && string(bytes.Trim(fields[column], `"`)) == "[]"
+		if s.spans || s.census.all > enoughOthers+2*s.census.vague && !s.census.likely() {
 			continue
 		}
 		value := structured(decode(fields[column]))
 		spans, _ := spansIn(value) // an invalid row is reported when it is read
 		s.spans = spans != nil
 		tags := s.tagsIn(value)
-		s.lists = s.lists || len(tags) > 1 && (isTag(tags[1]) || isNumber(tags[1]))
+		s.lists = s.lists || len(tags) > 1 && (isTag(s.census.read(tags[1])) || isNumber(tags[1]))
 		for _, tag := range tags {
 			s.census.add(tag)
 			s.numbers = s.numbers && isNumber(tag)
@@ -78,7 +78,7 @@ func (o Options) survey(t *table.Table, column int, rows [][][]byte) survey {
 	}
 	s.numbers = s.numbers && s.lists
 	namedTags := strings.Contains(name, "ner_tag") || slices.Contains(entityColumns, name) && slices.Contains(t.Columns(), "tokens")
-	s.clear = s.spans || s.census.clear() || s.lists && (namedTags || s.census.likely() && s.census.outside > 0)
+	s.clear = s.spans || s.census.clear() || s.lists && (namedTags || s.census.likely() && s.census.outsides() > 0)
 	return s
 }
 
@@ -107,18 +107,24 @@ func (o Options) columnsOf(t *table.Table) (c *columns, err error) {
 	}
 	surveys := make([]survey, len(header))
 	candidates := make([]string, len(header)) // the names of those that may have entities
+	blanks := make([]string, len(header))
 	for i, name := range header {
 		surveys[i] = o.survey(t, i, rows)
-		if s := surveys[i]; s.clear || s.census.likely() && s.census.outside > 0 {
+		if s := surveys[i]; s.clear || s.census.likely() && s.census.outsides() > 0 {
 			candidates[i] = name
+		} else if s.blank {
+			blanks[i] = name
 		}
 	}
 	c = &columns{Table: t}
 	firstClear := slices.IndexFunc(surveys, func(s survey) bool { return s.clear && !s.census.chunks })
-	if c.tags, err = o.choose(header, "tags or spans", o.Tags, findColumn(candidates, entityColumns), firstClear, slices.IndexFunc(candidates, isSet)); err != nil {
+	c.tags, err = o.choose(header, "tags or spans", o.Tags, findColumn(candidates, entityColumns), firstClear, slices.IndexFunc(candidates, isSet),
+		findColumn(blanks, entityColumns))
+	if err != nil {
 		return nil, err
 	}
 	c.survey = surveys[c.tags]
+	c.spans = c.spans || c.blank
 	usual, longest := findColumn(header, wordColumns), -1
 	if c.spans {
 		usual = findColumn(header, textColumns)
@@ -160,89 +166,4 @@ func (o Options) choose(header []string, content, name string, detected ...int) 
 		}
 	}
 	return 0, fmt.Errorf("no column has %s (found %s; expected a CoNLL file, words with tags such as B-PER and O, or texts with spans)", content, diag.List(header))
-}
-
-func (c *columns) records(ctx context.Context) (all []record, err error) {
-	if c.numbers {
-		return nil, fmt.Errorf("the tags in column %s are numbers, and the file does not name them; replace them by names such as B-PER, "+
-			"save the dataset with to_parquet, or list the names in tag_names, as in the job in docs/guides/entities.md", c.Columns()[c.tags])
-	}
-	broken, n := c.Broken()
-	if n > len(broken) || n > 0 && !c.spans && !c.lists { // a sentence would lose a word
-		return nil, fmt.Errorf("line %d: %w (malformed rows: %d)", broken[0].Line, broken[0].Err, n)
-	}
-	for _, b := range broken {
-		all = append(all, invalid(b.Line, b.Err))
-	}
-	var s sentence
-	begins := c.sentenceStarts()
-	for i := 0; i < c.Len() && ctx.Err() == nil; i++ {
-		fields, err := c.Row(i, nil)
-		if err != nil {
-			return nil, err
-		}
-		line, text, tags := c.Line(i), decode(fields[c.text]), decode(fields[c.tags])
-		if begins(line, fields) {
-			all = s.end(all)
-			s.splits = c.splits(fields)
-		}
-		switch {
-		case c.spans:
-			r := record{line: line, splits: s.splits}
-			if r.Text, err = withSpans(text, structured(tags)); err != nil {
-				r.Invalid = err.Error()
-			}
-			all = append(all, r)
-		case c.lists:
-			c.addWords(&s, line, listOf(structured(text), unicode.IsSpace), c.tagsIn(structured(tags)))
-		default:
-			c.addWords(&s, line, []string{scalar(text)}, c.tagsIn([]any{tags}))
-		}
-	}
-	const longSentence = 200
-	if c.Len() > longSentence*(len(all)+1) && !slices.ContainsFunc(c.Columns(), sentenceColumn.MatchString) {
-		return nil, errors.New("the rows are words, but their sentences are unclear (name the column that numbers them sentence_id, or add an empty row after each sentence)")
-	}
-	return s.end(all), ctx.Err()
-}
-
-func (c *columns) addWords(s *sentence, line int, words, tags []string) {
-	if len(words) != len(tags) {
-		s.add(line, "", Outside, fmt.Errorf("%d words, but %d tags", len(words), len(tags)))
-		return
-	}
-	for i, word := range words {
-		s.add(line, word, tags[i], c.census.check(tags[i]))
-	}
-}
-
-// sentenceStarts returns a function that tells for each row in turn whether it begins a sentence. A word does so if it has a new value in
-// a column that numbers sentences or documents. It also does so after an empty line, unless a column numbers the sentences.
-func (c *columns) sentenceStarts() func(line int, fields [][]byte) bool {
-	var numbering []int
-	byLines := true
-	for i, name := range c.Columns() {
-		if i != c.text && sentenceColumn.MatchString(name) {
-			numbering = append(numbering, i)
-			byLines = byLines && !strings.EqualFold(name[:1], "s")
-		}
-	}
-	current, previous := map[int]string{}, -1
-	return func(line int, fields [][]byte) bool {
-		begins := c.spans || c.lists || byLines && line > previous+1
-		previous = line
-		for _, i := range numbering {
-			if value := scalar(decode(fields[i])); value != "" && value != current[i] {
-				current[i], begins = value, true
-			}
-		}
-		return begins
-	}
-}
-
-func (c *columns) splits(fields [][]byte) map[string]any {
-	if i := findColumn(c.Columns(), source.SplitColumns); i >= 0 {
-		return map[string]any{c.Columns()[i]: decode(fields[i])}
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
@@ -57,7 +58,7 @@ func TestEntitiesAreEncodedInTheSchemeOfTheModel(t *testing.T) {
 func readOne(t *testing.T, o Options, file string) record {
 	t.Helper()
 	o.TempDir = t.TempDir()
-	records, err := o.read(t.Context(), []byte(file+"\n"), new(diag.Log))
+	records, err := o.read(t.Context(), []byte(file+"\n"), new(account.Census), new(diag.Log))
 	if err != nil || len(records) != 1 {
 		t.Fatalf("got %+v, %v; want one record", records, err)
 	}
@@ -78,6 +79,13 @@ func TestEveryFormatGivesTheSameSpansOfBytes(t *testing.T) {
 		"doccano":           `{"text": "😀 in São Luis", "label": [[5, 13, "LOC"]]}`,
 		"doccano relations": `{"text": "😀 in São Luis", "entities": [{"start_offset": 5, "end_offset": 13, "label": "LOC"}]}`,
 		"UTF-16 offsets":    `{"text": "😀 in São Luis", "label": [{"start": 6, "end": 14, "text": "São Luis", "labels": ["LOC"]}]}`,
+		"UTF-16, no quote":  `{"text": "😀 in São Luis", "label": [[6, 14, "LOC"]]}`,
+		"bytes":             `{"text": "😀 in São Luis", "label": [[8, 17, "LOC"]]}`,
+		"suffixes":          "😀 -\nin -\nSão LOC_B\nLuis LOC_I",
+		"lower case":        "😀 o\nin o\nSão b-LOC\nLuis i-LOC",
+		"colons and zeros":  `{"tokens": ["😀", "in", "São", "Luis"], "ner_tags": ["0", "0", "B:LOC", "I:LOC"]}`,
+		"CoNLL-U":           strings.NewReplacer(" ", "\t", "…", "\t_\t_\t_\t_\t0\tdep\t_\t").Replace("1 😀…name=O\n2-3 im…_\n2 in…SpaceAfter=No\n3 São…name=B-LOC\n4 Luis…SpaceAfter=No|name=I-LOC"),
+		"a rejected span":   `{"text": "😀 in São Luis", "spans": [{"start": 2, "end": 4, "label": "LOC", "answer": "reject"}, {"start": 5, "end": 13, "label": "LOC"}]}`,
 		"Label Studio":      `[{"data": {"text": "😀 in São Luis"}, "annotations": [{"result": [{"value": {"start": 5, "end": 13, "labels": ["LOC"]}}]}]}]`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -103,7 +111,11 @@ func TestInvalidSpansAreRejected(t *testing.T) {
 		`[{"start": 3, "end": 8, "text": "Rome", "labels": ["LOC"]}]`: `should be "Rome"`,
 		`[{"was_cancelled": true, "result": []}]`:                     "skipped",
 	} {
-		if _, err := withSpans("to Paris", decode([]byte(spans))); err == nil || !strings.Contains(err.Error(), want) {
+		text, err := withSpans("to Paris", decode([]byte(spans)))
+		if err == nil {
+			_, err = text.entities(measures[0])
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got error %v, want %q", spans, err, want)
 		}
 	}

@@ -45,9 +45,36 @@ func hasPrefix(tag string) bool {
 	return kind != "" && kind != tag
 }
 
+// respell returns a tag such as b-PER, B:PER or PER-B as B-PER, and any other as it is.
+func respell(tag string) string {
+	const separators = "-_:"
+	switch n := len(tag); {
+	case n < 3 || hasPrefix(tag):
+	case strings.IndexByte(separators, tag[1]) >= 0 && strings.IndexByte("BIESLUbieslu", tag[0]) >= 0:
+		return strings.ToUpper(tag[:1]) + "-" + tag[2:]
+	case strings.IndexByte(separators, tag[n-2]) >= 0 && strings.IndexByte("BIESbi", tag[n-1]) >= 0:
+		return strings.ToUpper(tag[n-1:]) + "-" + tag[:n-2]
+	}
+	return tag
+}
+
+// TypeOf returns the type of entity of one of a model's tags, or "" for Outside.
+func TypeOf(tag string) string {
+	_, kind := parseTag(respell(tag))
+	return kind
+}
+
 // Decode returns the entities that the tags of some words mark, in IO, IOB1, IOB2, BIOES or BILOU. As in conlleval and seqeval, a tag that
 // can't continue an entity begins one.
-func Decode(tags []string) (all []Span) {
+func Decode(tags []string) []Span {
+	usual := make([]string, len(tags))
+	for i, tag := range tags {
+		usual[i] = respell(tag)
+	}
+	return decodeAsSpelled(usual)
+}
+
+func decodeAsSpelled(tags []string) (all []Span) {
 	open := false
 	for i, tag := range tags {
 		position, kind := parseTag(tag)
@@ -104,7 +131,7 @@ func findTag(tags []string, positions, kind string) int {
 	for _, anyCase := range []bool{false, true} {
 		for _, position := range []byte(positions) {
 			for i, tag := range tags {
-				if p, k := parseTag(tag); p == position && (k == kind || anyCase && strings.EqualFold(k, kind)) {
+				if p, k := parseTag(respell(tag)); p == position && (k == kind || anyCase && strings.EqualFold(k, kind)) {
 					return i
 				}
 			}

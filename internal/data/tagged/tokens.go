@@ -84,6 +84,11 @@ func (k *Tokens) addRun(space string, start int, ends []int) {
 // unspaced lists the scripts that are written without spaces, or whose words have particles attached.
 var unspaced = []*unicode.RangeTable{unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar}
 
+// joinsWord reports whether a character forms a word with others of its kind.
+func joinsWord(r rune) bool {
+	return unicode.In(r, unicode.Letter, unicode.Number) && (r < utf8.RuneSelf || !unicode.In(r, unspaced...))
+}
+
 // wordEnds returns where the words end in a field that begins at an offset. A word is a run of letters and digits, or any other character.
 // It includes combining marks and joiners.
 func wordEnds(field string, offset int) (ends []int) {
@@ -92,7 +97,7 @@ func wordEnds(field string, offset int) (ends []int) {
 		if unicode.In(r, unicode.Mark, unicode.Cf) {
 			continue
 		}
-		joins := unicode.In(r, unicode.Letter, unicode.Number) && (r < utf8.RuneSelf || !unicode.In(r, unspaced...))
+		joins := joinsWord(r)
 		if i > 0 && !(inRun && joins) {
 			ends = append(ends, offset+i)
 		}

@@ -22,6 +22,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
+	{"dataset", "ExportsOfAnnotationTools", "LiteralAnnotations"},
 	{"internal/node/startup", "CheckpointsIdentifyTheData", "UntrackedData"},
 	{"dataset/table", "Parquet", "UntypedCells"},
 	{"dataset/table", "PortableLogarithm", "PlatformLogarithm"},

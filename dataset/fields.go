@@ -1,0 +1,52 @@
+package dataset
+
+import (
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/sys/shell"
+)
+
+// This file reports what the columns of a table are used as. The report is stored with the samples.
+
+// account stores the result of a census.
+func (w *setWriter) account(c *account.Census) {
+	w.manifest.Fields = c.Fields()
+	for i, f := range w.manifest.Fields {
+		if f.Verdict != nil && tabular.IsID(f.Name) {
+			w.manifest.Fields[i].Verdict = nil
+		}
+	}
+}
+
+// fieldNotes describes the fields, and warns of those that look like a verdict.
+func (s *manifest) fieldNotes() (notes []Note) {
+	if s.Fields != nil {
+		notes = []Note{{Text: account.Describe(s.Fields)}}
+	}
+	for _, f := range s.Fields {
+		if f.Verdict != nil {
+			notes = append(notes, Note{Warning: true, Text: f.Doubt(withFlag) + " (in a job, that is the field where)"})
+		}
+	}
+	return notes
+}
+
+// checkVerdicts fails if a field looks like a verdict.
+func (s *manifest) checkVerdicts() error {
+	for _, f := range s.Fields {
+		if f.Verdict != nil {
+			return fmt.Errorf("dataset: %s", f.Doubt(withFlag))
+		}
+	}
+	return nil
+}
+
+func withFlag(filter string) string { return "add " + shell.Local().Join([]string{"--where", filter}) }
+
+// TargetFields returns the columns or keys from which the labels of a training set were read. It returns nil for other data than a table,
+// and for data that an earlier release has decoded.
+func TargetFields(train Dataset) []string {
+	return account.Named(manifestOf(train).Fields, account.Target)
+}

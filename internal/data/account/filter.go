@@ -1,0 +1,117 @@
+package account
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+)
+
+// A Filter keeps the rows that meet all of its conditions. A condition on the key of a list of objects removes the entries in which that key
+// has another value, and the row only if none remain.
+type Filter []Condition
+
+// A Condition is FIELD=VALUE, where the value may be several, separated by commas, or anyValue.
+type Condition struct {
+	Field  string
+	values []string // nil for anyValue
+
+	column int    // of the field, after Filter.In
+	key    string // within that column, or ""
+}
+
+const anyValue = "*"
+
+// NotSelected is the reason for leaving out a row that a filter does not keep.
+const NotSelected = "rows that where does not select"
+
+// ParseFilter parses conditions that are separated by semicolons. An empty text has none.
+func ParseFilter(text string) (f Filter, err error) {
+	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ';' }) {
+		name, value, found := strings.Cut(part, "=")
+		c := Condition{Field: strings.TrimSpace(name)}
+		if !found || c.Field == "" || strings.ContainsAny(c.Field[len(c.Field)-1:], "!<>") || strings.HasPrefix(value, "=") {
+			return nil, fmt.Errorf("%q is not a condition (want COLUMN=VALUE, such as label=1 or rating=4,5)", strings.TrimSpace(part))
+		}
+		if value = strings.TrimSpace(value); value != anyValue {
+			c.values = []string{value} // which may itself have a comma
+			for one := range strings.SplitSeq(value, ",") {
+				c.values = append(c.values, strings.TrimSpace(one))
+			}
+		}
+		f = append(f, c)
+	}
+	return f, nil
+}
+
+// Names reports whether the filter has a condition on a column.
+func (f Filter) Names(column string) bool {
+	return slices.ContainsFunc(f, func(c Condition) bool { return match.SameColumn(c.Field, column) })
+}
+
+// In returns the filter for a table, and tells the census its fields. If lenient is set, the filter was written for another table, and a
+// condition on a missing column is dropped with a note instead of being an error.
+func (f Filter) In(header []string, lenient bool, census *Census, log *diag.Log) (own Filter, err error) {
+	for _, c := range f {
+		name := c.Field
+		if dot := strings.LastIndex(name, "."); dot > 0 && match.Column(header, name) < 0 {
+			name, c.key = name[:dot], name[dot+1:]
+		}
+		switch c.column = match.Column(header, name); {
+		case c.column >= 0:
+			own = append(own, c)
+			census.Assign(Selector, strings.TrimSuffix(header[c.column]+"."+c.key, "."))
+		case lenient:
+			log.Note("where: there is no column %s, so its condition is not applied", name)
+		default:
+			return nil, fmt.Errorf("where: there is no column %q (expected one of %s)", name, diag.List(header))
+		}
+	}
+	return own, nil
+}
+
+func (c Condition) accepts(field []byte) bool {
+	value := textOf(field)
+	return c.values == nil || slices.Contains(c.values, value) || slices.ContainsFunc(c.values, func(v string) bool { return same(v, value) })
+}
+
+// Apply reports whether a row is kept, and replaces its lists by the entries that are. The filter must be a result of [Filter.In].
+func (f Filter) Apply(fields [][]byte) (kept bool) {
+	for _, c := range f {
+		if c.key == "" {
+			kept = c.accepts(fields[c.column])
+		} else {
+			fields[c.column], kept = c.prune(fields[c.column])
+		}
+		if !kept {
+			return false
+		}
+	}
+	return true
+}
+
+// Prunes reports whether Apply may change the fields of a row.
+func (f Filter) Prunes() bool {
+	return slices.ContainsFunc(f, func(c Condition) bool { return c.key != "" })
+}
+
+// prune applies a condition on a key to the field of its column.
+func (c Condition) prune(field []byte) (_ []byte, kept bool) {
+	entries, isList := entriesOf(field)
+	if !isList && entries != nil {
+		return field, c.accepts(objectOf(entries[0])[c.key])
+	}
+	var rest [][]byte
+	for _, entry := range entries {
+		if value, has := objectOf(entry)[c.key]; !has || c.accepts(value) {
+			rest = append(rest, entry)
+		}
+	}
+	if len(rest) == len(entries) {
+		return field, true
+	}
+	return fmt.Appendf(nil, "[%s]", bytes.Join(rest, []byte(","))), rest != nil
+}

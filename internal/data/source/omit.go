@@ -1,0 +1,81 @@
+package source
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/diag"
+)
+
+// Omit declares that a valid row is not a record, and counts it under a reason. Only [Conversion.Select] may call it from outside.
+func (r *Records) Omit(row int, why string) {
+	if r.omitted == nil {
+		r.omitted = make([]bool, r.Len())
+	}
+	r.omitted[row] = true
+	r.Omitted++
+	i := slices.IndexFunc(r.Unused, func(u diag.Unused) bool { return u.What == why })
+	if i < 0 {
+		i, r.Unused = len(r.Unused), append(r.Unused, diag.Unused{What: why, Example: r.Origin(row)})
+	}
+	r.Unused[i].Count++
+}
+
+func (r *Records) isOmitted(row int) bool { return r.omitted != nil && r.omitted[row] }
+
+// selectRecords removes the rows that the filter or the conversion leaves out from each split. A split of which none remain becomes nil.
+func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]int) (err error) {
+	omit := g.omitFiltered
+	if s.Conversion != nil { // it has applied the filter to the columns of the files
+		omit = func(ctx context.Context, rows []int) error { return s.Conversion.Select(ctx, &g.Records, rows) }
+	} else if g.filter, err = s.Filter.In(g.Header, s.Format.Lenient, g.Census, &g.Notes); g.filter == nil {
+		return err
+	}
+	all := g.Len()
+	for _, rows := range splits {
+		if err := omit(ctx, InFileOrder(*rows)); err != nil {
+			return err
+		}
+		if *rows = slices.DeleteFunc(*rows, g.isOmitted); len(*rows) == 0 {
+			*rows = nil
+		}
+	}
+	if g.Train == nil {
+		return fmt.Errorf("%s: no training rows remain without the %s", s.Path, g.Unused[0])
+	}
+	if i := slices.IndexFunc(g.Unused, func(u diag.Unused) bool { return u.What == account.NotSelected }); i >= 0 { // it is no mistake
+		g.Notes.Note("where selects %d of %d rows", all-g.Unused[i].Count, all)
+		g.Unused = slices.Delete(g.Unused, i, i+1)
+	}
+	return nil
+}
+
+func (g *openTable) omitFiltered(ctx context.Context, rows []int) error {
+	const rowsPerTask = 512
+	whole := g.Records
+	whole.filter = nil
+	others, err := whole.Filter(ctx, rows, rowsPerTask, func() func(int, [][]byte) bool {
+		return func(_ int, fields [][]byte) bool { return !g.filter.Apply(fields) }
+	})
+	for _, row := range others {
+		g.Omit(row, account.NotSelected)
+	}
+	return err
+}
+
+// Observe shows a sample of the records to the census.
+func (r *Records) Observe(ctx context.Context) error {
+	var sample []int
+	rows := InFileOrder(slices.Concat(r.Train, r.Test))
+	for i, row := range rows {
+		if account.Sampled(i, len(rows)) {
+			sample = append(sample, row)
+		}
+	}
+	return r.Each(ctx, sample, func(_ int, fields [][]byte) error {
+		r.Census.Observe(r.Header, fields)
+		return nil
+	})
+}
