@@ -31,6 +31,8 @@ type Other struct {
 	Required bool `json:",omitempty"`
 	// Where, if set, replaces the field where of a table. A condition on a column that the table lacks is not applied.
 	Where string `json:",omitempty"`
+
+	time string // split_by_time of the model's job
 }
 
 // ErrNoSplit is matched by the error for data that lacks the split of an [Other].
@@ -60,7 +62,7 @@ func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 		if !ok {
 			return nil, errors.New("the checkpoint does not record the columns of its table")
 		}
-		o.Spec = of.forPath(path)
+		o.Spec, o.time = of.forPath(path), of.SplitByTime
 	case steps.Embeds():
 		o.Spec = sameKindOr(job, newPairs()).forPath(path)
 	case like.Tagged():
@@ -235,7 +237,7 @@ func (o *Other) info() Info {
 
 // fillTable writes the rows of the requested split.
 func (o *Other) fillTable(ctx context.Context, env Env, w *setWriter, g *source.Records, options tabular.Options) error {
-	options.Given.Evaluation, options.Given.Part = true, o.Part
+	options.Given.Evaluation, options.Given.Part, options.Given.Time = true, o.Part, o.time
 	if name := options.SampleWeight; name != "" && match.Column(g.Header, name) < 0 {
 		w.Note("the table has no column %s, so every sample has the weight 1", name)
 		options.SampleWeight = ""

@@ -80,3 +80,21 @@ func TestPairsOfAQueryStayOnOneSideOfASplit(t *testing.T) {
 		t.Errorf("labels have %d values, want 2 for documents of a single query", n)
 	}
 }
+
+func TestCopiesOfADocumentAreOneDocument(t *testing.T) {
+	t.Parallel()
+	p := newPairs()
+	p.Path = filepath.Join(writeTree(t, map[string][]byte{"t.csv": []byte("query,document\nthe,Good soup\nbad,good  soup\n")}), "t.csv")
+	for version, want := range map[int]int{6: 2, 7: 1} {
+		env := Env{CacheDir: t.TempDir(), Fitted: tinyEncoder(t, "bert"), Numerics: version}
+		env.Fitted.Preprocess.Prompts = &Prompts{}
+		d, _ := opened(t, p, env)
+		documents := map[float32]bool{}
+		for _, sample := range readAll(t, d) {
+			documents[sample.Y[1]] = true
+		}
+		if len(documents) != want {
+			t.Errorf("numerics %d: got %d documents, want %d", version, len(documents), want)
+		}
+	}
+}

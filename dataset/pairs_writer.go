@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -94,13 +95,14 @@ func (c *pairWriter) prompted(r pairs.Record) []string {
 func (c *pairWriter) scan(ctx context.Context) error {
 	const rowsPerTask = 64
 	rows, ids, counter, surplus := c.rows, pairs.Texts{}, text.NewCounter(c.steps.Text.Options), 0
+	exact := numerics.DistinctCopies.In(c.w.numerics) && rows.Evaluated == nil // all models are evaluated on the same documents
 	c.samples, c.queries = make([]*pairs.Sample, rows.Len()), make([]record.Key, rows.Len())
 	err := source.Map(ctx, rows, slices.Concat(source.InFileOrder(rows.Train), rows.Test), rowsPerTask, c.read, func(row int, r pairs.Record, err error) error {
 		if err != nil {
 			rows.Failures.Add(err)
 			return nil
 		}
-		c.samples[row] = &pairs.Sample{Texts: ids.IDs(r.Texts(c.MaxDocuments)), Positives: ids.IDs(r.Positives)}
+		c.samples[row] = &pairs.Sample{Texts: ids.IDs(r.Texts(c.MaxDocuments), exact), Positives: ids.IDs(r.Positives, exact)}
 		c.queries[row] = record.OfBytes(record.AppendText(nil, []byte(r.Query)))
 		surplus += max(0, len(r.Positives)+len(r.Negatives)-c.MaxDocuments)
 		for _, s := range c.prompted(r) {

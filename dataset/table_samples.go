@@ -47,6 +47,9 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o 
 	if err != nil {
 		return err
 	}
+	if err := r.FindSeries(ctx); err != nil {
+		return err
+	}
 	if r.TextStats.Texts > 0 {
 		noteTexts(w, r.TextStats, r.Transform.Tokenizer)
 	}

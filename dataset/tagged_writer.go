@@ -198,7 +198,7 @@ func (t *taggedWriter) report(log *diag.Log) error {
 	case t.part == "" || len(t.unknown) == len(t.types):
 		return fmt.Errorf("the data has the entities %s, but the model has the tags %s", list(t.unknown), diag.List(t.tags))
 	default:
-		log.Warn("entities that are not scored, and so don't lower the recall, because the model has no tags for them: %s", list(t.unknown))
+		log.Warn("entities that the model has no tags for: %s; they don't lower its recall, except in a comparison with a model that has such tags", list(t.unknown))
 	}
 	return nil
 }

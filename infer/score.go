@@ -44,6 +44,8 @@ type Scorecard struct {
 	Records, Of int
 	// LeftOut is the number of further records that were not eligible, because the model was trained on them.
 	LeftOut int
+	// Baseline names the trivial predictor, as in "most frequent answer". It is empty if the task has none.
+	Baseline string
 	// Scores lists the most important score first.
 	Scores []Score
 	// Notes describes what limits the scores, such as generated answers that were cut.
@@ -61,6 +63,8 @@ type Score struct {
 	Records int
 	// Estimate is the score of the model.
 	Estimate
+	// Baseline is the score of the trivial predictor that [Scorecard.Baseline] names, or nil if the score has none.
+	Baseline *float64
 	// Comparison is nil unless [ScoreOptions.Against] is set.
 	Comparison *Comparison
 }
@@ -72,7 +76,7 @@ type Estimate struct{ Value, Low, High float64 }
 type Comparison struct {
 	// Against is the score of the other model, and Difference that of the model minus Against.
 	Against, Difference Estimate
-	// Verdict says whether the model is better than the other one.
+	// Verdict says whether the model is better than the other one, and than the baseline.
 	Verdict Verdict
 }
 
@@ -85,6 +89,9 @@ const (
 	Worse       = Verdict(scorecard.Worse)
 	Same        = Verdict(scorecard.Same)   // both models have the same result for each record
 	MayBeChance = Verdict(scorecard.Chance) // the interval of the difference includes 0
+
+	NoGainOverBaseline = Verdict(scorecard.Trivial)      // the model beats the other one, but not clearly the baseline
+	NotComparable      = Verdict(scorecard.Incomparable) // the models face different tasks, as [Scorecard.Notes] explains
 )
 
 // Score computes the scores of the model's task with their confidence intervals, as dlnode eval does: accuracy for a classifier, the
@@ -118,11 +125,14 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 		return nil, err
 	}
 	card.Split, card.Records, card.Of, card.Notes = r.Card.Split, r.Card.Records, r.Card.Of, r.Card.Notes
-	card.LeftOut = r.LeftOut
+	card.LeftOut, card.Baseline = r.LeftOut, r.Card.Baseline
 	for _, s := range r.Card.Scores {
 		score := Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: Estimate(s.Tuned)}
 		if s.Base != nil && s.Difference != nil {
-			score.Comparison = &Comparison{Estimate(*s.Base), Estimate(*s.Difference), Verdict(s.Verdict)}
+			score.Comparison = &Comparison{Estimate(*s.Base), Estimate(*s.Difference), Verdict(s.Conclusion)}
+		}
+		if s.Baseline != nil {
+			score.Baseline = &s.Baseline.Value
 		}
 		card.Scores = append(card.Scores, score)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -60,7 +61,7 @@ func printCard(out *printer, c *scorecard.Card, model string) {
 		if s.Base == nil || s.Difference == nil {
 			t.add(s.Title, text(s.Tuned))
 		} else {
-			t.add(s.Title, text(*s.Base), text(s.Tuned), fmt.Sprintf("%+.*f %s", digits, s.Difference.Value, s.Verdict))
+			t.add(s.Title, text(*s.Base), text(s.Tuned), fmt.Sprintf("%+.*f %s", digits, s.Difference.Value, cmp.Or(s.Conclusion, s.Verdict)))
 		}
 	}
 	if len(c.Scores) > 0 {

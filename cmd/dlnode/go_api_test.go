@@ -84,11 +84,14 @@ func sameScoresInGo(ts *testscript.TestScript, args []string) {
 	}
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &printed))
 	card := printed.Scorecard
-	want := &infer.Scorecard{Split: card.Split, Records: card.Records, Of: card.Of, LeftOut: printed.LeftOut, Notes: card.Notes}
+	want := &infer.Scorecard{Split: card.Split, Records: card.Records, Of: card.Of, LeftOut: printed.LeftOut, Baseline: card.Baseline, Notes: card.Notes}
 	for _, s := range card.Scores {
 		score := infer.Score{Name: s.Name, Title: s.Title, Records: s.Records, Estimate: infer.Estimate(s.Tuned)}
 		if s.Base != nil {
-			score.Comparison = &infer.Comparison{Against: infer.Estimate(*s.Base), Difference: infer.Estimate(*s.Difference), Verdict: infer.Verdict(s.Verdict)}
+			score.Comparison = &infer.Comparison{Against: infer.Estimate(*s.Base), Difference: infer.Estimate(*s.Difference), Verdict: infer.Verdict(s.Conclusion)}
+		}
+		if s.Baseline != nil {
+			score.Baseline = &s.Baseline.Value
 		}
 		want.Scores = append(want.Scores, score)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -18,9 +19,9 @@ import (
 
 // A reference is the model with which the first one is compared.
 type reference struct {
-	name    string
-	set     *set
-	indices []int // in set, for each sample of the first model
+	name string
+	set  *set
+	left scorecard.Excluded // the records that are left out
 }
 
 // openReference opens the data for Against. It reduces the first model's set to the records that both models read and, unless the training
@@ -51,16 +52,19 @@ func (e *evaluation) openReference(ctx context.Context) (err error) {
 	case e.Against.Checkpoints != nil:
 		e.warn(r.name + withoutLedger)
 	}
+	if own := e.set.systemPrompt(); own != r.set.systemPrompt() && (e.Data.isOther() || own == "") { // a run's own chats have its prompt
+		e.notef("the models have different default system prompts; in chats without a system message, each gets its own")
+	}
+	if err := e.matchRecords(); err != nil {
+		return err
+	}
+	if err := r.set.countRelated(ctx); err != nil {
+		return err
+	}
 	for _, n := range r.set.notes {
 		if n.Warning && !slices.Contains(e.set.notes, n) {
 			e.warn(r.name + ": " + n.Text)
 		}
-	}
-	if own := e.set.systemPrompt(); own != r.set.systemPrompt() && (e.Data.isOther() || own == "") { // a run's own chats have its prompt
-		e.notef("the models have different default system prompts; in chats without a system message, each gets its own")
-	}
-	if r.indices, err = e.set.match(r.set); err != nil {
-		return err
 	}
 	e.noteUnknownRecords(ctx, e.Model, e.Against)
 	e.noteUnknownRecords(ctx, e.Against, e.Model)
@@ -103,12 +107,24 @@ func (e *evaluation) openAgain(ctx context.Context) (*set, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, y := first.data.Info().Preprocess.TargetNames(), second.data.Info().Preprocess.TargetNames()
-	if len(x) > 0 && len(y) > 0 && !slices.Equal(x, y) {
+	if err := sameTargets(first, second); err != nil {
 		second.close()
-		return nil, inference.Incompatible(fmt.Errorf("the models predict different targets: %q and %q", x, y))
+		return nil, inference.Incompatible(err)
 	}
 	return second, nil
+}
+
+// sameTargets fails if two models are scored on different labels of the same records.
+func sameTargets(a, b *set) error {
+	for _, namesOf := range []func(*set) []string{
+		func(s *set) []string { return s.data.Info().Preprocess.TargetNames() },
+		func(s *set) []string { return dataset.TargetFields(s.task.AllData) },
+	} {
+		if x, y := namesOf(a), namesOf(b); len(x) > 0 && len(y) > 0 && !slices.Equal(x, y) {
+			return fmt.Errorf("the models predict different targets: %q and %q", x, y)
+		}
+	}
+	return nil
 }
 
 // onWindows is openAgain for a corpus, whose records are windows of tokens. own are those of the model.
@@ -128,34 +144,41 @@ func onWindows(model *run.Run, own *dataset.Windows, data dataset.Dataset) (*set
 	return &set{task: t, data: t.AllData}, nil
 }
 
-// match removes the records from data that other, which was read from the same files, lacks. For each that remains, it returns the index
-// in other. It compares sample IDs, which are positions in the files: the key of a record depends on a model's features, and on the equal
-// inputs that were read before it.
-func (s *set) match(other *set) (indices []int, err error) {
-	indexOf := make(map[uint64]int, other.data.Len())
-	for i := range other.data.Len() {
-		indexOf[other.data.ID(i)] = i
-	}
-	all, trained := s.data, 0
-	s.data = dataset.Filter(all, func(i int) bool {
-		at, found := indexOf[all.ID(i)]
-		if found {
-			indices = append(indices, at)
-		} else if other.removed[all.ID(i)] {
-			trained++
+// matchRecords removes the records from the sets of both models that the other one lacks, and counts them. It compares IDs, which are
+// positions in the files: the key of a record depends on a model's features, and on the equal inputs that were read before it.
+func (e *evaluation) matchRecords() error {
+	own, other, left := e.set, e.reference.set, &e.reference.left
+	own.joinsWindows, other.joinsWindows = own.data.Info().Tagged(), other.data.Info().Tagged()
+	mine, theirs := own.recordsByID(), other.recordsByID()
+	for id := range mine {
+		if _, shared := theirs[id]; !shared && other.removed[id] {
+			left.BaseTrained++
+		} else if !shared {
+			left.BaseUnreadable++
 		}
-		return found
-	})
-	if s.data == nil {
-		return nil, inference.Incompatible(errors.New("there is no record that both models can read and that neither was trained on (use --on with other data)"))
 	}
-	if trained > 0 {
-		s.warn("%d of %d records are left out, because the other model was trained on them", trained, all.Len())
+	if e.Data.isOther() && !own.source.isCut() { // otherwise the other set may have more splits
+		for id := range theirs {
+			if _, shared := mine[id]; !shared && !own.removed[id] {
+				left.Unreadable++
+			}
+		}
 	}
-	if unread := all.Len() - len(indices) - trained; unread > 0 {
-		s.warn("%d of %d records are left out, because the other model cannot read them", unread, all.Len())
+	own.keep(theirs)
+	other.keep(mine)
+	if own.data == nil {
+		return inference.Incompatible(errors.New("there is no record that both models can read and that neither was trained on (use --on with other data)"))
 	}
-	return indices, nil
+	if left.BaseTrained > 0 {
+		own.warn("%d of %d records are left out, because the other model was trained on them", left.BaseTrained, len(mine))
+	}
+	if left.BaseUnreadable > 0 {
+		own.warn("%d of %d records are left out, because the other model cannot read them", left.BaseUnreadable, len(mine))
+	}
+	if left.Unreadable > 0 {
+		own.warn("%d further records are left out, because only the other model can read them", left.Unreadable)
+	}
+	return nil
 }
 
 // systemPrompt returns the system prompt that the model adds to chats without one, or "".

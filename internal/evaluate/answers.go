@@ -15,7 +15,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/format/cell"
-	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -84,8 +83,8 @@ func (s scored) record(i int, source string) ScoredRecord {
 	return r
 }
 
-// answerWriters has the formats of the answers, by extension. language is set for a language model.
-var answerWriters = map[string]func(w io.Writer, card *scorecard.Card, language bool) func(ScoredRecord) error{
+// answerWriters has the formats of the answers, by extension. measures names the scores of a record, and language is set for a language model.
+var answerWriters = map[string]func(w io.Writer, measures []string, language bool) func(ScoredRecord) error{
 	".csv": answersAsCSV, ".jsonl": answersAsJSON,
 }
 
@@ -103,7 +102,7 @@ func CheckAnswersFile(path string) error {
 // WriteAnswers writes the Answers in the format of a path that has passed [CheckAnswersFile].
 func (r *Result) WriteAnswers(file io.Writer, path string) error {
 	w := bufio.NewWriter(file)
-	write := answerWriters[strings.ToLower(filepath.Ext(path))](w, r.Card, r.Language)
+	write := answerWriters[strings.ToLower(filepath.Ext(path))](w, r.measures, r.Language)
 	for record := range r.Answers {
 		if err := write(record); err != nil {
 			return err
@@ -112,7 +111,7 @@ func (r *Result) WriteAnswers(file io.Writer, path string) error {
 	return w.Flush()
 }
 
-func answersAsJSON(w io.Writer, _ *scorecard.Card, _ bool) func(ScoredRecord) error {
+func answersAsJSON(w io.Writer, _ []string, _ bool) func(ScoredRecord) error {
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	return func(r ScoredRecord) error { return enc.Encode(r) }
@@ -121,7 +120,7 @@ func answersAsJSON(w io.Writer, _ *scorecard.Card, _ bool) func(ScoredRecord) er
 // numberLike matches the texts of digits and signs that a spreadsheet may turn into a number, a date or a time, such as 007 and 1-2.
 var numberLike = regexp.MustCompile(`^[\s\p{Sc}(.,+-]*\d[\d\s\p{Sc}).,:/%eE+-]*$`)
 
-func answersAsCSV(w io.Writer, card *scorecard.Card, language bool) func(ScoredRecord) error {
+func answersAsCSV(w io.Writer, measures []string, language bool) func(ScoredRecord) error {
 	const byteOrderMark = "\uFEFF" // without it, Excel does not assume UTF-8
 	asText := func(text string) string {
 		if language && numberLike.MatchString(text) {
@@ -135,12 +134,12 @@ func answersAsCSV(w io.Writer, card *scorecard.Card, language bool) func(ScoredR
 		add := func(prefix string, a ScoredAnswer) {
 			header = append(header, prefix+"given")
 			row = append(row, asText(a.Given))
-			for _, s := range card.Scores {
+			for _, name := range measures {
 				text := ""
-				if v, applies := a.Scores[s.Name]; applies {
+				if v, applies := a.Scores[name]; applies {
 					text = fmt.Sprintf("%.6g", float64(v))
 				}
-				header = append(header, prefix+s.Name)
+				header = append(header, prefix+name)
 				row = append(row, text)
 			}
 			if language {

@@ -151,7 +151,8 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 			return nil, run.Invalid("--where selects rows, but %s is not read as a table", d.Path)
 		}
 		d.Where = cmp.Or(d.Where, at.Where) // a model to compare with gets the same rows
-		spec.Spec, spec.Where = at.Spec, d.Where
+		at.Where, at.Required, at.Directory = d.Where, spec.Required, spec.Directory
+		spec = at
 	}
 	data, _, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
 	if err != nil {

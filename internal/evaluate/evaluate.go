@@ -88,6 +88,8 @@ type Result struct {
 	Notes         []dataset.Note         `json:"-"` // on the data and the models
 	PositiveClass string                 `json:"-"` // as a text for people; "" if no metric has one
 	Language      bool                   `json:"-"` // the model predicts tokens
+
+	measures []string // the names of the scores that have a value for each of the Answers
 }
 
 // A ScoreError reports that the records could not be scored. [Run] returns it with a result that has no scores.

@@ -23,8 +23,8 @@ func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
 	return card, nil
 }
 
-// Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model with its base, or
-// else with a trivial predictor, and stores the card. req has only the Loader and the functions. With an error, the card is nil unless it
+// Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model with its base and
+// with a trivial predictor, and stores the card. req has only the Loader and the functions. With an error, the card is nil unless it
 // could only not be stored.
 func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Request) (_ *scorecard.Card, err error) {
 	if err := ctx.Err(); err != nil {
@@ -41,7 +41,6 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 		}
 	}
 	req.Data, req.Scores = Data{Split: saved.HeldOut}, AffordableScores
-	req.Baseline = saved.Base == nil && saved.HeldOut == "test" // the log has the one for the validation set
 	r, err := Run(ctx, req)
 	if err != nil {
 		return nil, err
@@ -50,11 +49,6 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 	card.Model = modelSHA256
 	for _, n := range r.Notes {
 		card.Notes = append(card.Notes, run.NoteText(n))
-	}
-	if req.Baseline {
-		for _, c := range r.Assessment.Comparisons {
-			card.Notes = append(card.Notes, "baseline: "+c.BaselineText())
-		}
 	}
 	return card, jsonfile.WriteIndented(saved.Dir.Scores(), card, "  ")
 }

@@ -73,6 +73,36 @@ func (m model) Predict(ctx context.Context, visit func(x, label, values []float3
 	return nil
 }
 
+func (m model) Continues(i int) bool { return i < len(m.samples) && m.continues(m.samples[i]) }
+
+// Training visits samples at equal distances. Of a remote dataset it visits the first ones, which share a few blocks.
+func (m model) Training(ctx context.Context, visit func(x, label []float32)) error {
+	const minSamples, maxSamples, maxValues = 64, 100_000, 1 << 22
+	all := m.task.Train
+	n := min(all.Len(), maxSamples, max(minSamples, maxValues/(all.Info().InputLen()+all.Info().Target)))
+	among := all.Len()
+	if dataset.Remote(all) {
+		among = n
+	}
+	m.set, m.samples = &set{task: m.task, data: all}, make([]int, n)
+	for i := range n {
+		m.samples[i] = i * among / n
+	}
+	return m.Samples(ctx, visit)
+}
+
+func (m model) Forecasts(ctx context.Context) ([]recipe.Forecast, error) {
+	all, err := m.task.Forecasts(ctx, m.data, m.samples)
+	for _, f := range all {
+		for i, label := range f.Labels {
+			if label != nil {
+				f.Labels[i] = label[m.labelAt:][:m.output.Label.Len]
+			}
+		}
+	}
+	return all, err
+}
+
 func (m model) Losses(ctx context.Context) (losses []float64, err error) {
 	penalty := m.task.Model.Penalty(m.params)
 	for _, i := range m.samples {

@@ -10,13 +10,10 @@ import (
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
-// sample returns the indices of at most n samples, in the order of their files. They are chosen by the keys of the records, so every
+// sample returns the first samples of at most n records, in the order of their files. They are chosen by their keys, so every
 // model gets the same ones, and a larger sample includes a smaller one.
 func (s *set) sample(ctx context.Context, n int) ([]int, error) {
-	all := make([]int, s.data.Len())
-	for i := range all {
-		all[i] = i
-	}
+	all := s.records()
 	if n < len(all) {
 		records, err := dataset.KeysOf(ctx, s.data)
 		if err != nil {
@@ -57,6 +54,7 @@ func (s *set) affordable(ctx context.Context, steps uint64) (_ int, err error) {
 			return 0, err
 		}
 	}
+	scoring *= float64(s.data.Len()) / float64(len(s.records()))
 	trained := trainingPasses * steps * uint64(t.Plan.Global)
 	if t.Backbone != nil && o.Kind != recipe.Chat { // its features may have been computed only once
 		trained = min(trained, uint64(t.Train.Len()))

@@ -51,7 +51,7 @@ func (e *evaluation) listsWorstAnswers() bool { return e.Worst > 0 && e.mistakes
 
 // scored holds the results of one or two models.
 type scored struct {
-	samples      []int           // indices in the data of the first model
+	samples      []int           // the first of each record, in the data of the first model
 	own, against *recipe.Results // against is nil without a reference
 }
 
@@ -61,7 +61,7 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	if s.samples, err = e.set.sample(ctx, n); err != nil {
 		return err
 	}
-	if s.own, err = e.resultsOf(ctx, "model", model{set: e.set, samples: s.samples, mistakes: e.mistakes}); err != nil {
+	if s.own, err = e.resultsOf(ctx, "model", model{set: e.set, samples: e.set.samplesOf(s.samples), mistakes: e.mistakes}); err != nil {
 		return err
 	}
 	base := ""
@@ -70,26 +70,33 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 			return err
 		}
 		base = ref.name
-		m := model{set: ref.set}
-		for _, i := range s.samples {
-			m.samples = append(m.samples, ref.indices[i])
+		records, byID := make([]int, len(s.samples)), ref.set.recordsByID()
+		for k, i := range s.samples {
+			records[k] = byID[e.set.data.ID(i)]
 		}
-		if s.against, err = e.resultsOf(ctx, base, m); err != nil {
+		if s.against, err = e.resultsOf(ctx, base, model{set: ref.set, samples: ref.set.samplesOf(records)}); err != nil {
 			return err
 		}
 		s.against.Model = base
 		if !slices.Equal(s.own.Measures, s.against.Measures) {
 			return inference.Incompatible(fmt.Errorf("the models have different tasks: one is scored by %s, and the other by %s", titlesOf(s.own), titlesOf(s.against)))
 		}
+		s.own.Reconcile(s.against)
 	}
 	r := &e.result
 	r.Card, r.Scores = s.own.Card(s.against), map[string]float64{}
-	r.Card.Base, r.Card.Of = base, r.Samples
+	r.Card.Base, r.Card.Of = base, len(e.set.records())
+	if ref := e.reference; ref != nil {
+		r.Card.BaseTrained, r.Card.Unreadable, r.Card.BaseUnreadable = ref.left.BaseTrained, ref.left.Unreadable, ref.left.BaseUnreadable
+	}
 	if !e.Data.isOther() {
 		r.Card.Split = r.Split
 	}
 	for _, score := range r.Card.Scores {
 		r.Scores[score.Name] = score.Tuned.Value
+		if slices.ContainsFunc(s.own.Measures, func(m recipe.Measure) bool { return m.Name == score.Name }) {
+			r.measures = append(r.measures, score.Name)
+		}
 	}
 	e.addAnswers(ctx, s)
 	return nil

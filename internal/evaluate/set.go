@@ -31,6 +31,8 @@ type set struct {
 	leftOut int             // samples of the split that are not in data for that reason
 	removed map[uint64]bool // the IDs of the samples that removeTrained has removed
 
+	joinsWindows bool // the windows of a tagged text are one record
+
 	progress func(dataset.Progress) // may be nil
 }
 

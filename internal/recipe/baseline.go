@@ -2,9 +2,11 @@ package recipe
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"slices"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -83,4 +85,17 @@ func argmax[T cmp.Ordered](values []T) (best int) {
 		}
 	}
 	return best
+}
+
+// constant returns the vector that the baseline predicts for a model's training set.
+func (b *Baseline) constant(ctx context.Context, o Output, s Model) ([]float32, error) {
+	var targets []Target
+	err := s.Training(ctx, func(_, label []float32) {
+		for position, value := range b.Truth(label) {
+			if !o.Label.Sequence || value != dataset.Padding {
+				targets = append(targets, Target{position, value, 1})
+			}
+		}
+	})
+	return b.Fit(slices.Values(targets)), err
 }

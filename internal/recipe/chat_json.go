@@ -67,6 +67,35 @@ func toolsIn(v any, tagged bool) (names []string) {
 	return names
 }
 
+// calls returns the values, or the elements of the only one if that is a list of calls.
+func (s structure) calls() []any {
+	if list, ok := s.values[0].([]any); ok && len(s.values) == 1 && len(list) == len(s.tools) {
+		return list
+	}
+	return s.values
+}
+
+// equals compares two structures that have values. Several calls run side by side, so their order does not count.
+func (s structure) equals(other structure) bool {
+	if len(s.tools) < 2 || len(s.values) != len(other.values) {
+		return sameValue(s.values, other.values)
+	}
+	rest := slices.Clone(other.calls())
+	for _, call := range s.calls() {
+		i := slices.IndexFunc(rest, func(candidate any) bool { return sameValue(call, candidate) })
+		if i < 0 {
+			return false
+		}
+		rest = slices.Delete(rest, i, i+1)
+	}
+	return len(rest) == 0
+}
+
+// sameTools reports whether two structures call each tool equally often.
+func (s structure) sameTools(other structure) bool {
+	return slices.Equal(slices.Sorted(slices.Values(s.tools)), slices.Sorted(slices.Values(other.tools)))
+}
+
 // sameValue compares JSON values. 1.0 equals 1, but long IDs that round to the same float64 differ.
 func sameValue(a, b any) bool {
 	switch a := a.(type) {

@@ -29,13 +29,51 @@ func answerValues(expected, given string, ended bool) []float64 {
 	if want := structureOf(expected); want.values != nil {
 		got := structureOf(given)
 		parses := got.values != nil && got.tagged == want.tagged
-		same = parses && sameValue(want.values, got.values)
+		same = parses && want.equals(got)
 		valid = binaryValue(parses)
 		if want.tools != nil {
-			rightTool = binaryValue(parses && slices.Equal(want.tools, got.tools))
+			rightTool = binaryValue(parses && want.sameTools(got))
+		}
+		if same && len(want.tools) > 1 { // ROUGE-L would count their order
+			given = expected
 		}
 	}
 	return []float64{binaryValue(same && ended), rougeL(expected, given), valid, rightTool, binaryValue(ended)}
+}
+
+// trivialValues is answerValues for the baseline. A constant answer is always well-formed, so that is no reason to doubt a model.
+func trivialValues(expected, constant string) []float64 {
+	values := answerValues(afterReasoning(expected), constant, true)
+	for k, m := range answerMeasures {
+		if m.Name == "valid_json" || m.Name == "ended" {
+			values[k] = math.NaN()
+		}
+	}
+	return values
+}
+
+// usualAnswer returns the most frequent answer among some training chats, without its reasoning.
+func usualAnswer(ctx context.Context, text *dataset.Windows, s Model) (usual string, err error) {
+	counts := map[string]int{}
+	err = s.Training(ctx, func(x, label []float32) {
+		turns := chatdata.Turns(x, label)
+		if len(turns) == 0 {
+			return
+		}
+		answer := afterReasoning(text.Tokenizer.Decode(withoutEnd(text, turns[scoredTurn(text, turns)].Answer)))
+		counts[answer]++
+		if counts[answer] > counts[usual] {
+			usual = answer
+		}
+	})
+	return usual, err
+}
+
+func withoutEnd(text *dataset.Windows, answer []int32) []int32 {
+	if last := len(answer) - 1; slices.Contains(text.Ends(), answer[last]) {
+		return answer[:last]
+	}
+	return answer
 }
 
 // stillThinking reports whether the given answer stops within its reasoning. If the expected one only closes a think block, the prompt
@@ -57,10 +95,14 @@ func AnswerLimit(expected int) int { return 2*expected + 32 }
 
 // Score generates one answer of each chat, from the messages before it.
 func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	text, results := o.data.Windows, &Results{Measures: answerMeasures}
+	text, results := o.data.Windows, &Results{Baseline: "most frequent answer", Measures: answerMeasures}
+	usual, err := usualAnswer(ctx, text, s)
+	if err != nil {
+		return nil, err
+	}
 	var requests []Request
 	var asked []int // the result of each request
-	err := s.Samples(ctx, func(x, label []float32) {
+	err = s.Samples(ctx, func(x, label []float32) {
 		result, request := ask(text, chatdata.Turns(x, label), len(x))
 		if !result.Truncated {
 			requests = append(requests, request)
@@ -76,7 +118,8 @@ func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 		m := &results.Records[asked[i]]
 		m.Given, m.Cut = strings.TrimSpace(text.Tokenizer.Decode(a.Tokens)), !a.Ended
 		m.Thinking = stillThinking(m.Expected, m.Given)
-		m.Values = answerValues(m.Expected, m.Given, a.Ended)
+		m.Values, m.Trivial = answerValues(m.Expected, m.Given, a.Ended), trivialValues(m.Expected, usual)
+		m.Calls = !m.Thinking && callsTool(m.Given) && !callsTool(m.Expected)
 	}
 	return results, err
 }
@@ -88,10 +131,7 @@ func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult
 		return m, Request{}
 	}
 	m.Turn = scoredTurn(text, turns)
-	prompt, answer := turns[m.Turn].Prompt, turns[m.Turn].Answer
-	if last := len(answer) - 1; slices.Contains(text.Ends(), answer[last]) {
-		answer = answer[:last]
-	}
+	prompt, answer := turns[m.Turn].Prompt, withoutEnd(text, turns[m.Turn].Answer)
 	m.Truncated = len(prompt)+len(answer) >= length
 	given := emptyReasoning(text, answer)
 	m.Input, m.Expected = Question(text, prompt), strings.TrimSpace(text.Tokenizer.Decode(answer[given:]))
@@ -101,12 +141,14 @@ func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult
 // scoredTurn returns the last answer that calls a tool, since what follows only retells the result, or else the last answer.
 func scoredTurn(text *dataset.Windows, turns []chatdata.Turn) int {
 	for i, turn := range slices.Backward(turns) {
-		if structureOf(afterReasoning(text.Tokenizer.Decode(turn.Answer))).tools != nil {
+		if callsTool(text.Tokenizer.Decode(turn.Answer)) {
 			return i
 		}
 	}
 	return len(turns) - 1
 }
+
+func callsTool(answer string) bool { return structureOf(afterReasoning(answer)).tools != nil }
 
 // emptyReasoning returns how many tokens at the start of an answer are an empty think block. In a prompt they switch thinking off, which
 // would otherwise use up the tokens of a base model.

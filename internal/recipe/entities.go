@@ -2,10 +2,7 @@ package recipe
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
@@ -23,7 +20,7 @@ func (entities) ShowsScores() bool { return true }
 
 func (k entities) is(o Output) bool { return k.steps.is(o) && o.data != nil && o.data.Text != nil }
 
-// Baseline is nil, since the trivial answer has no entities and an F1 of 0. Its accuracy is high, and says nothing.
+// Baseline is nil, since the accuracy of the trivial answer, which has no entities, is high and says nothing. The scores have that baseline.
 func (entities) Baseline(Output) *Baseline { return nil }
 
 func (entities) Head(o Output) Head {
@@ -70,17 +67,25 @@ func (k entities) plan(d Data, b *Base) (Plan, error) {
 type Tagging struct {
 	Words           []string // as the model reads them
 	Expected, Given []tagged.Span
+
+	expected, given []string // the tags of the words
 }
 
 // Tagging interprets a sample and the values of an output of the kind Entities.
 func (o Output) Tagging(x, label, values []float32) (t Tagging) {
+	t.addWindow(o, x, label, values)
+	t.decode()
+	return t
+}
+
+// addWindow appends the words and the tags of a sample.
+func (t *Tagging) addWindow(o Output, x, label, values []float32) {
 	var positions []int
-	var expected, given []string
 	for at, step := range o.Kind.Decode(o, values, 0).Steps {
 		if label[at] != dataset.Padding {
 			positions = append(positions, at)
-			expected = append(expected, nameOf(o.Label.ClassNames, label[at]))
-			given = append(given, nameOf(o.Label.ClassNames, float32(step.Class)))
+			t.expected = append(t.expected, nameOf(o.Label.ClassNames, label[at]))
+			t.given = append(t.given, nameOf(o.Label.ClassNames, float32(step.Class)))
 		}
 	}
 	for i, at := range positions {
@@ -91,9 +96,9 @@ func (o Output) Tagging(x, label, values []float32) (t Tagging) {
 			t.Words = append(t.Words, last)
 		}
 	}
-	t.Expected, t.Given = tagged.Decode(expected), tagged.Decode(given)
-	return t
 }
+
+func (t *Tagging) decode() { t.Expected, t.Given = tagged.Decode(t.expected), tagged.Decode(t.given) }
 
 // Quote returns each of some entities as its words and its type.
 func (t Tagging) Quote(entities []tagged.Span) (all []string) {
@@ -101,84 +106,4 @@ func (t Tagging) Quote(entities []tagged.Span) (all []string) {
 		all = append(all, fmt.Sprintf("%s (%s)", strings.Join(t.Words[e.Start:e.End], " "), e.Type))
 	}
 	return all
-}
-
-// Score counts an entity as right if its type and both its ends are, as seqeval does.
-func (entities) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	results := &Results{Measures: []Measure{{"entity_errors", "missed or false entities per record", Error}}}
-	var found entityList
-	err := s.Predict(ctx, func(x, label, values []float32) {
-		t := o.Tagging(x, label, values)
-		result := listed(t.Quote(t.Expected), t.Quote(t.Given), float64(found.add(len(results.Records), t)))
-		result.Expected, result.Given = cmp.Or(result.Expected, "none"), cmp.Or(result.Given, "none")
-		result.Input = strings.Join(t.Words, " ")
-		results.Records = append(results.Records, result)
-	})
-	results.Statistics = found.statistics()
-	return results, err
-}
-
-// An entityList holds the entities of all records.
-type entityList []entity
-
-// An entity is in the label of a record, in the model's answer, or in both.
-type entity struct {
-	record          int
-	kind            string
-	expected, given bool
-}
-
-// add adds the entities of a record, and returns how many of them are missed or false.
-func (l *entityList) add(record int, t Tagging) (wrong int) {
-	for i, span := range slices.Concat(t.Expected, t.Given) {
-		e := entity{record, span.Type, slices.Contains(t.Expected, span), slices.Contains(t.Given, span)}
-		if i < len(t.Expected) || !e.expected {
-			*l = append(*l, e)
-		}
-		if e.expected != e.given {
-			wrong++
-		}
-	}
-	return wrong
-}
-
-// statistics returns F1, precision and recall of all entities, and then of each type if there are several.
-func (l entityList) statistics() []Statistic {
-	of := func(some entityList, suffix, title string) []Statistic {
-		return []Statistic{
-			{"entity_f1" + suffix, title + " F1", some.shareRight(1, 1)},
-			{"entity_precision" + suffix, title + " precision", some.shareRight(0, 1)},
-			{"entity_recall" + suffix, title + " recall", some.shareRight(1, 0)},
-		}
-	}
-	all, byType := of(l, "", "entity"), map[string]entityList{}
-	for _, e := range l {
-		byType[e.kind] = append(byType[e.kind], e)
-	}
-	if len(byType) > 1 {
-		for _, kind := range slices.Sorted(maps.Keys(byType)) {
-			expected := slices.DeleteFunc(slices.Clone(byType[kind]), func(e entity) bool { return !e.expected })
-			all = append(all, of(byType[kind], "_"+kind, fmt.Sprintf("%s (%d):", kind, len(expected)))...)
-		}
-	}
-	return all
-}
-
-// shareRight returns the share of the right entities among the expected and the given ones, which have weights. It is 0 if there are none.
-func (l entityList) shareRight(expected, given int) func(counts []int) float64 {
-	return func(counts []int) float64 {
-		right, all := 0, 0
-		for _, e := range l {
-			switch n := counts[e.record]; {
-			case e.expected && e.given:
-				right += n * (expected + given)
-				all += n * (expected + given)
-			case e.expected:
-				all += n * expected
-			default:
-				all += n * given
-			}
-		}
-		return float64(right) / float64(max(1, all))
-	}
 }

@@ -11,88 +11,94 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
+// Reconcile makes the results of two models for the same records comparable. It must be called before their Card.
+func (s *Results) Reconcile(base *Results) {
+	if s.tagger != nil && base.tagger != nil {
+		s.reconcileEntities(base)
+	}
+}
+
 // Card returns the statistics, and the mean of each measure that applies to some record. base has the results of another model for the same
 // records, or is nil. A record counts in a mean only if both models have a value for it.
 func (s *Results) Card(base *Results) *scorecard.Card {
-	card := &scorecard.Card{Records: len(s.Records), Documents: s.Documents, Scores: []scorecard.Score{}}
+	card := &scorecard.Card{Baseline: s.Baseline, Records: len(s.Records), Documents: s.Documents, Excluded: s.excluded, Scores: []scorecard.Score{}}
 	other := cmp.Or(base, s)
-	var pairs [][2]*RecordResult
-	var thinking, baseThinking int
+	var own, theirs []*RecordResult
 	for i := range s.Records {
-		a, b := &s.Records[i], &other.Records[i]
-		if a.Truncated || b.Truncated || a.Turn != b.Turn {
+		if a, b := &s.Records[i], &other.Records[i]; a.Truncated || b.Truncated || a.Turn != b.Turn {
 			card.Truncated++
-			continue
-		}
-		pairs = append(pairs, [2]*RecordResult{a, b})
-		if a.Cut {
-			card.Cut++
-		}
-		if b.Cut && base != nil {
-			card.BaseCut++
-		}
-		if a.Thinking {
-			thinking++
-		}
-		if b.Thinking && base != nil {
-			baseThinking++
+		} else {
+			own, theirs = append(own, a), append(theirs, b)
 		}
 	}
-	if base == nil {
-		card.Notes = unfinishedNotes("", card.Cut, thinking)
-	} else {
-		card.Notes = unfinishedNotes(cmp.Or(base.Model, "other model")+": ", card.BaseCut, baseThinking)
-		card.Notes = append(card.Notes, unfinishedNotes("this model: ", card.Cut, thinking)...)
+	prefix := ""
+	if base != nil {
+		counts := countAnswers(theirs)
+		card.BaseCut, card.BaseCalls, prefix = counts.cut, counts.calls, "this model: "
+		card.Notes = append(counts.notes(base.name()+": "), entityNotes(base.name()+": ", card.BaseUntagged, card.BaseUnjudged)...)
 	}
-	card.Notes = append(card.Notes, recordNotes(card)...)
+	counts := countAnswers(own)
+	card.Cut, card.Calls = counts.cut, counts.calls
+	card.Notes = slices.Concat(card.Notes, counts.notes(prefix), entityNotes(prefix, card.Untagged, card.Unjudged), recordNotes(card))
 	s.addStatistics(card, base)
 	for k, m := range s.Measures {
-		var own, theirs []float64
-		for _, p := range pairs {
-			if a, b := p[0].Values[k], p[1].Values[k]; !math.IsNaN(a + b) {
-				own = append(own, a)
-				theirs = append(theirs, b)
-			}
-		}
-		if own == nil {
-			continue
-		}
-		score := m.compare(own, theirs)
-		if math.IsNaN(score.Tuned.High + score.Base.High) {
-			card.Notes = append(card.Notes, m.Title+" is not shown: it needs at least two records, and finite predictions")
-			continue
-		}
-		if base == nil {
-			score.Base, score.Difference, score.Verdict = nil, nil, ""
-		}
-		card.Scores = append(card.Scores, score)
+		m.addScore(card, k, own, theirs)
 	}
+	s.conclude(card, base)
 	return card
 }
 
-// unfinishedNotes describes the answers of one model that did not end. Each note begins with prefix, which names the model.
-func unfinishedNotes(prefix string, cut, thinking int) (notes []string) {
-	add := func(n int, what string) {
-		if n == 1 {
-			notes = append(notes, fmt.Sprintf("%s1 answer was %s", prefix, what))
-		} else if n > 1 {
-			notes = append(notes, fmt.Sprintf("%s%d answers were %s", prefix, n, what))
+func (s *Results) name() string { return cmp.Or(s.Model, "other model") }
+
+// addScore adds the score of measure k to a card, if it applies to some of the records of two models.
+func (m Measure) addScore(card *scorecard.Card, k int, own, theirs []*RecordResult) {
+	var values, others, trivial []float64
+	for i, r := range own {
+		if a, b := r.Values[k], theirs[i].Values[k]; !math.IsNaN(a + b) {
+			values, others = append(values, a), append(others, b)
+			if r.Trivial != nil && !math.IsNaN(r.Trivial[k]) {
+				trivial = append(trivial, r.Trivial[k])
+			}
 		}
 	}
-	add(cut, fmt.Sprintf("cut at the length limit (twice the expected length plus %d tokens)", AnswerLimit(0)))
-	add(thinking, "scored as empty for stopping inside <think>")
-	return notes
+	if values == nil {
+		return
+	}
+	score := m.compare(values, others)
+	if math.IsNaN(score.Tuned.High + score.Base.High) {
+		card.Notes = append(card.Notes, m.Title+" is not shown: it needs at least two records, and finite predictions")
+		return
+	}
+	if len(trivial) == len(values) {
+		if b := m.compare(values, trivial); !math.IsNaN(b.Base.High) {
+			score.Baseline = &scorecard.Baseline{Value: b.Base.Value, Verdict: b.Verdict}
+		}
+	}
+	card.Scores = append(card.Scores, score)
 }
 
-// recordNotes returns the notes that apply to both models.
-func recordNotes(c *scorecard.Card) (notes []string) {
-	if c.Documents > 0 {
-		notes = append(notes, fmt.Sprintf("documents searched for each query: %d", c.Documents))
+// conclude completes the verdicts of a card, and describes the baseline.
+func (s *Results) conclude(card *scorecard.Card, base *Results) {
+	unequal := base != nil && base.Documents != s.Documents
+	if unequal {
+		card.Notes = append(card.Notes, fmt.Sprintf("there is no verdict, because %s searches %d documents (the jobs differ in max_documents or "+
+			"in their columns)", base.name(), base.Documents))
 	}
-	if c.Truncated > 0 {
-		notes = append(notes, fmt.Sprintf("chats that are not scored, because sequence_length cuts their expected answer: %d", c.Truncated))
+	for i := range card.Scores {
+		switch score := &card.Scores[i]; {
+		case base == nil:
+			score.Base, score.Difference, score.Verdict = nil, nil, ""
+		case unequal:
+			score.Verdict, score.Conclusion = "", scorecard.Incomparable
+		case score.Verdict == scorecard.Better && score.Baseline != nil && score.Baseline.Verdict != scorecard.Better:
+			score.Conclusion = scorecard.Trivial
+		default:
+			score.Conclusion = score.Verdict
+		}
 	}
-	return notes
+	if note := baselineNote(card); note != "" {
+		card.Notes = slices.Insert(card.Notes, 0, note)
+	}
 }
 
 // compare returns the score for the values of two models on the same records.
@@ -184,9 +190,19 @@ func (s *Results) Join(output string, part *Results) {
 		s.Statistics = append(s.Statistics, Statistic{output + "_" + statistic.Name, output + ": " + statistic.Title, statistic.Of})
 	}
 	join := func(before, answer string) string { return strings.TrimPrefix(before+", "+output+": "+answer, ", ") }
+	if part.Baseline != "" {
+		s.Baseline = join(s.Baseline, part.Baseline)
+	}
+	none := slices.Repeat([]float64{math.NaN()}, len(part.Measures))
 	for i, p := range part.Records {
 		m := s.Records[i]
-		s.Records[i] = RecordResult{Input: p.Input, Expected: join(m.Expected, p.Expected), Given: join(m.Given, p.Given), Values: append(m.Values, p.Values...)}
+		if p.Trivial == nil {
+			p.Trivial = none
+		}
+		s.Records[i] = RecordResult{
+			Input: p.Input, Expected: join(m.Expected, p.Expected), Given: join(m.Given, p.Given),
+			Values: append(m.Values, p.Values...), Trivial: append(m.Trivial, p.Trivial...),
+		}
 	}
 }
 

@@ -56,14 +56,15 @@ func (retrieval) Score(ctx context.Context, o Output, s Model) (*Results, error)
 	if err := s.Embed(ctx, "documents", c.documents, index.Add); err != nil {
 		return nil, err
 	}
-	query := 0
+	query, popular := 0, c.mostWanted()
 	err := s.Embed(ctx, "queries", c.queries, func(embeddings []float32) {
 		for _, found := range index.Search(embeddings, searchDepth) {
-			c.judge(query, found)
+			m := &c.results[c.queries[query].Record]
+			m.Given, m.Values, m.Trivial = c.excerpts[found[0].Index], c.judge(query, found), c.judge(query, popular)
 			query++
 		}
 	})
-	return &Results{Measures: searchMeasures, Records: c.results, Documents: len(c.documents)}, err
+	return &Results{Baseline: "the same documents for every query", Measures: searchMeasures, Records: c.results, Documents: len(c.documents)}, err
 }
 
 // A collection holds the distinct queries and documents of some records.
@@ -99,14 +100,35 @@ func (c *collection) add(o Output, x, label []float32) {
 	c.results = append(c.results, RecordResult{Input: o.excerpt(x, 0), Expected: c.excerpts[c.documentOf[label[1]]], Values: notScored})
 }
 
-// judge judges the documents that a query has found, the best first.
-func (c *collection) judge(query int, found []nearest.Hit) {
+// rightFor returns the indices of the documents of a query.
+func (c *collection) rightFor(query int) map[int]bool {
 	right := map[int]bool{}
 	for _, id := range c.right[query] {
 		if document, searched := c.documentOf[id]; searched {
 			right[document] = true
 		}
 	}
+	return right
+}
+
+// mostWanted returns the best results for a search that ignores its query.
+func (c *collection) mostWanted() []nearest.Hit {
+	wanted, all := make([]int, len(c.documents)), make([]nearest.Hit, len(c.documents))
+	for query := range c.queries {
+		for document := range c.rightFor(query) {
+			wanted[document]++
+		}
+	}
+	for i := range all {
+		all[i].Index = i
+	}
+	slices.SortStableFunc(all, func(a, b nearest.Hit) int { return wanted[b.Index] - wanted[a.Index] })
+	return all[:min(len(all), searchDepth)]
+}
+
+// judge returns the searchMeasures of the documents that a query has found, the best first.
+func (c *collection) judge(query int, found []nearest.Hit) []float64 {
+	right := c.rightFor(query)
 	var gain, ideal, reciprocal, hits float64
 	for rank, hit := range found {
 		discount := 1 / fmath.Log(float64(rank+2))
@@ -119,6 +141,6 @@ func (c *collection) judge(query int, found []nearest.Hit) {
 			hits++
 		}
 	}
-	m, best, all := &c.results[c.queries[query].Record], found[0].Index, float64(len(right))
-	m.Given, m.Values = c.excerpts[best], []float64{gain / ideal, reciprocal, binaryValue(right[best]) / all, hits / all}
+	all := float64(len(right))
+	return []float64{gain / ideal, reciprocal, binaryValue(right[found[0].Index]) / all, hits / all}
 }

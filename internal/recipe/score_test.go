@@ -3,6 +3,7 @@ package recipe
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -155,5 +156,60 @@ func TestVerdictsOnStatistics(t *testing.T) {
 	}
 	if card := results("0", 20).Card(nil); len(card.Scores) != 0 || len(card.Notes) != 1 {
 		t.Errorf("an undefined statistic gives %+v", card)
+	}
+}
+
+func TestTheOrderOfParallelCallsDoesNotCount(t *testing.T) {
+	const a, b, c = `{"name": "a", "arguments": {"x": 1}}`, `{"name": "b", "arguments": {"x": 1}}`, `{"name": "b", "arguments": {"x": 2}}`
+	tagged := func(calls ...string) string {
+		return "<tool_call>" + strings.Join(calls, "</tool_call><tool_call>") + "</tool_call>"
+	}
+	for _, c := range []struct {
+		expected, given  string
+		exact, rightTool float64
+	}{
+		{"[" + a + "," + b + "]", "[" + b + "," + a + "]", 1, 1},
+		{tagged(a, b, c), tagged(c, a, b), 1, 1},
+		{tagged(a, b), tagged(c, a), 0, 1},
+		{tagged(a, b, b), tagged(b, a, a), 0, 0},
+		{tagged(a, b), "no", 0, 0},
+	} {
+		if got := answerValues(c.expected, c.given, true); got[0] != c.exact || got[3] != c.rightTool || c.exact == 1 && got[1] != 1 {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestBetterNeedsAGainOverTheBaseline(t *testing.T) {
+	results := func(answer func(expected string) string) *Results {
+		r := &Results{Baseline: "most frequent answer", Measures: answerMeasures}
+		for i := range 100 {
+			expected := "no"
+			if i%10 == 0 {
+				expected = "yes"
+			}
+			given := answer(expected)
+			r.Records = append(r.Records, RecordResult{Values: answerValues(expected, given, true), Trivial: trivialValues(expected, "no"), Calls: callsTool(given)})
+		}
+		return r
+	}
+	base := results(func(string) string { return `{"tool": "search"}` })
+	for want, answer := range map[scorecard.Verdict]func(string) string{
+		scorecard.Trivial: func(string) string { return "no" },
+		scorecard.Better:  func(expected string) string { return expected },
+	} {
+		card := results(answer).Card(base)
+		if s := card.Scores[0]; s.Conclusion != want || s.Verdict != scorecard.Better || s.Baseline.Value != 0.9 || card.BaseCalls != 100 || card.Calls != 0 {
+			t.Errorf("got %+v in %+v, want %q", s, card, want)
+		}
+	}
+}
+
+func TestSearchesAmongOtherDocumentsGetNoVerdict(t *testing.T) {
+	results := func(documents int, value float64) *Results {
+		return &Results{Measures: searchMeasures[:1], Documents: documents, Records: slices.Repeat([]RecordResult{{Values: []float64{value}}}, 50)}
+	}
+	if s := results(50, 1).Card(results(400, 0)).Scores[0]; s.Verdict != "" || s.Conclusion != scorecard.Incomparable {
+		t.Errorf("got %+v", s)
 	}
 }

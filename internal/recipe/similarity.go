@@ -32,15 +32,20 @@ func (k similarity) plan(d Data, b *Base) (Plan, error) {
 
 // Score is Spearman's correlation of the cosines with the scores.
 func (similarity) Score(ctx context.Context, o Output, s Model) (*Results, error) {
-	results := &Results{Measures: []Measure{{"mean_absolute_error", "mean absolute error", Error}}}
+	results := &Results{Baseline: "mean score", Measures: []Measure{{"mean_absolute_error", "mean absolute error", Error}}}
+	var sum, n float64
+	err := s.Training(ctx, func(_, label []float32) { sum, n = sum+float64(label[0]), n+1 })
+	if err != nil {
+		return nil, err
+	}
 	var scores, cosines []float64
-	err := s.Predict(ctx, func(x, label, values []float32) {
+	err = s.Predict(ctx, func(x, label, values []float32) {
 		score, cosine := float64(label[0]), o.Cosine(values)
 		scores = append(scores, score)
 		cosines = append(cosines, cosine)
 		results.Records = append(results.Records, RecordResult{
 			Input: o.excerpt(x, 0) + " | " + o.excerpt(x, 1), Expected: fmt.Sprintf("%.3f", score), Given: fmt.Sprintf("%.3f", cosine),
-			Values: []float64{errorValue(math.Abs(cosine - score))},
+			Values: []float64{errorValue(math.Abs(cosine - score))}, Trivial: []float64{math.Abs(sum/n - score)},
 		})
 	})
 	results.Statistics = []Statistic{{Name: "spearman", Title: "Spearman's correlation", Of: spearman(scores, cosines)}}

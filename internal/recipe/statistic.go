@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 )
 
-// A Statistic is a score that is no mean over the records, such as an F1 score or a correlation. Higher is better. Its interval and its
-// verdict come from a paired bootstrap.
+// A Statistic is a score that is no mean over the records, such as an F1 score or a correlation. Higher is better, and the baseline
+// has 0. Its interval and its verdict come from a paired bootstrap.
 type Statistic struct {
 	Name, Title string // as in scorecard.Score
 	// Of returns the score if record i of the results occurred counts[i] times, or NaN if it is undefined. It is called a thousand times.
@@ -45,7 +45,9 @@ func (s *Results) addStatistics(card *scorecard.Card, base *Results) {
 			card.Notes = append(card.Notes, statistic.Title+" is not shown: it is undefined on these records")
 			continue
 		}
-		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records), Tuned: scorecard.Estimate(a.Interval())}
+		score := scorecard.Score{Name: statistic.Name, Title: statistic.Title, Records: len(s.Records) - card.Unequal, Tuned: scorecard.Estimate(a.Interval())}
+		zero := !slices.ContainsFunc(a, func(v float64) bool { return math.Abs(v) > 0 })
+		score.Baseline = &scorecard.Baseline{Verdict: verdict(zero, few || score.Tuned.Low <= 0 && score.Tuned.High >= 0, score.Tuned.Value > 0)}
 		if base != nil {
 			same := !slices.ContainsFunc(differences, func(v float64) bool { return math.Abs(v) > 0 })
 			score.Base, score.Difference = new(scorecard.Estimate(b.Interval())), new(scorecard.Estimate(d))

@@ -15,10 +15,13 @@ const Absent = -1
 // Texts numbers distinct texts in the order in which they are met. It keeps only their digests.
 type Texts map[record.Key]float32
 
-// IDs returns the IDs of some texts.
-func (t Texts) IDs(texts []string) (ids []float32) {
+// IDs returns the IDs of some texts. Unless exact is set, texts that differ only in case or whitespace are the same.
+func (t Texts) IDs(texts []string, exact bool) (ids []float32) {
 	for _, s := range texts {
 		key := record.OfBytes([]byte(s))
+		if !exact {
+			key, _ = record.SameTexts.Form(record.AppendText(nil, []byte(s)))
+		}
 		if _, known := t[key]; !known {
 			t[key] = float32(len(t))
 		}

@@ -20,6 +20,8 @@ type Given struct {
 	Evaluation bool
 	// Part is the split to evaluate, as in [source.Records.Rows]. Its rows take the place of the training rows.
 	Part string
+	// Time is the column by which the model's own data was split, or "". The table may lack it, and is not sorted by it.
+	Time string
 }
 
 // GivenTarget is the preprocessing of a target column.

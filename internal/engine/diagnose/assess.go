@@ -96,7 +96,7 @@ func (s Subject) assess(ctx context.Context, a *report.Assessment) error {
 	return nil
 }
 
-// compare compares an output with the better of its baselines on the samples held. warning is empty if the model beats it.
+// compare compares an output with the best of its baselines on the samples held. warning is empty if the model beats it.
 func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c report.Comparison, warning string, err error) {
 	c = report.Comparison{Metric: o.prefix + o.Metric, Split: s.Split, Samples: s.Data.Len(), Rule: o.Rule}
 	model, known := o.knownError(s.Known)
@@ -109,13 +109,19 @@ func (s Subject) compare(ctx context.Context, o output, train, held *sample) (c 
 	}
 	constant := o.constant(train)
 	baseline := o.error(held, func(int) []float32 { return constant })
-	if dataset.Describe(s.Task.Job.Data).ByTime {
-		last, err := o.lastValueError(ctx, held, constant)
-		if err != nil {
-			return c, "", err
-		}
+	forecasts, err := s.Task.Forecasts(ctx, held.from, held.indices[:held.N])
+	if err != nil {
+		return c, "", err
+	}
+	for _, f := range forecasts {
+		last := o.error(held, func(i int) []float32 {
+			if f.Labels[i] == nil {
+				return constant
+			}
+			return o.answerIn(f.Labels[i])
+		})
 		if last < baseline {
-			baseline, c.Rule = last, "last value"
+			baseline, c.Rule = last, f.Rule
 		}
 	}
 	c.Model, c.Baseline, c.Beats = o.value(model), o.value(baseline), model < (1-minGain)*baseline

@@ -126,7 +126,7 @@ outputs: [{layer: y, loss: huber}, {layer: z, loss: huber}]`, []float32{-1},
 			"data: {csv: {path: data.csv, target: y, sample_weight: w, normalize_target: none}}\n" + linear, []float32{0, 10},
 			[]want{{"weighted_" + rmse, "mean", math.Sqrt(10), 3, false}}},
 		{"time order", line, "data: {csv: {path: data.csv, target: y, numeric: [z], split_by_time: x}}\n" + linear, []float32{-0.5},
-			[]want{{rmse, "last value", 5 * std, math.Sqrt((95*95 + 19*100) / 20.0), false}}},
+			[]want{{rmse, "last value", 5 * std, 10, false}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a := diagnose.Assess(t.Context(), onTrain(taskOf(t, c.csv, c.job), c.params...))

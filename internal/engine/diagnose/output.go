@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"context"
 	"iter"
 	"math"
 	"slices"
@@ -117,20 +116,6 @@ func (o output) error(s *sample, guess func(i int) []float32) float64 {
 		groups++
 	}
 	return total / groups
-}
-
-// lastValueError returns the error of repeating the label of the previous sample. first is the answer for the sample that has none.
-func (o output) lastValueError(ctx context.Context, s *sample, first []float32) (float64, error) {
-	x, y := slices.Clone(s.x(0)), slices.Clone(s.y(0))
-	var readErr error
-	e := o.error(s, func(i int) []float32 {
-		if s.indices[i] == 0 || readErr != nil {
-			return first
-		}
-		_, readErr = dataset.ReadContext(ctx, s.from, s.indices[i]-1, x, y)
-		return o.answerIn(y)
-	})
-	return e, readErr
 }
 
 // value converts an error to the output's metric.

@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Describe summarizes the dataset and warns of likely mistakes. It may read the labels of the validation samples.
+// Describe summarizes the dataset and warns of likely mistakes. It may read the labels of the samples.
 // start describes the initial weights, which come from a checkpoint if forked is set.
 func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, error) {
 	notes := append([]dataset.Note{{Text: t.partSizes()}}, start...)
@@ -40,7 +40,8 @@ func (t *Task) Describe(start []dataset.Note, forked bool) ([]dataset.Note, erro
 	if s := dataset.SkippedText(t.AllData); s != "" {
 		notes = append(notes, dataset.Note{Warning: true, Text: s})
 	}
-	return append(notes, t.warnings(counts, held, forked)...), nil
+	unlearned, err := t.unlearned(counts)
+	return slices.Concat(notes, unlearned, t.warnings(counts, held, forked)), err
 }
 
 func (t *Task) partSizes() string {

@@ -14,18 +14,39 @@ import (
 
 // A Card holds the scores of a model on some records.
 type Card struct {
-	Model   string   `json:"model_sha256,omitempty"` // as in the result of the run; the card of another model is outdated
-	Base    string   `json:"base,omitempty"`         // what the model is compared with, as in "base"
-	Split   string   `json:"split,omitempty"`        // from which the records are taken
-	Records int      `json:"records"`
-	Of      int      `json:"of"`              // the number of records from which they were chosen
-	Scores  []Score  `json:"scores"`          // the most important one first
-	Notes   []string `json:"notes,omitempty"` // what limits the scores, such as cut answers
+	Model    string   `json:"model_sha256,omitempty"` // as in the result of the run; the card of another model is outdated
+	Base     string   `json:"base,omitempty"`         // what the model is compared with, as in "base"
+	Baseline string   `json:"baseline,omitempty"`     // the trivial predictor, as in "most frequent answer"
+	Split    string   `json:"split,omitempty"`        // from which the records are taken
+	Records  int      `json:"records"`
+	Of       int      `json:"of"`              // the number of records from which they were chosen
+	Scores   []Score  `json:"scores"`          // the most important one first
+	Notes    []string `json:"notes,omitempty"` // what limits the scores, such as cut answers
 
 	Cut       int `json:"cut_answers,omitempty"` // generated answers that reached their limit of tokens
 	BaseCut   int `json:"base_cut_answers,omitempty"`
 	Truncated int `json:"truncated_records,omitempty"` // those of Records that are not scored, because the expected answer is incomplete
 	Documents int `json:"documents,omitempty"`         // that a search has ranked for each query
+
+	Calls     int `json:"unexpected_calls,omitempty"` // answers that call a tool where none is expected
+	BaseCalls int `json:"base_unexpected_calls,omitempty"`
+
+	Excluded
+}
+
+// Excluded counts what a comparison treats apart, so that both models face the same expected answers.
+type Excluded struct {
+	// Further records, which are left out for both models.
+	BaseTrained    int `json:"base_trained_records,omitempty"`
+	Unreadable     int `json:"unreadable_records,omitempty"` // only the base can read them
+	BaseUnreadable int `json:"base_unreadable_records,omitempty"`
+
+	Unequal int `json:"unequal_records,omitempty"` // those of Records that are not scored, because the models read other entities in them
+
+	Untagged     int `json:"untagged_entities,omitempty"` // expected ones of types that only the base has tags for; they count as missed
+	BaseUntagged int `json:"base_untagged_entities,omitempty"`
+	Unjudged     int `json:"unjudged_entities,omitempty"` // given ones of types that no record has; they are not scored
+	BaseUnjudged int `json:"base_unjudged_entities,omitempty"`
 }
 
 // A Score is one row of a Card.
@@ -35,10 +56,19 @@ type Score struct {
 	Records int      `json:"records"` // those to which the score applies
 	Tuned   Estimate `json:"model"`
 
+	Baseline *Baseline `json:"baseline,omitempty"` // nil if the score has none
+
 	// The other fields are empty if the model is compared with nothing.
 	Base       *Estimate `json:"base,omitempty"`
 	Difference *Estimate `json:"difference,omitempty"` // Tuned minus Base
-	Verdict    Verdict   `json:"verdict,omitempty"`
+	Verdict    Verdict   `json:"verdict,omitempty"`    // on Difference; empty if the models face different tasks
+	Conclusion Verdict   `json:"conclusion,omitempty"` // Verdict, or else Trivial or Incomparable; earlier releases stored none
+}
+
+// A Baseline is the score of the trivial predictor.
+type Baseline struct {
+	Value   float64 `json:"value"`
+	Verdict Verdict `json:"verdict"` // on the model, compared with it
 }
 
 // An Estimate is a value with its 95 % confidence interval. All three numbers are finite.
@@ -57,6 +87,9 @@ const (
 	Worse  Verdict = "worse"
 	Chance Verdict = "may be chance" // the interval of the difference includes 0
 	Same   Verdict = "same"          // on every record
+
+	Trivial      Verdict = "no clear gain over the baseline" // although it is Better than the base
+	Incomparable Verdict = "not comparable"
 )
 
 // Read returns the card in a run directory, or nil if there is none.

@@ -38,7 +38,7 @@ function scoresOf(card) {
       [s.title, s.records !== card.records && h('small', {}, plural(s.records, 'record'))],
       estimate(s.base, 'span'),
       estimate(s.model, 'b'),
-      h('span', { class: s.verdict === 'worse' ? 'verdict worse' : 'verdict' }, s.verdict),
+      h('span', { class: s.verdict === 'worse' ? 'verdict worse' : 'verdict' }, s.conclusion || s.verdict),
     ),
   );
   const records = (card.of > card.records ? `${integer(card.records)} of ` : '') + plural(card.of, `${card.split ?? 'held-out'} record`);

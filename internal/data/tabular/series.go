@@ -1,0 +1,118 @@
+package tabular
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// This file finds the columns that tell the time series of a table apart, such as a store and an item. They serve only the baseline.
+
+// timeSample holds the digests of the fields of the latest rows.
+type timeSample struct {
+	columns [][]record.Key
+	times   []record.Key
+	widest  int // the most rows that have one time
+}
+
+// FindSeries sets the Series of the records, if one or two columns tell apart the rows that have the same time.
+func (r *Fitted) FindSeries(ctx context.Context) error {
+	name := cmp.Or(r.Grouping.Time, r.Given.Time)
+	at := match.Column(r.Header, name)
+	if name == "" || at < 0 {
+		return nil
+	}
+	s, err := r.sampleTimes(ctx, at)
+	if err != nil || s.widest < 2 {
+		return err
+	}
+	var candidates []int
+	for i, name := range r.Header {
+		if n := len(tallyOf(s.columns[i])); i != at && !slices.Contains(r.TargetNames(), name) && n > 1 && n <= 2*s.widest {
+			candidates = append(candidates, i)
+		}
+	}
+	places := s.seriesColumns(candidates)
+	if places == nil {
+		return nil
+	}
+	var names []string
+	for _, i := range places {
+		names = append(names, ShownName(r.Header[i]))
+	}
+	r.log.Note("the rows of one time differ in %s, so the baseline follows several series", diag.List(names))
+	r.Series = make([]record.Key, len(r.Keys))
+	return r.Each(ctx, source.InFileOrder(slices.Concat(r.Train, r.Test)), func(row int, fields [][]byte) error {
+		key := &r.Series[r.ID(row)]
+		for _, i := range places {
+			*key = key.With(record.OfBytes(column.Trim(fields[i])))
+		}
+		return nil
+	})
+}
+
+func (r *Fitted) sampleTimes(ctx context.Context, at int) (*timeSample, error) {
+	const maxRows, maxFields = 1 << 14, 1 << 20
+	n := min(len(r.Train), maxRows, 1+maxFields/len(r.Header))
+	s := &timeSample{columns: make([][]record.Key, len(r.Header))}
+	err := r.Each(ctx, r.Train[len(r.Train)-n:], func(_ int, fields [][]byte) error {
+		for i := range s.columns {
+			s.columns[i] = append(s.columns[i], record.OfBytes(column.Trim(fields[i])))
+		}
+		return nil
+	})
+	s.times = s.columns[at]
+	for _, rows := range tallyOf(s.times) {
+		s.widest = max(s.widest, rows)
+	}
+	return s, err
+}
+
+func tallyOf(keys []record.Key) map[record.Key]int {
+	counts := map[record.Key]int{}
+	for _, k := range keys {
+		counts[k]++
+	}
+	return counts
+}
+
+// seriesColumns returns the first candidate that tells the series apart, or else the first such pair, or else nil.
+func (s *timeSample) seriesColumns(candidates []int) []int {
+	for _, i := range candidates {
+		if s.isSeries(i) {
+			return []int{i}
+		}
+	}
+	const maxPaired = 16
+	candidates = candidates[:min(len(candidates), maxPaired)]
+	for k, i := range candidates {
+		for _, j := range candidates[k+1:] {
+			if s.isSeries(i, j) {
+				return []int{i, j}
+			}
+		}
+	}
+	return nil
+}
+
+// isSeries reports whether the values of some columns recur over time, and at most 1 % of the rows repeat them at one time.
+func (s *timeSample) isSeries(places ...int) bool {
+	series, points := map[record.Key]bool{}, map[record.Key]bool{}
+	for row, time := range s.times {
+		var key record.Key
+		for _, i := range places {
+			key = key.With(s.columns[i][row])
+		}
+		series[key], points[key.With(time)] = true, true
+		if repeats := row + 1 - len(points); 100*repeats > len(s.times) || len(series) > 2*s.widest {
+			return false
+		}
+	}
+	return 2*len(series) <= len(s.times)
+}

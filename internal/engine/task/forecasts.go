@@ -1,0 +1,99 @@
+package task
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/recipe"
+)
+
+// A place locates a sample. The zero value is none.
+type place struct {
+	in    dataset.Dataset
+	index int
+}
+
+// Forecasts returns the trivial forecasts for some samples of one of the task's splits: the label of the row before, and that of the row
+// before in the same series. It returns none unless the data is split by time.
+func (t *Task) Forecasts(ctx context.Context, d dataset.Dataset, samples []int) ([]recipe.Forecast, error) {
+	if !dataset.Describe(t.Job.Data).ByTime {
+		return nil, nil
+	}
+	wanted := make(map[uint64]int, len(samples))
+	for k, i := range samples {
+		wanted[d.ID(i)] = k
+	}
+	byRow, bySeries := newTimeline(len(samples)), newTimeline(len(samples))
+	for _, part := range []dataset.Dataset{t.AllData, t.Test} {
+		if part == nil {
+			continue
+		}
+		records, err := dataset.KeysOf(ctx, part)
+		if err != nil {
+			return nil, err
+		}
+		for i := range part.Len() {
+			k, isWanted := wanted[part.ID(i)]
+			if !isWanted {
+				k = -1
+			}
+			byRow.add(0, place{part, i}, k)
+			if records.Series != nil {
+				bySeries.add(records.Series[i], place{part, i}, k)
+			}
+		}
+	}
+	last, err := byRow.forecast(ctx, "last value")
+	if err != nil || len(bySeries.latest) == 0 {
+		return []recipe.Forecast{last}, err
+	}
+	own, err := bySeries.forecast(ctx, "last value of the same series")
+	return []recipe.Forecast{last, own}, err
+}
+
+// A timeline finds the predecessors of some samples while all are added in the order of time.
+type timeline struct {
+	previous []place              // of each wanted sample
+	latest   map[record.Key]place // of each series
+	first    map[record.Key]int   // the wanted samples that begin a series and have no successor yet
+}
+
+func newTimeline(wanted int) *timeline {
+	return &timeline{make([]place, wanted), map[record.Key]place{}, map[record.Key]int{}}
+}
+
+// add adds the next sample, which is wanted sample k unless k is -1. The first sample of a series gets the second in place of a
+// predecessor, which is as far from it. A constant would let a few such samples decide a squared error.
+func (l *timeline) add(series record.Key, at place, k int) {
+	if first, waits := l.first[series]; waits {
+		l.previous[first] = at
+		delete(l.first, series)
+	}
+	if k >= 0 {
+		l.previous[k] = l.latest[series]
+		if l.previous[k].in == nil {
+			l.first[series] = k
+		}
+	}
+	l.latest[series] = at
+}
+
+func (l *timeline) forecast(ctx context.Context, rule string) (recipe.Forecast, error) {
+	f := recipe.Forecast{Rule: rule, Labels: make([][]float32, len(l.previous))}
+	var x []float32
+	for k, at := range l.previous {
+		if at.in == nil {
+			continue
+		}
+		if x == nil {
+			x = make([]float32, at.in.Info().InputLen())
+		}
+		f.Labels[k] = make([]float32, at.in.Info().Target)
+		if _, err := dataset.ReadContext(ctx, at.in, at.index, x, f.Labels[k]); err != nil {
+			return f, fmt.Errorf("sample %d: %w", at.index, err)
+		}
+	}
+	return f, nil
+}

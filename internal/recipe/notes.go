@@ -1,0 +1,86 @@
+package recipe
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/format/scorecard"
+)
+
+// This file writes the notes below a table of scores.
+
+// baselineNote lists the first scores of the baseline, and says if the model doesn't beat the first of them.
+func baselineNote(c *scorecard.Card) string {
+	const listed = 3
+	var values []string
+	remark := ""
+	for _, s := range c.Scores {
+		if s.Baseline == nil || len(values) == listed {
+			continue
+		}
+		if values == nil && s.Baseline.Verdict != scorecard.Better {
+			remark = "; the model does not clearly beat it"
+		}
+		format := "%s %.3g"
+		if s.Baseline.Value >= 100 {
+			format = "%s %.0f"
+		}
+		values = append(values, fmt.Sprintf(format, s.Title, s.Baseline.Value))
+	}
+	if values == nil {
+		return ""
+	}
+	return fmt.Sprintf("baseline (%s): %s%s", c.Baseline, strings.Join(values, ", "), remark)
+}
+
+// answerCounts counts the answers of one model that are worth a note.
+type answerCounts struct{ cut, thinking, calls int }
+
+func countAnswers(records []*RecordResult) (n answerCounts) {
+	for _, r := range records {
+		n.cut += int(binaryValue(r.Cut))
+		n.thinking += int(binaryValue(r.Thinking))
+		n.calls += int(binaryValue(r.Calls))
+	}
+	return n
+}
+
+// notes describes the counts. Each note begins with prefix, which names the model.
+func (c answerCounts) notes(prefix string) (notes []string) {
+	add := func(n int, what string) {
+		if n == 1 {
+			notes = append(notes, fmt.Sprintf("%s1 answer was %s", prefix, what))
+		} else if n > 1 {
+			notes = append(notes, fmt.Sprintf("%s%d answers were %s", prefix, n, what))
+		}
+	}
+	add(c.cut, fmt.Sprintf("cut at the length limit (twice the expected length plus %d tokens)", AnswerLimit(0)))
+	add(c.thinking, "scored as empty for stopping inside <think>")
+	add(c.calls, "given as a tool call where none is expected")
+	return notes
+}
+
+// recordNotes returns the notes that apply to both models.
+func recordNotes(c *scorecard.Card) (notes []string) {
+	if c.Documents > 0 {
+		notes = append(notes, fmt.Sprintf("documents searched for each query: %d", c.Documents))
+	}
+	if c.Unequal > 0 {
+		notes = append(notes, fmt.Sprintf("records that are not scored, because the models read different entities in them: %d", c.Unequal))
+	}
+	if c.Truncated > 0 {
+		notes = append(notes, fmt.Sprintf("chats that are not scored, because sequence_length cuts their expected answer: %d", c.Truncated))
+	}
+	return notes
+}
+
+// entityNotes describes the entities of one model that a comparison treats apart, as in scorecard.Excluded.
+func entityNotes(prefix string, untagged, unjudged int) (notes []string) {
+	if untagged > 0 {
+		notes = append(notes, fmt.Sprintf("%sentities that count as missed, because it has no tags for their types: %d", prefix, untagged))
+	}
+	if unjudged > 0 {
+		notes = append(notes, fmt.Sprintf("%sentities that it finds and that are not scored, because no record has their types: %d", prefix, unjudged))
+	}
+	return notes
+}
