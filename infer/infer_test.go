@@ -182,6 +182,8 @@ func TestMissingValuesAreImputedOnRequest(t *testing.T) {
 func TestEveryLineKeepsItsPlace(t *testing.T) {
 	for _, c := range []struct{ model, kind, text, want string }{
 		{"reviews", "lines", "\ngood\n \r\nbad\n\n", "1:blank 2:ok 3:blank 4:ok 5:blank"},
+		{"reviews", "lines", strings.Repeat("a", 16<<20+1) + "\ngood", "1:error 2:ok"},
+		{"reviews", "text", strings.Repeat("a", 16<<20+1), "0:error"},
 		{"reviews", "csv", "text\n\ngood\n\"bad\nfilm\"\n\ngood\n", "2:blank 3:ok 4:ok 6:blank 7:ok"},
 		{"houses", "csv", "rooms,town\n1,Ulm\n2\n\nmany,Ulm\n3,Bonn\n", "2:ok 3:error 4:blank 5:error 6:ok"},
 		{"houses", "json", "[1, 0, 1]\n\n[1,\n 0, 1] true\n[1, 0, 1]", "1:ok 3:ok 4:error 5:ok"},
@@ -203,7 +205,7 @@ func TestEveryLineKeepsItsPlace(t *testing.T) {
 			}
 		}
 		if strings.Join(got, " ") != c.want {
-			t.Errorf("%q: got %s, want %s", c.text, got, c.want)
+			t.Errorf("%.80q: got %s, want %s", c.text, got, c.want)
 		}
 	}
 }

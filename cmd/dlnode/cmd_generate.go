@@ -193,7 +193,7 @@ func (cmd *generateCommand) print(ctx context.Context, model *infer.Model, promp
 	if cmd.format == "text" {
 		out = cmd.stdout
 		if !cmd.given("chat") {
-			cmd.stdout.printf("%s", prompt)
+			fmt.Fprint(cmd.stdout, prompt)
 		}
 	}
 	var reason infer.FinishReason

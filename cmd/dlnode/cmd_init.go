@@ -174,7 +174,7 @@ func (cmd *initCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	if cmd.output == "-" {
-		cmd.stdout.printf("%s", text)
+		fmt.Fprint(cmd.stdout, text)
 		return nil
 	}
 	if err := writeNew(cmd.output, []byte(text)); err != nil {

@@ -134,12 +134,17 @@ func (p *printer) record(err error) {
 // failure returns the first error of writing, or nil.
 func (p *printer) failure() error { return *cmp.Or(p.err.Load(), new(error)) }
 
-func (p *printer) printf(format string, args ...any) { fmt.Fprintf(p, format, args...) }
+// printf prints text for people, and escapes its control characters. Data that must stay as it is goes through Write.
+func (p *printer) printf(format string, args ...any) { p.print(ui.Style{}, format, args...) }
+
+func (p *printer) print(style ui.Style, format string, args ...any) {
+	fmt.Fprint(p, style.Format(ui.Escape(fmt.Sprintf(format, args...))))
+}
 
 // lines prints each text on a line.
 func (p *printer) lines(all ...string) {
 	for _, line := range all {
-		fmt.Fprintln(p, line)
+		p.printf("%s\n", line)
 	}
 }
 
@@ -153,7 +158,7 @@ func (p *printer) style() ui.Style {
 
 // messagef is like printf, but wraps and colors the text on a terminal.
 func (p *printer) messagef(format string, args ...any) {
-	fmt.Fprint(p, p.style().Format(fmt.Sprintf(format, args...)))
+	p.print(p.style(), format, args...)
 }
 
 // notef prints a line to standard error, after the program's name.

@@ -93,3 +93,16 @@ epochs: 3
 		t.Errorf("the output lacks the result (%v):\n%s", err, log)
 	}
 }
+
+func TestEveryMessageEscapesControlCharacters(t *testing.T) {
+	t.Parallel()
+	const text, want = "a\x1b[2J\u009b\u202e\r\tb", `a\x1b[2J\u009b\u202e\r` + "\tb\n"
+	var got strings.Builder
+	p := &printer{w: &got, meter: &progressMeter{}}
+	p.lines(text)
+	p.printf("%s\n", text)
+	p.messagef("%s\n", text)
+	if got.String() != strings.Repeat(want, 3) {
+		t.Errorf("got %q, want %q three times", &got, want)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -45,6 +46,9 @@ func (r *Reader) lines(path string, b *bufio.Reader) error {
 
 // withText returns s with a text as its input.
 func (r *Reader) withText(s Sample, text []byte) Sample {
+	if limit := folder.Texts.MaxBytes; int64(len(text)) > limit {
+		return s.failed(fmt.Errorf("the text is longer than the limit of %d MiB", limit>>20))
+	}
 	if isLanguage(r.Preprocessing) {
 		return s.prompted(r.textPrompt(text))
 	}

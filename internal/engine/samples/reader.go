@@ -17,12 +17,13 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/charset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
-// maxFile is the size limit, in bytes, of a file that holds a single sample.
+// maxFile is the size limit, in bytes, of an image, and of a file of lines that must be converted to UTF-8.
 const maxFile = 256 << 20
 
 // A Sample is an input that has been found but not yet decoded, so that a batch can be decoded in parallel. A record or a file that
@@ -165,7 +166,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 		}
 		found++
 		if kind == source.Image { // regardless of its extension
-			return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
+			return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readerOf(kind)) })
 		}
 		return r.file(ctx, path)
 	})
@@ -212,7 +213,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 		kind = source.CSV
 	}
 	if !stdin && (kind == source.Image || kind == source.Text) { // opened when its batch is decoded
-		return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readAll) })
+		return r.wholeFile(path, kind, func() ([]byte, error) { return readFile(path, readerOf(kind)) })
 	}
 	in := r.Stdin
 	if !stdin {
@@ -228,7 +229,7 @@ func (r *Reader) file(ctx context.Context, path string) error {
 		kind = r.sniff(b)
 	}
 	if kind == source.Image || kind == source.Text {
-		content, err := readAll(b)
+		content, err := readerOf(kind)(b)
 		return r.wholeFile(path, kind, func() ([]byte, error) { return content, err })
 	}
 	if err := r.checkKind(path, kind); err != nil {
@@ -309,11 +310,17 @@ func readFile(path string, read func(io.Reader) ([]byte, error)) ([]byte, error)
 	return read(f)
 }
 
-// readAll reads up to maxFile bytes. Its errors don't include the path.
-func readAll(r io.Reader) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if err == nil && len(b) > maxFile {
-		err = fmt.Errorf("the file is larger than %d bytes", maxFile)
+// readerOf returns the function that reads an image or a text, up to its limit. Its errors don't include the path.
+func readerOf(kind string) func(io.Reader) ([]byte, error) {
+	limit := int64(maxFile)
+	if kind == source.Text {
+		limit = folder.Texts.MaxBytes
 	}
-	return b, files.WithoutPath(err)
+	return func(r io.Reader) ([]byte, error) {
+		b, err := io.ReadAll(io.LimitReader(r, limit+1))
+		if err == nil && int64(len(b)) > limit {
+			err = fmt.Errorf("the file is larger than the limit of %d MiB", limit>>20)
+		}
+		return b, files.WithoutPath(err)
+	}
 }

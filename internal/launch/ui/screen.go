@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -187,9 +188,28 @@ func Clean(line string) string {
 		switch {
 		case r == '\t':
 			return ' '
-		case unicode.IsControl(r), r >= 0x202a && r <= 0x202e, r >= 0x2066 && r <= 0x2069:
-			return '\uFFFD' // these reverse the direction of writing
+		case isControl(r):
+			return '\uFFFD'
 		}
 		return r
 	}, line)
+}
+
+// isControl reports whether a character commands a terminal, or changes the direction of writing.
+func isControl(r rune) bool {
+	return unicode.IsControl(r) || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069
+}
+
+// Escape writes the control characters of a message as Go does, such as \x1b, since it may quote any file. It keeps tabs and line ends.
+func Escape(text string) string {
+	var b strings.Builder
+	for i, r := range text {
+		endsLine := r == '\n' || strings.HasPrefix(text[i:], "\r\n")
+		if isControl(r) && r != '\t' && !endsLine {
+			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
 }
