@@ -104,7 +104,7 @@ func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Gue
 	case found.Label != "" && !asked && known.Target == "":
 		return nil, []string{fmt.Sprintf("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)}
 	default:
-		spec.Text, spec.Tags = found.Text, found.Tags
+		spec.Text, spec.Tags, spec.Header = found.Text, found.Tags, !found.NoHeader
 		notes = []string{fmt.Sprintf("The texts are in column %s, and their entities in column %s; --target selects another column to learn", found.Text, found.Tags)}
 	}
 	return &Guess{Spec: spec, Notes: notes}, nil

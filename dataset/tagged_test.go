@@ -107,6 +107,7 @@ func TestMistakesInTaggedFilesAreReported(t *testing.T) {
 		"bad O\nfilm B-X\n\nxyz O\n":                                        "unknown tokens: 1, such as a.txt:4",
 		`{"tokens": ["bad", "film"], "labels": [0, 1, 0]}`:                  "other data",
 		`{"text": "bad", "entities": [[0, 3, "X"]], "topic": "a"}`:          "other data",
+		"the bad film\tO O X-B\nthe good film\tO X-B X-I\nthe soup\tO O\n":  "texts: 3,",
 		"doc_id,word,tag\n1,bad,O\n\n1,film,B-X\n":                          "texts: 2,",
 		"the O\n\n#Paris LOC\nbad O\n":                                      "LOC (1)",
 		"text,group\ngood,O\nbad,B\nfine,O\nsoup,B-\n":                      "other data",

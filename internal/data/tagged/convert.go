@@ -115,6 +115,7 @@ func (o Options) read(ctx context.Context, content []byte, fields *account.Censu
 type Found struct {
 	Text, Tags string // as in Options
 	Label      string // a column that looks like the class of each whole text, or ""
+	NoHeader   bool   // the first row of the table is a sentence too
 
 	blank bool // the column Tags has only empty lists
 }
@@ -173,6 +174,10 @@ func (o Options) detect(ctx context.Context, file io.Reader) *Found {
 	c, err := o.columnsOf(t)
 	if err != nil || !c.clear && !c.blank {
 		return nil
+	}
+	first := listOf(t.Columns()[c.tags], separatesTags)
+	if c.lists && len(first) > 1 && !slices.ContainsFunc(first, func(tag string) bool { return !isTag(c.census.read(tag)) }) {
+		return &Found{Text: strconv.Itoa(c.text + 1), Tags: strconv.Itoa(c.tags + 1), NoHeader: true}
 	}
 	return &Found{Text: t.Columns()[c.text], Tags: t.Columns()[c.tags], Label: c.label, blank: c.blank}
 }
