@@ -27,7 +27,7 @@ type Table struct {
 	Encoding  string  `yaml:"encoding,later" json:"encoding,omitempty"`     // character encoding, such as "windows-1252", "utf-16" or "shift_jis"; detected by default
 	Sheet     string  `yaml:"sheet,later" json:"sheet,omitempty"`           // name of the sheet in an Excel workbook; the first sheet by default
 	Header    bool    `yaml:"header" json:"header"`                         // whether the first row contains the column names; otherwise the columns are named 1, 2, 3, …
-	Where     string  `yaml:"where,later,omitempty" json:"where,omitempty"` // conditions that select the rows, separated by semicolons, such as "label=1" or "rating=4,5; lang=en"; the value * selects all; COLUMN.KEY selects the entries of a list of objects
+	Where     string  `yaml:"where,later,omitempty" json:"where,omitempty"` // conditions that select the rows, such as "label=1" or "rating=4,5; lang=en"; * matches any value, and COLUMN.KEY selects list entries
 	Shuffle   uint64  `yaml:"shuffle,omitempty" json:"shuffle"`             // seed for shuffling the rows before they are split; 0 is the same as 1 (set keep_order to turn shuffling off)
 	TestSplit float64 `yaml:"test_split" json:"test_split"`                 // fraction of the samples, taken from the end, to use as the test set
 	OnBroken  string  `yaml:"on_broken" json:"on_broken"`                   // how to handle an invalid row: "fail" or "skip"
