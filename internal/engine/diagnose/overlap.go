@@ -38,6 +38,9 @@ func Overlap(ctx context.Context, train, validation, test dataset.Dataset, limit
 		if related, err = relatives(ctx, train, splits); err != nil {
 			return err
 		}
+		if related[0] != nil || related[1] != nil { // all records have been compared, and few duplicates remain to be found
+			limit /= 4
+		}
 		for i, d := range splits {
 			sizes[i], err = eachHash(ctx, d, limit, maxHeld, func(sample int, h uint64) {
 				if related[i] == nil || !related[i][sample] {
