@@ -108,7 +108,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	}
 	defer stop()
 	result, err := cmd.trainJob(ctx, file, train)
-	defer result.Close(ctx)
+	defer func() { result.Close(ctx) }() // also after an error
 	if err == nil && result.Finished && cmd.node.Group.Leads() {
 		cmd.printFinalScores(ctx, result)
 	}
