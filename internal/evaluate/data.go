@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -29,7 +30,8 @@ type Data struct {
 	Validation *job.Validation // of the job file that has Spec; may be nil
 	Where      string          // selects the rows of a table at Path; by default, the conditions of the model's job do
 
-	required bool // it is an error if other data has no such split
+	required  bool   // it is an error if other data has no such split
+	inherited string // Where, if that is the filter of a job
 }
 
 func (d Data) isOther() bool { return d.Path != "" || d.Spec != nil }
@@ -141,6 +143,7 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	if spec.Like, err = model.SampleInfo(); err != nil {
 		return nil, err
 	}
+	asked := d.Where != "" && d.Spec == nil // the conditions of a job may be for columns that other files lack
 	if d.Spec == nil {
 		own, _ := j.Data.(dataset.Spec)
 		at, err := dataset.OtherAt(d.Path, d.Split, own, spec.Like)
@@ -150,6 +153,9 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 		if d.Where != "" && !dataset.Describe(at.Spec).Table {
 			return nil, run.Invalid("--where selects rows, but %s is not read as a table", d.Path)
 		}
+		if !asked {
+			d.inherited = at.Where
+		}
 		d.Where = cmp.Or(d.Where, at.Where) // a model to compare with gets the same rows
 		at.Where, at.Required, at.Directory = d.Where, spec.Required, spec.Directory
 		spec = at
@@ -157,6 +163,11 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 	data, _, err := dataset.Open(ctx, spec, task.DataEnv(j, env))
 	if err != nil {
 		return nil, err
+	}
+	for _, note := range dataset.Notes(data) {
+		if name, missing := account.MissingColumn(note.Text); missing && asked && d.Where != d.inherited {
+			return nil, errors.Join(run.Invalid("--where: %s has no column %q", d.Path, name), dataset.Close(data))
+		}
 	}
 	t, err := model.TaskFor(data)
 	if err != nil {

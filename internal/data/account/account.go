@@ -120,6 +120,9 @@ func (c *Census) Observe(header []string, fields [][]byte) {
 func (c *Census) observeKeys(of *tally, o object) {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		name := of.Name + "." + key
+		if t := c.byName[name]; t != nil {
+			t.unseen = false
+		}
 		if of.read != nil && of.read(key) {
 			continue
 		}
@@ -136,7 +139,9 @@ func (c *Census) observeKeys(of *tally, o object) {
 // Fields returns all fields but the features.
 func (c *Census) Fields() (all []Field) {
 	for _, t := range c.all {
-		if t.Role != Feature {
+		if t.unseen {
+			all = append(all, Field{Name: t.Name, Role: Selector + ", but no entry of the sampled rows has that key"})
+		} else if t.Role != Feature {
 			all = append(all, Field{t.Name, t.Role, t.verdict()})
 		}
 	}
@@ -183,6 +188,11 @@ func list(names []string) string {
 
 // Doubt says why a field with a Verdict matters. remedy returns the text that applies a filter.
 func (f Field) Doubt(remedy func(filter string) string) string {
+	worst, best := f.Verdict[0], f.Verdict[len(f.Verdict)-1]
+	some := remedy(f.Name + "=" + best)
+	if _, isGrade := gradeOf(best); isGrade && len(f.Verdict) == 2 { // the field may as well mark the wrong rows
+		some += fmt.Sprintf(" (or =%s, if %s means wrong)", worst, best)
+	}
 	return fmt.Sprintf("%s has values that look like a verdict (%s), but all are taken as right; to keep only some, %s; to keep all, %s",
-		f.Name, diag.List(f.Verdict), remedy(f.Name+"="+f.Verdict[len(f.Verdict)-1]), remedy(f.Name+"="+anyValue))
+		f.Name, diag.List(f.Verdict), some, remedy(f.Name+"="+anyValue))
 }

@@ -64,13 +64,25 @@ func (f Filter) In(header []string, lenient bool, census *Census, log *diag.Log)
 		case c.column >= 0:
 			own = append(own, c)
 			census.Assign(Selector, strings.TrimSuffix(header[c.column]+"."+c.key, "."))
+			if c.key != "" {
+				t := census.field(header[c.column] + "." + c.key)
+				t.unseen = t.count == 0
+			}
 		case lenient:
-			log.Note("where: there is no column %s, so its condition is not applied", name)
+			log.Note(noColumn+"%s"+notApplied, name)
 		default:
 			return nil, fmt.Errorf("where: there is no column %q (expected one of %s)", name, diag.List(header))
 		}
 	}
 	return own, nil
+}
+
+const noColumn, notApplied = "where: there is no column ", ", so its condition is not applied"
+
+// MissingColumn returns the column of a condition that a note of [Filter.In] has dropped.
+func MissingColumn(note string) (name string, ok bool) {
+	_, name, _ = strings.Cut(note, noColumn)
+	return strings.CutSuffix(name, notApplied)
 }
 
 func (c Condition) accepts(field []byte) bool {

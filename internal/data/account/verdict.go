@@ -15,6 +15,7 @@ import (
 type tally struct {
 	Field
 	excused, suspect bool
+	unseen           bool                  // a filter names this key, which has not occurred
 	read             func(key string) bool // as in Census.Enter
 	keys             int                   // of its objects that are fields
 
@@ -44,7 +45,7 @@ func (t *tally) add(field []byte) {
 
 // verdict returns the values, the best last, if they look like a verdict: Booleans, a few grades, or a few words of which one rejects.
 func (t *tally) verdict() []string {
-	if t.Role != Unused || t.excused || len(t.values) < 2 {
+	if t.Role != Unused || t.excused || position.MatchString(t.Name) || len(t.values) < 2 {
 		return nil
 	}
 	few := len(t.values) <= maxGrades && t.count >= 2*len(t.values) // a few rows may just be numbered
@@ -52,7 +53,10 @@ func (t *tally) verdict() []string {
 		grade, ok := gradeOf(value)
 		return !ok || grade < minGrade || grade > maxGrade || math.Mod(grade, 0.5) != 0
 	})
-	if !t.suspect && !(few && (grades || slices.ContainsFunc(t.values, rejecting.MatchString))) {
+	rejects := slices.ContainsFunc(t.values, func(value string) bool {
+		return rejecting.MatchString(value) && (len(t.values) == 2 || !strings.HasPrefix(strings.ToLower(value), "non")) // as in fiction, non-fiction, poetry
+	})
+	if !t.suspect && !(few && (grades || rejects)) {
 		return nil
 	}
 	return slices.SortedStableFunc(slices.Values(t.values), func(a, b string) int { return cmp.Compare(rankOf(a), rankOf(b)) })
@@ -60,6 +64,7 @@ func (t *tally) verdict() []string {
 
 var (
 	rejecting = regexp.MustCompile(`(?i)^(reject(ed)?|incorrect|wrong|bad|invalid|irrelevant|negative|mismatch|fail(ed)?|contradiction|no[nt]?[ _-]\w+)$`)
+	position  = regexp.MustCompile(`(?i)(^|[._ -])(page|chunk|paragraph|position|index)([_ -]?(id|no|num|number))?$`)
 	undecided = regexp.MustCompile(`(?i)^(ignore|neutral|partial.*|skip(ped)?|unsure|unknown|maybe)$`)
 )
 

@@ -38,6 +38,10 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 		if err := omit(ctx, InFileOrder(*rows)); err != nil {
 			return err
 		}
+		heldOut := len(*rows) > 0 && rows != &g.Train
+		if heldOut && len(s.Filter) > 0 && !slices.ContainsFunc(*rows, func(row int) bool { return !g.isOmitted(row) }) {
+			return fmt.Errorf("where selects no row of the split that has %s (change where, or name only the files to use)", g.Origin((*rows)[0]))
+		}
 		if *rows = slices.DeleteFunc(*rows, g.isOmitted); len(*rows) == 0 {
 			*rows = nil
 		}
