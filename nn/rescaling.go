@@ -113,7 +113,7 @@ func (b *builder) columns(name string, n Numbers) ([]float64, error) {
 
 func (b *builder) rescale(means, factors, shifts []float64) error {
 	return b.push(operation{
-		plan: rescaling{width: b.width, means: means, factors: factors, shifts: shifts, zeros: make([]float64, len(means))},
+		plan: rescaling{width: b.width, inPlace: b.reusable, means: means, factors: factors, shifts: shifts, zeros: make([]float64, len(means))},
 		name: b.kind, reusable: true, packed: true, flops: 3 * int64(b.width),
 	})
 }
@@ -122,17 +122,21 @@ func (b *builder) rescale(means, factors, shifts []float64) error {
 type rescaling struct {
 	width                         int
 	means, factors, shifts, zeros []float64
-
-	y []float32
+	inPlace                       bool // y overwrites x
 }
 
 func (r rescaling) bind(mem *arena, maxBatch int) op {
-	r.y = mem.take(maxBatch * r.width)
+	if !r.inPlace {
+		mem.output(maxBatch * r.width)
+	}
 	return &r
 }
 
 func (r *rescaling) forward(w *Workspace, x []float32) []float32 {
-	y := r.y[:len(x)]
+	y := x
+	if !r.inPlace {
+		y = w.output(len(x))
+	}
 	pass(w, len(x)/len(r.means), r, y, x, func(r *rescaling, p part) {
 		kernel.NormApply(p.rows(p.dst, len(r.means)), p.rows(p.src, len(r.means)), r.means, r.factors, r.shifts)
 	})

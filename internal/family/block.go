@@ -114,6 +114,22 @@ func (b *block) rotary(x string, r nn.RotaryEmbedding) string {
 	return b.push(&r)
 }
 
+// rotatedHeads returns the queries, keys and values of Llama's self-attention, with rotary position embeddings.
+func (b *block) rotatedHeads(x string, t nn.TransformerBlock, bias bool) (q, k, v string) {
+	rope := nn.RotaryEmbedding{MaxWavelength: t.Rotary, Scaling: t.RotaryScaling}
+	q = b.rotary(b.projection(x, "query", "self_attn.q_proj", bias, t.NumHeads, t.KeyDim), rope)
+	k = b.rotary(b.projection(x, "key", "self_attn.k_proj", bias, t.NumKeyValueHeads, t.KeyDim), rope)
+	return q, k, b.projection(x, "value", "self_attn.v_proj", bias, t.NumKeyValueHeads, t.KeyDim)
+}
+
+// scale multiplies x by a constant. It adds no layer for the factor 1.
+func (b *block) scale(x, name string, factor float64) string {
+	if factor == 1 {
+		return x
+	}
+	return b.push(&nn.Rescaling{Scale: nn.Numbers{factor}, Offset: nn.Numbers{0}, Place: b.place(name, x)})
+}
+
 // attention takes queries, keys, values and optionally a position bias. It has the dropout rate of the model.
 func (b *block) attention(a nn.DotProductAttention, inputs ...string) string {
 	a.Dropout, a.Place = b.n.dropout, b.place("attention", inputs...)

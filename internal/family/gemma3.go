@@ -50,9 +50,7 @@ func gemma3(d *directory, n *network) {
 		h := b.norm(x, "self_attention_layer_norm", "input_layernorm")
 		q := b.projection(h, "query", "self_attn.q_proj", bias, heads, dim)
 		q = b.rotary(b.norm(q, "query_norm", "self_attn.q_norm"), ropes[kind])
-		if queryScale != 1 {
-			q = b.push(&nn.Rescaling{Scale: nn.Numbers{queryScale}, Offset: nn.Numbers{0}, Place: b.place("query_scale", q)})
-		}
+		q = b.scale(q, "query_scale", queryScale)
 		k := b.projection(h, "key", "self_attn.k_proj", bias, groups, dim)
 		k = b.rotary(b.norm(k, "key_norm", "self_attn.k_norm"), ropes[kind])
 		v := b.projection(h, "value", "self_attn.v_proj", bias, groups, dim)

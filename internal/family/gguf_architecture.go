@@ -20,7 +20,7 @@ type architecture struct {
 	name     string
 	block    nn.TransformerBlock // the settings that all blocks share
 	settings gguf.Metadata       // by their keys after the name
-	modules  map[string]string   // GGUF's names of the published modules, without the prefixes of the backbone and of a block
+	modules  map[string]string   // GGUF's names of the published modules, without the prefixes of the backbone and of a block; several divide its rows
 	adjust   func(*gguf.Tensor)  // converts a renamed tensor from the published layout; may be nil
 
 	ollamaImports bool     // Ollama also reads the family from a model directory
@@ -80,16 +80,28 @@ func (a *architecture) tensors(published []safetensors.Lazy, prefix string) (all
 		if a.modules[module] == "" {
 			return nil, fmt.Errorf("GGUF has no name for the tensor %s", p.Name)
 		}
-		t := gguf.Tensor{Name: block + a.modules[module] + kind, Shape: p.Shape, Data: p.Data}
-		if a.adjust != nil {
-			a.adjust(&t)
+		names := strings.Fields(a.modules[module])
+		for i, name := range names {
+			t := rowsOf(p, i, len(names))
+			t.Name = block + name + kind
+			if a.adjust != nil {
+				a.adjust(&t)
+			}
+			all = append(all, t)
 		}
-		all = append(all, t)
 	}
 	if a.block.RotaryScaling.OriginalLength > 0 {
 		all = append(all, frequencyDivisors(a.block))
 	}
 	return all, nil
+}
+
+// rowsOf returns the i-th of some equal parts of a tensor along its first axis.
+func rowsOf(p safetensors.Lazy, i, parts int) gguf.Tensor {
+	return gguf.Tensor{Shape: append([]int{p.Shape[0] / parts}, p.Shape[1:]...), Data: func() ([]float32, error) {
+		x, err := p.Data()
+		return x[i*len(x)/parts : (i+1)*len(x)/parts], err
+	}}
 }
 
 // rewrite makes the elements of a tensor pass through f, which fills dst. src may be shared with a checkpoint.

@@ -47,6 +47,9 @@ func TestGGUFTensorsHaveTheLayoutsOfLlamaCpp(t *testing.T) {
 		{"qwen3", "blk.0.attn_k_norm.weight", "layers.0.self_attn.k_norm.weight", []int{6}, same},
 		{"gemma3", "blk.0.ffn_norm.weight", "layers.0.pre_feedforward_layernorm.weight", []int{8}, func(x []float32, i int) float32 { return 1 + x[i] }},
 		{"gemma3", "blk.0.attn_q_norm.weight", "layers.0.self_attn.q_norm.weight", []int{6}, func(x []float32, i int) float32 { return (1 + x[i]) * math.Sqrt2 }},
+		{"mistral", "blk.0.attn_k.weight", "layers.0.self_attn.k_proj.weight", []int{8, 8}, interleaved},
+		{"granite-hybrid", "blk.1.ffn_gate.weight", "layers.1.shared_mlp.input_linear.weight", []int{10, 8}, same},
+		{"granite-hybrid", "blk.1.ffn_up.weight", "layers.1.shared_mlp.input_linear.weight", []int{10, 8}, func(x []float32, i int) float32 { return x[80+i] }},
 		{"gpt2", "blk.0.attn_qkv.weight", "h.0.attn.c_attn.weight", []int{24, 8}, func(x []float32, i int) float32 { return x[i%8*24+i/8] }},
 		{"gpt2", "position_embd.weight", "wpe.weight", []int{48, 8}, same},
 	} {
@@ -72,9 +75,12 @@ func TestGGUFTensorsHaveTheLayoutsOfLlamaCpp(t *testing.T) {
 func TestGGUFMetadataStatesTheSettings(t *testing.T) {
 	t.Parallel()
 	for model, want := range map[string]gguf.Metadata{
-		"llama": {"general.architecture": "llama", "llama.attention.head_count_kv": 1, "llama.rope.dimension_count": 8, "llama.rope.scaling.factor": nil},
-		"qwen2": {"tokenizer.ggml.pre": "qwen2", "qwen2.attention.layer_norm_rms_epsilon": 0.01, "qwen2.vocab_size": 24, "qwen2.context_length": 48},
-		"gpt2":  {"tokenizer.ggml.pre": "gpt-2", "gpt2.attention.layer_norm_epsilon": 1e-5, "gpt2.feed_forward_length": 12, "tokenizer.ggml.eos_token_id": 0},
+		"llama":   {"general.architecture": "llama", "llama.attention.head_count_kv": 1, "llama.rope.dimension_count": 8, "llama.rope.scaling.factor": nil},
+		"qwen2":   {"tokenizer.ggml.pre": "qwen2", "qwen2.attention.layer_norm_rms_epsilon": 0.01, "qwen2.vocab_size": 24, "qwen2.context_length": 48},
+		"gpt2":    {"tokenizer.ggml.pre": "gpt-2", "gpt2.attention.layer_norm_epsilon": 1e-5, "gpt2.feed_forward_length": 12, "tokenizer.ggml.eos_token_id": 0},
+		"mistral": {"general.architecture": "llama", "llama.context_length": 4},
+		"granite-hybrid": {"granite.embedding_scale": 3.0, "granite.attention.scale": 0.2, "granite.residual_scale": 0.6, "granite.logit_scale": 1.5,
+			"granite.feed_forward_length": 10},
 		"gemma3": {"gemma3.attention.sliding_window": 4, "gemma3.attention.sliding_window_pattern": 2,
 			"gemma3.rope.freq_base": 50.0, "gemma3.rope.freq_base_swa": 20.0, "gemma3.rope.scaling.factor": 2.0},
 	} {
@@ -97,7 +103,7 @@ func TestARunAndItsDirectoryGiveTheSameGGUF(t *testing.T) {
 		must(t, cmp.Or(errWrite, err))
 		return b
 	}
-	for _, model := range []string{"llama", "qwen2", "qwen3", "gemma3", "gpt2"} {
+	for _, model := range []string{"llama", "qwen2", "qwen3", "gemma3", "gpt2", "granite-hybrid"} {
 		base, exported := changed(t, model, ConfigFile, `{"attention_bias": null}`), t.TempDir()
 		run := adaptedRun(t, base, nn.Lora{Rank: 1})
 		g, err := run.GGUF()

@@ -28,7 +28,7 @@ func llama(d *directory, n *network) {
 
 // llamaBackbone adds all layers of a model with Llama's architecture and tensor names.
 func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
-	n.llamaStack(d, 0, func(t nn.TransformerBlock, theirs string) {
+	n.llamaStack(d, stack{}, func(t nn.TransformerBlock, theirs string) {
 		t.UseBias, t.QKVBias, t.Dropout = bias, qkvBias, n.dropout
 		n.add(&nn.TransformerDecoder{TransformerBlock: t})
 		ours := t.Name + "/"
@@ -45,16 +45,25 @@ func (n *network) llamaBackbone(d *directory, bias, qkvBias bool) {
 	n.gguf.ollamaImports = true
 }
 
+// stack holds what Llama's descendants vary outside their blocks. The zero value of each field is Llama's choice.
+type stack struct {
+	architecture      string // llama.cpp's name for the family; by default its model_type
+	headDim, keyHeads int    // the defaults of head_dim and num_key_value_heads
+	units             int    // of a feedforward network, in place of intermediate_size
+
+	embeddingScale, outputScale float64 // the factors of the embeddings and of the head's input
+}
+
 // llamaStack adds what Llama's descendants have in common: the embeddings, the last normalization and the head. It calls addBlock for each
-// block between them, with its name and settings and with the prefix of its published tensors. headDim is the default of head_dim; 0 means
-// the width divided by the number of heads.
-func (n *network) llamaStack(d *directory, headDim int, addBlock func(t nn.TransformerBlock, published string)) {
+// block between them, with its name and settings and with the prefix of its published tensors.
+func (n *network) llamaStack(d *directory, s stack, addBlock func(t nn.TransformerBlock, published string)) {
 	c := d.config
 	c.harmless("attention_dropout")
 	n.Head, n.Width = Language, c.size("hidden_size", 0)
-	base, block := n.base("model."), llamaBlock(c, n.Width, headDim)
+	base, block := n.base("model."), llamaBlock(c, n.Width, s)
 	n.norms = norms{epsilon: block.LayerNormEpsilon, rms: true}
 	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 0))
+	n.addScale(s.embeddingScale)
 	blocks := c.count("num_hidden_layers", 0)
 	for i := range blocks {
 		block.Name = blockName(i)
@@ -62,9 +71,17 @@ func (n *network) llamaStack(d *directory, headDim int, addBlock func(t nn.Trans
 	}
 
 	n.addNorm(base+"norm", "output_norm")
+	n.addScale(s.outputScale)
 	n.languageHead(d, tokens.InputDim, get(c, "tie_word_embeddings", false))
-	a := n.runsAs(n.Type, blocks, block, llamaModules)
+	a := n.runsAs(cmp.Or(s.architecture, n.Type), blocks, block, llamaModules)
 	a.require(block.Activation == "swish", "the hidden_act silu")
+}
+
+// addScale appends a constant factor, unless it is 0 or 1.
+func (n *network) addScale(factor float64) {
+	if factor != 0 && factor != 1 {
+		n.add(nn.NewRescaling(factor))
+	}
 }
 
 // embeddings appends the token embeddings of a model with rotary position embeddings.
@@ -78,11 +95,14 @@ func (n *network) embeddings(published string, vocabulary int) *nn.Embedding {
 }
 
 // llamaBlock reads the settings that all blocks share.
-func llamaBlock(c *settings, width, headDim int) nn.TransformerBlock {
-	b := nn.NewTransformerDecoder(c.size("intermediate_size", 0), c.size("num_attention_heads", 0)).TransformerBlock
+func llamaBlock(c *settings, width int, s stack) nn.TransformerBlock {
+	if s.units == 0 {
+		s.units = c.size("intermediate_size", 0)
+	}
+	b := nn.NewTransformerDecoder(s.units, c.size("num_attention_heads", 0)).TransformerBlock
 	b.Gated, b.NormalizeFirst, b.Normalization = true, true, "rms_normalization"
 	b.Activation, b.LayerNormEpsilon = c.activation("hidden_act", "silu"), c.number("rms_norm_eps", 1e-6, minEpsilon, 1)
-	b.NumKeyValueHeads, b.KeyDim = c.keyHeads(b.NumHeads, b.NumHeads, cmp.Or(headDim, width/b.NumHeads))
+	b.NumKeyValueHeads, b.KeyDim = c.keyHeads(b.NumHeads, cmp.Or(s.keyHeads, b.NumHeads), cmp.Or(s.headDim, width/b.NumHeads))
 	r := rotary(c)
 	b.Rotary, b.RotaryScaling = r.MaxWavelength, r.Scaling
 	return b

@@ -11,8 +11,7 @@ func qwen3(d *directory, n *network) {
 	bias := get(c, "attention_bias", false)
 	n.exportAs("Qwen3ForCausalLM")
 	n.Length = c.size("max_position_embeddings", 32768)
-	const defaultHeadDim = 128
-	n.llamaStack(d, defaultHeadDim, func(t nn.TransformerBlock, published string) {
+	n.llamaStack(d, stack{headDim: 128}, func(t nn.TransformerBlock, published string) {
 		b, x, rope := n.block(t.Name, published), blockInput, nn.RotaryEmbedding{MaxWavelength: t.Rotary, Scaling: t.RotaryScaling}
 
 		h := b.norm(x, "self_attention_layer_norm", "input_layernorm")

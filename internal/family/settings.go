@@ -21,19 +21,23 @@ type settings struct {
 	path   string // precedes a key in messages: "config.json: " or "config.json: rope_scaling."
 	values map[string]json.RawMessage
 	known  map[string]bool
+	nulls  map[string]bool // the keys that are set to null, for the few that transformers tells from absent ones
 
 	assumed map[string]any // the defaults that were used for absent keys; an export writes them out
 }
 
 // parse returns the settings in a JSON object.
 func (d *directory) parse(path string, object []byte) *settings {
-	s := &settings{dir: d, path: path, known: map[string]bool{}, assumed: map[string]any{}}
+	s := &settings{dir: d, path: path, known: map[string]bool{}, nulls: map[string]bool{}, assumed: map[string]any{}}
 	if object != nil {
 		if err := json.Unmarshal(object, &s.values); err != nil {
 			d.fail(fmt.Errorf("%s: expected a JSON object: %w", cmp.Or(strings.TrimRight(path, ":. "), ConfigFile), err))
 		}
 	}
-	maps.DeleteFunc(s.values, func(key string, v json.RawMessage) bool { return string(v) == "null" || strings.HasPrefix(key, "_") })
+	for key, v := range s.values {
+		s.nulls[key] = string(v) == "null"
+	}
+	maps.DeleteFunc(s.values, func(key string, _ json.RawMessage) bool { return s.nulls[key] || strings.HasPrefix(key, "_") })
 	d.opened = append(d.opened, s)
 	return s
 }

@@ -29,3 +29,8 @@ ropes = {"full_attention": linear, "sliding_attention": dict(rope_type="default"
 gemma = dict(num_key_value_heads=1, head_dim=6, query_pre_attn_scalar=3, sliding_window=4, sliding_window_pattern=2, rope_parameters=ropes)
 decoder("gemma3", hf.Gemma3TextConfig(**sizes, **gemma))
 decoder("qwen3", hf.Qwen3Config(**sizes, num_key_value_heads=1, head_dim=6, attention_bias=True, tie_word_embeddings=True), hf.Qwen2Tokenizer)
+decoder("mistral", hf.MistralConfig(**sizes, num_key_value_heads=1, head_dim=8, sliding_window=4))
+granite = dict(num_key_value_heads=1, embedding_multiplier=3.0, attention_multiplier=0.2, residual_multiplier=0.6, logits_scaling=1.5)
+decoder("granite", hf.GraniteConfig(**sizes, **granite, attention_bias=True))
+dense = dict(num_local_experts=0, layer_types=["attention"] * 2, position_embedding_type="rope", shared_intermediate_size=10, mamba_n_heads=2)
+decoder("granite-hybrid", hf.GraniteMoeHybridConfig(**sizes, **granite, **dense, tie_word_embeddings=True))

@@ -17,7 +17,7 @@ type Scheme struct {
 	caveat      string // how llama.cpp differs from the tokenizer
 }
 
-// words is the pattern of Llama 3 and Qwen, which differ in the length of a group of digits.
+// words is the Split of Llama 3 and Qwen, which differ in the length of a group of digits.
 func words(digits string) string {
 	return `Split("(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|` + digits + `| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+" Isolated)`
 }
@@ -30,6 +30,9 @@ var schemes = map[string]Scheme{
 	words(`\p{N}{1,3}`) + `, ByteLevel, BPE(ignore_merges)`: {Pre: "llama-bpe"},
 	words(`\p{N}`) + `, ByteLevel, BPE`:                     {Pre: "qwen2"},
 	`NFC, ` + words(`\p{N}`) + `, ByteLevel, BPE`:           {Pre: "qwen2"},
+
+	// Granite 4. The matches cover any text, so removing the rest isolates them.
+	strings.Replace(words(`\p{N}{1,3}`), "Isolated", "Removed invert", 1) + `, ByteLevel, BPE`: {Pre: "dbrx"},
 
 	// Gemma. No space is left for its Split.
 	`Replace(" " ▁), BPE(byte_fallback)`:                                {},

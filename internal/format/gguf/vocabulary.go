@@ -50,7 +50,7 @@ func ReadVocabulary(tokenizer json.Marshaler) (*Vocabulary, error) {
 	pipeline := strings.Join(steps(file.Normalizer, file.PreTokenizer, file.Model.component), ", ")
 	scheme, known := schemes[pipeline]
 	if !known {
-		return nil, fmt.Errorf("%w: its steps are %s (want those of GPT-2, SmolLM2, Llama 2 or 3, Qwen or Gemma)", ErrTokenizer, pipeline)
+		return nil, fmt.Errorf("%w: its steps are %s (want those of GPT-2, SmolLM2, Llama 2 or 3, Qwen, Granite or Gemma)", ErrTokenizer, pipeline)
 	}
 	v := &Vocabulary{Scheme: scheme, merges: file.Model.Merges, added: file.Added, unknown: file.Model.Unknown}
 	if err := json.Unmarshal(file.Model.Vocab, &v.ids); err != nil {
