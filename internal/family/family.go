@@ -126,7 +126,8 @@ func describe(d *directory, o Options) (*Model, error) {
 		c.reject("architectures", "a causal language model")
 	}
 	if n.Head == Language && n.Preprocessing != nil {
-		checkCausalTokenizer(d, TokenizerOf(n.Preprocessing.Preprocess))
+		n.checkCausalTokenizer(d)
+		rejectDecoderEmbedding(d)
 	}
 	if n.Type != timmType {
 		n.Unread = d.unread()

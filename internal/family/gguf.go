@@ -142,8 +142,8 @@ func (g *GGUF) warnings() []string {
 	for _, caveat := range g.vocabulary.Caveats() {
 		all = append(all, "warning: unlike the model's tokenizer, llama.cpp and Ollama "+caveat+" (for the same tokens, send token ids to llama-server)")
 	}
-	if g.model.Unread != nil {
-		all = append(all, "warning: "+g.model.Warning())
+	for _, warning := range g.model.Warnings() {
+		all = append(all, "warning: "+warning)
 	}
 	if g.model.Dropped != nil {
 		all = append(all, "warning: unused tensors are omitted: "+field.FirstFew(g.model.Dropped))

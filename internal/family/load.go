@@ -69,8 +69,8 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 	if random != nil {
 		p.note(false, "randomly initialized: %s", field.FirstFew(random))
 	}
-	if o.Unread != nil {
-		p.note(true, "%s", o.Warning())
+	for _, warning := range o.Warnings() {
+		p.note(true, "%s", warning)
 	}
 	if o.Dropped != nil {
 		p.note(false, "dropped, since the model does not use them: %s", field.FirstFew(o.Dropped))

@@ -25,6 +25,7 @@ type Origin struct {
 	Tensors []Tensor          `json:"tensors"`           // in the order of the layers
 	Dropped []string          `json:"dropped,omitempty"` // the published tensors that the model doesn't use, such as another head
 	Unread  []string          `json:"unread,omitempty"`  // the settings that are ignored: see [directory.unread]
+	Caveats []string          `json:"caveats,omitempty"` // the warnings about other settings that are not applied
 	Pooling bool              `json:"pooling,omitempty"` // the classifier replaces the pooling of sentence-transformers
 	Merged  bool              `json:"merged,omitempty"`  // Name is an adapter or a run, whose weights were merged
 	Local   bool              `json:"local,omitempty"`   // Name is a relative path, although it has the form OWNER/NAME

@@ -1,6 +1,7 @@
 package family
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,6 +33,15 @@ func rejectQuantized(c *settings) {
 			c.dir.fail(fmt.Errorf("%s%s: this is a quantized (4-bit or 8-bit) model, which is not supported: use the model that it was made from, "+
 				"whose name usually lacks a suffix such as -bnb-4bit, -GPTQ, -AWQ or -4bit, for example Qwen/Qwen3-0.6B", c.path, key))
 		}
+	}
+}
+
+// rejectDecoderEmbedding reports a language model whose hidden states sentence-transformers pools, such as Qwen3-Embedding.
+func rejectDecoderEmbedding(d *directory) {
+	d.absent = nil // few language models have the file, so a cache that can't tell is no error
+	if bytes.Contains(d.read(modulesFile), []byte(".Pooling")) {
+		d.fail(fmt.Errorf("%s: this is an embedding model built on a decoder, which is not supported: for embeddings, use an encoder such as "+
+			"sentence-transformers/all-MiniLM-L6-v2, and for text generation a model such as Qwen/Qwen3-0.6B", modulesFile))
 	}
 }
 
@@ -75,7 +85,10 @@ func (d *directory) unread() (keys []string) {
 	return keys
 }
 
-// Warning returns a message about the settings that are ignored.
-func (o *Origin) Warning() string {
-	return "ignored, since transformers 4.57 and 5 do not apply them to this model: " + field.FirstFew(o.Unread)
+// Warnings returns the messages about the settings that are ignored.
+func (o *Origin) Warnings() []string {
+	if o.Unread == nil {
+		return o.Caveats
+	}
+	return append([]string{"ignored, since transformers 4.57 and 5 do not apply them to this model: " + field.FirstFew(o.Unread)}, o.Caveats...)
 }

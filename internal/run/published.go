@@ -61,8 +61,8 @@ func (l Loader) published(ctx context.Context, name string, embeddings bool) (*R
 	for _, doubt := range source.Doubts {
 		l.notify("warning: %s", doubt)
 	}
-	if model.Unread != nil {
-		l.notify("warning: %s: %s", name, model.Warning())
+	for _, warning := range model.Warnings() {
+		l.notify("warning: %s: %s", name, warning)
 	}
 	if len(model.Dropped) > 0 {
 		l.notify("warning: %s: unused tensors in the file: %s", name, diag.List(model.Dropped))
