@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -110,6 +111,9 @@ func (r *Run) addInputFiles(all contents) (err error) {
 		}
 		for name, content := range own {
 			texts[name] = string(content)
+		}
+		if template, ok := texts[templateFile]; ok {
+			texts[templateFile] = chat.WithFixedDate(template)
 		}
 		if texts[tokenizerConfigFile], err = r.tokenizerConfig(t, texts); err != nil {
 			return err

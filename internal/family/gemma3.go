@@ -81,6 +81,9 @@ func (n *network) gemma3Architecture(blocks int, b nn.TransformerBlock, scalar f
 	modules["post_feedforward_layernorm"] = "post_ffw_norm"
 	a := n.runsAs("gemma3", blocks, b, modules)
 	a.ollamaImports = true
+	if b.RotaryScaling.Factor == 0 { // Ollama assumes the factor 8 for a long context, unless the file states one
+		a.settings["rope.scaling.type"], a.settings["rope.scaling.factor"] = "linear", 1.0
+	}
 	a.require(b.Activation == "gelu_tanh", "the hidden_activation gelu_pytorch_tanh")
 	a.require(!b.UseBias, "attention_bias: false")
 

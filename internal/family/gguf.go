@@ -180,7 +180,7 @@ func generationMetadata(w *dataset.Windows) gguf.Metadata {
 		"tokenizer.ggml.eos_token_ids": stops, // for Ollama
 	}
 	if w.Model.Template != "" {
-		m["tokenizer.chat_template"] = chat.WithSystem(w.Model.Template, w.Model.System)
+		m["tokenizer.chat_template"] = chat.WithSystem(chat.WithFixedDate(w.Model.Template), w.Model.System)
 	}
 	start, prompted := startToken(w)
 	m["tokenizer.ggml.add_bos_token"] = prompted

@@ -175,3 +175,27 @@ func TestADirectoryWarnsIfOllamaNeedsGGUF(t *testing.T) {
 		}
 	}
 }
+
+func TestExportedTemplatesHaveTheDateOfTraining(t *testing.T) {
+	t.Parallel()
+	const want = `{% if strftime_now is defined %}{{ "26 Jul 2024" }} {{ 'July 26' }}{% endif %}{{ messages[0].content }}`
+	run, dir := adaptedRun(t, "testdata/qwen2", nn.Lora{Rank: 1}), t.TempDir()
+	w := run.Preprocessing.Preprocess.Windows
+	w.Model.Template = strings.NewReplacer(`"26 Jul 2024"`, `strftime_now("%d %b %Y")`, `'July 26'`, `strftime_now('%B %d')`).Replace(want)
+	_, err := run.Export(dir)
+	must(t, err)
+	inDirectory, err := os.ReadFile(filepath.Join(dir, templateFile))
+	must(t, err)
+	if inGGUF := generationMetadata(w)["tokenizer.chat_template"]; inGGUF != want || string(inDirectory) != want {
+		t.Errorf("got %q in a GGUF file and %q in a directory", inGGUF, inDirectory)
+	}
+}
+
+func TestGemmaStatesItsRotaryScalingEvenIfItHasNone(t *testing.T) {
+	t.Parallel()
+	m, err := FromConfig([]byte(`{"model_type": "gemma3_text", "num_hidden_layers": 1}`), Options{})
+	must(t, err)
+	if got := m.gguf.settings["rope.scaling.factor"]; got != 1.0 {
+		t.Errorf("got the factor %v", got)
+	}
+}

@@ -69,14 +69,15 @@ func modelfile(from string, w *dataset.Windows, context int) (text string, warni
 	return b.String(), warnings
 }
 
-// templateWarnings names the features of a chat template that a [layout] lacks.
+// templateWarnings names the features of a chat template that a [layout] lacks. From its version 0.30 on, Ollama prefers the Jinja template
+// of a GGUF file if that has more features.
 func templateWarnings(template string) (warnings []string) {
-	const wayOut = " (serve a GGUF export with llama-server, which applies the model's own chat template)"
+	const wayOut = " (run a GGUF export with a later Ollama or with llama-server, which apply the model's own chat template)"
 	if strings.Contains(template, "tools") || strings.Contains(template, "tool_calls") {
-		warnings = append(warnings, "warning: the Modelfile does not cover tools, so Ollama rejects requests with tools, and drops tool calls and their results"+wayOut)
+		warnings = append(warnings, "warning: the Modelfile does not cover tools, so Ollama before 0.30 rejects requests with tools, and drops tool calls and their results"+wayOut)
 	}
 	if strings.Contains(template, "enable_thinking") || strings.Contains(template, "<think>") {
-		warnings = append(warnings, "warning: the Modelfile does not cover thinking, so Ollama can neither switch it off nor separate it from the answer"+wayOut)
+		warnings = append(warnings, "warning: the Modelfile does not cover thinking, so Ollama before 0.30 can neither switch it off nor separate it from the answer"+wayOut)
 	}
 	return warnings
 }

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"strings"
 	"time"
 
@@ -140,6 +141,19 @@ func (fixedClock) Call(_ value.State, args []value.Value, _ keywords) (value.Val
 		return value.None(), fmt.Errorf("strftime_now does not support the format %s", argument(args, 0).Repr())
 	}
 	return value.FromString(text), nil
+}
+
+// clockCall matches a call of strftime_now with a literal format.
+var clockCall = regexp.MustCompile(`\bstrftime_now\(\s*("[^"\\]*"|'[^'\\]*')\s*\)`)
+
+// WithFixedDate returns a template that writes the date of training in any program, where it would otherwise read the clock.
+func WithFixedDate(source string) string {
+	return clockCall.ReplaceAllStringFunc(source, func(call string) string {
+		if date := fixedDate.Replace(clockCall.FindStringSubmatch(call)[1]); !strings.Contains(date, "%") {
+			return date
+		}
+		return call // Render rejects its format
+	})
 }
 
 // argument returns argument i of a call, or none.
