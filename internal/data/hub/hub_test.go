@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -501,4 +502,24 @@ func TestAFolderOfTheOwnerHidesNeitherAnAddressNorACommit(t *testing.T) {
 			t.Errorf("IsName(%s) is not %v", s, want)
 		}
 	}
+}
+
+func TestAnExpiredLoginDoesNotBlockAPublicModel(t *testing.T) {
+	m := newMock(t)
+	write(t, filepath.Join(os.Getenv("HF_HOME"), "token"), "expired")
+	m.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		rejects := r.Header.Get("Authorization") != ""
+		if rejects {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		return rejects
+	}
+	var log strings.Builder
+	if _, err := load(t.Context(), name, dataset.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}); err != nil {
+		t.Fatal(err)
+	}
+	if sent := m.take("Bearer"); len(sent) != 1 || strings.Count(log.String(), "login may have expired") != 1 {
+		t.Errorf("got the requests %q and the log %q, want one token and one warning", sent, log.String())
+	}
+	wantError(t, "acme/private", "login may have expired")
 }

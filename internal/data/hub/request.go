@@ -76,9 +76,30 @@ func (r *repository) getOnce(ctx context.Context, address string, from int64, st
 		op, _ := errors.AsType[*net.OpError](err) // a machine without a network should not wait
 		return nil, TransientError{fmt.Errorf("not found locally or in the cache, and %s is unreachable: %w", r.endpoint.Redacted(), err), op == nil || op.Op == "read", -1}
 	}
+	if resp.StatusCode == http.StatusUnauthorized && r.token != "" {
+		return r.getWithoutToken(ctx, address, from, stall, resp)
+	}
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
 		return nil, errors.Join(r.explain(resp), resp.Body.Close())
 	}
+	return resp, nil
+}
+
+// getWithoutToken repeats a request that the Hub has answered with 401, which it does for an expired token even if the model is public.
+// If that succeeds, later requests omit the token too.
+func (r *repository) getWithoutToken(ctx context.Context, address string, from int64, stall time.Duration, rejected *http.Response) (*http.Response, error) {
+	const expired = "the Hub has rejected your token, so your login may have expired (run `hf auth login`, or renew HF_TOKEN)"
+	if err := rejected.Body.Close(); err != nil {
+		return nil, err
+	}
+	token := r.token
+	r.token = ""
+	resp, err := r.getOnce(ctx, address, from, stall)
+	if err != nil {
+		r.token = token
+		return nil, fmt.Errorf("%s; without the token: %w", expired, err)
+	}
+	r.env.Log.Warn(expired+"; continuing without it", "model", r.id)
 	return resp, nil
 }
 
