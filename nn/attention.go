@@ -3,7 +3,6 @@ package nn
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -152,10 +151,7 @@ func (a attention) bound(mem *arena, maxBatch int) attentionOp {
 func (a *attention) bindTo(mem *arena, maxBatch int) {
 	mem.output(maxBatch * a.queries.steps * a.width())
 	a.stats = mem.take(mem.fill.of(maxBatch * a.queries.steps * a.Heads * kernel.AttentionStats))
-	a.maxKeys = a.keys.steps
-	if a.keys.slot >= 0 && mem.tokens > 0 {
-		a.maxKeys = min(a.maxKeys, mem.tokens)
-	}
+	a.maxKeys = a.keys.longest(mem)
 	mem.share(a.Room(a.maxKeys))
 	if mem.sharing {
 		a.reserveShared(mem, maxBatch)
@@ -294,9 +290,9 @@ func (a *attention) backward(w *Workspace, dy []float32, x, dx qkv) {
 type mergedAttention struct{ attention }
 
 type mergedAttentionOp struct {
-	plan  attention
-	core  attentionOp
-	spare [4][]float32 // for the gradients of sources that other layers take, too; they grow on first use
+	plan    attention
+	core    attentionOp
+	targets gradientTargets
 }
 
 func (a mergedAttention) bind(mem *arena, maxBatch int) mergeOp {
@@ -313,38 +309,13 @@ func (a *attention) separate(x [4][]float32) qkv {
 	}
 }
 
-func (a *mergedAttentionOp) operands(sources []*stageOp) qkv {
-	var x [4][]float32
-	for i, s := range sources {
-		x[i] = s.y
-	}
-	return a.plan.separate(x)
-}
-
 func (a *mergedAttentionOp) forward(w *Workspace, sources []*stageOp) []float32 {
-	return a.core.forward(w, a.operands(sources))
+	return a.core.forward(w, a.plan.separate(outputsOf(sources)))
 }
 
-// backward writes directly into the gradient of a source, unless that already holds a contribution.
 func (a *mergedAttentionOp) backward(w *Workspace, dy []float32, sources []*stageOp) {
-	var d [4][]float32
-	var adds [4]bool
-	for i, s := range sources {
-		n := len(s.y)
-		switch {
-		case !s.learns():
-		case s.given:
-			a.spare[i] = slices.Grow(a.spare[i][:0], n)
-			d[i], adds[i] = a.spare[i][:n], true
-		default:
-			d[i], s.given = s.grad[:n], true
-		}
-	}
+	d := a.targets.begin(sources, false)
 	clear(d[3])
-	a.core.backward(w, dy, a.operands(sources), a.plan.separate(d))
-	for i, s := range sources {
-		if adds[i] {
-			s.receive(w, d[i])
-		}
-	}
+	a.core.backward(w, dy, a.plan.separate(outputsOf(sources)), a.plan.separate(d))
+	a.targets.end(w, sources)
 }

@@ -8,7 +8,7 @@ import (
 // In a block, the layers of self-attention are fused if they appear in this order, and if no other layer takes their outputs or shares them:
 //
 //	x ─┬─ projection ─ rotary_embedding ─┐
-//	   ├─ projection ─ rotary_embedding ─┼─ dot_product_attention        the rotary embeddings are optional, but equal
+//	   ├─ projection ─ rotary_embedding ─┼─ dot_product_attention        the rotary embeddings are optional, but equal and not partial
 //	   └─ projection ────────────────────┘
 //
 // One operation then writes the queries, keys and values side by side, and the next rotates each head while it is in the cache. The
@@ -51,7 +51,7 @@ func matchAttention(layers []namedLayer, previous string, uses map[string]int) (
 			return nil, 0
 		}
 		n++
-		if r, ok := layers[n].spec.(*RotaryEmbedding); ok && r.Inputs == "" && uses[l.name] == 0 && rotates(p.shape(1)) {
+		if r, ok := layers[n].spec.(*RotaryEmbedding); ok && r.Inputs == "" && r.Dim == 0 && uses[l.name] == 0 && rotates(p.shape(1)) {
 			l, turns[i], n = layers[n], rotary{r.MaxWavelength, r.Scaling}, n+1
 		}
 		if uses[l.name] != 1 {

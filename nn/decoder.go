@@ -22,6 +22,7 @@ type decoderState struct {
 	w        *Workspace
 	steps    int
 	cached   int         // values of a timestep in the KV cache
+	stateLen int         // values of the recurrent state of a sequence
 	classes  int         // width of the final softmax, which is not among the operations of w; 0: there is none
 	narrowed [][]float32 // buffers for the outputs of stages: see narrow
 
@@ -38,6 +39,7 @@ type decoderPass struct {
 	positions  []int // of each row in its sequence
 	wanted     []int // the rows whose output is needed
 	cached     int   // values of each timestep that the layers so far have written to the KV cache
+	updated    int   // values of the recurrent state that they have updated
 }
 
 // begin starts a pass.
@@ -61,7 +63,7 @@ const DecoderSteps = 64
 var stepwise = []string{
 	"activation", "add", "average", "concat", "dense", "dot_product_attention", "dropout", "embedding", "layer_normalization", "layer_scale",
 	"leaky_relu", "maximum", "multiply", "normalization", "position_embedding", "projection", "rescaling", "rms_normalization",
-	"rotary_embedding", "shared", "sine_position_encoding", "subtract", "token_and_position_embedding",
+	"rotary_embedding", "shared", "sine_position_encoding", "slice", "subtract", "token_and_position_embedding",
 }
 
 // NewDecoder returns a decoder for a causal model with inputs of shape [timesteps, ...]. batch is the number of sequences decoded
@@ -84,7 +86,7 @@ func NewDecoder(spec Spec, input []int, batch int) (*Decoder, error) {
 	if _, err := b.build(spec, step); err != nil {
 		return nil, err
 	}
-	d := &Decoder{&decoderState{steps: input[0], cached: b.cached, sequences: make([]kvcache.Extension, batch)}}
+	d := &Decoder{&decoderState{steps: input[0], cached: b.cached, stateLen: b.stateLen, sequences: make([]kvcache.Extension, batch)}}
 	if s, ok := b.last().(softmax); ok {
 		d.classes = s.width
 		b.chain.plans = b.chain.plans[:len(b.chain.plans)-1]
@@ -124,7 +126,7 @@ func (d *Decoder) Read(params, x []float32, steps int) []float32 {
 }
 
 // NewCache returns a KV cache for [Decoder.Extend]. It suits all decoders of the same spec.
-func (d *Decoder) NewCache() *kvcache.Pool { return kvcache.NewPool(d.cached) }
+func (d *Decoder) NewCache() *kvcache.Pool { return kvcache.NewPool(d.cached, d.stateLen) }
 
 // Extend is like Read for sequences of different lengths, whose caches the caller keeps. x holds the timesteps of one extension after
 // another, in total no more than Read accepts. The result has only the outputs that they ask for, before [Decoder.Softmax]. It is nil if
@@ -137,7 +139,7 @@ func (d *Decoder) Extend(params, x []float32, extensions []kvcache.Extension, ca
 	narrowed := false
 	for i := range w.stages {
 		w.forwardStage(i)
-		if pass.cached == d.cached && !narrowed && !w.aborted { // after the last attention, no row affects another
+		if pass.cached == d.cached && pass.updated == d.stateLen && !narrowed && !w.aborted { // from here on, no row affects another
 			d.narrow(i)
 			narrowed = true
 		}
@@ -190,11 +192,19 @@ func (d *Decoder) Len() int { return d.past }
 // Cap returns the maximum length of the sequences.
 func (d *Decoder) Cap() int { return d.steps }
 
-// Truncate discards all timesteps from n on.
-func (d *Decoder) Truncate(n int) { d.past = min(d.past, n) }
+// Truncate discards all timesteps from n on. A model with a recurrent state, such as that of a [GatedDeltaRule], can discard only all
+// timesteps or none, and otherwise panics.
+func (d *Decoder) Truncate(n int) {
+	if d.stateLen > 0 && 0 < n && n < d.past {
+		panic("nn: a Decoder with a recurrent state can only be truncated to 0 timesteps")
+	}
+	d.past = min(d.past, n)
+}
 
 // Bytes returns the decoder's memory use in bytes when its sequences have their maximum length. See also [Workspace.Bytes].
-func (d *Decoder) Bytes() int { return d.w.Bytes() + len(d.sequences)*d.steps*d.pool.StepBytes() }
+func (d *Decoder) Bytes() int {
+	return d.w.Bytes() + len(d.sequences)*(d.steps*d.pool.StepBytes()+4*d.stateLen)
+}
 
 // positions returns the maximum sequence length for the current sample. The layers of a decoder treat each timestep as a sample.
 func (b *builder) positions() int {
@@ -206,8 +216,8 @@ func (b *builder) positions() int {
 
 // checkStepwise returns an error if a decoder can't compute a layer.
 func (b *builder) checkStepwise(l LayerSpec) error {
-	if b.kept == 0 || !isPrimitive(l) || slices.Contains(stepwise, l.Kind()) {
+	if b.kept == 0 || !isPrimitive(l) || slices.Contains(stepwise, l.Kind()) || slices.Contains(recurrentKinds, l.Kind()) {
 		return nil
 	}
-	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s, and those that consist of them, such as transformer_decoder", l.Kind(), field.Either(stepwise))
+	return fmt.Errorf("%s does not support incremental decoding, because it mixes timesteps; the supported layers are %s, and those that consist of them, such as transformer_decoder", l.Kind(), field.Either(slices.Concat(stepwise, recurrentKinds)))
 }

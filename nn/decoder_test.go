@@ -29,6 +29,10 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 		if yes.Draw(t, "composed") {
 			layers = append(layers, NewDense(4, "tanh"), drawnComposedBlock(t, true))
 		}
+		recurrent := yes.Draw(t, "recurrent")
+		if recurrent {
+			layers = append(layers, drawnDeltaNet(t, 0)...)
+		}
 		layers = append(layers, NewDense(vocabulary, "softmax"))
 		whole := append(slices.Clone(layers), NewFlatten()) // as the loss wants it
 		m, err := Build(Spec{Layers: whole, Loss: meanSquared}, []int{steps}, Target{Len: steps * vocabulary})
@@ -45,6 +49,9 @@ func TestStepByStepASequenceHasTheBitsOfTheWhole(t *testing.T) {
 			t.Fatal(err)
 		}
 		again := rapid.IntRange(0, steps-1).Draw(t, "again from")
+		if recurrent {
+			again = 0
+		}
 		for d.Len() < steps {
 			begin := d.Len()
 			some := rapid.IntRange(1, min(DecoderSteps, steps-begin)).Draw(t, "at once")

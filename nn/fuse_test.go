@@ -59,6 +59,7 @@ func TestFusedMicrobatchesKeepTheirBits(t *testing.T) {
 		"tied tokens":    {Layers: llamaLike(letters, 16, 24, 4, 2, 1, 0), Lora: &Lora{Rank: 2, TrainableTokenIndices: tokens}},
 		"untied tokens":  {Layers: untied, Lora: &Lora{Rank: 2, TrainableTokenIndices: tokens}},
 		"trained head":   {Layers: untied, Lora: &Lora{Rank: 2, Trainable: []string{"head"}}, Precision: Int8},
+		"delta net":      {Layers: slices.Concat(untied[:2], deltaNet(0, 1, 4, 2, 3, 3), untied[2:]), Lora: &Lora{Rank: 2, Layers: []string{"query", "dense", "beta0"}}},
 		"sliding window": {Layers: languageLayers(slidingAttention(7)), Lora: &Lora{Rank: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -41,7 +41,7 @@ type goldenCase struct {
 func readGolden(t *testing.T) golden {
 	t.Helper()
 	g := readRecord(t, "testdata/golden.json")
-	for _, file := range []string{"testdata/layers.json", "testdata/transformers.json", "testdata/vision.json"} {
+	for _, file := range []string{"testdata/layers.json", "testdata/transformers.json", "testdata/vision.json", "testdata/delta.json"} {
 		g.Cases = append(g.Cases, readRecord(t, file).Cases...)
 	}
 	return g

@@ -44,3 +44,41 @@ func (w *Workspace) shareGradients(mem *arena) {
 		}
 	}
 }
+
+// outputsOf returns the outputs of up to four stages.
+func outputsOf(sources []*stageOp) (y [4][]float32) {
+	for i, s := range sources {
+		y[i] = s.y
+	}
+	return y
+}
+
+// gradientTargets lets a merge write directly into the gradient of each of up to four sources, unless that already holds a contribution.
+type gradientTargets struct {
+	spare [4][]float32 // for the other gradients; they grow on first use
+	adds  [4]bool
+}
+
+// begin returns the memory for the gradients. A source that needs none gets nil, unless all is set.
+func (t *gradientTargets) begin(sources []*stageOp, all bool) (d [4][]float32) {
+	for i, s := range sources {
+		n := len(s.y)
+		t.adds[i] = s.learns() && s.given
+		if s.learns() && !s.given {
+			d[i], s.given = s.grad[:n], true
+		} else if s.learns() || all {
+			t.spare[i] = slices.Grow(t.spare[i][:0], n)[:n]
+			d[i] = t.spare[i]
+		}
+	}
+	return d
+}
+
+// end adds the gradients that were not written directly.
+func (t *gradientTargets) end(w *Workspace, sources []*stageOp) {
+	for i, s := range sources {
+		if t.adds[i] {
+			s.receive(w, t.spare[i])
+		}
+	}
+}

@@ -92,7 +92,7 @@ func joinsInputs(l LayerSpec) bool {
 		return true
 	case *Concat:
 		return len(l.Branches) == 0
-	case *DotProductAttention:
+	case *DotProductAttention, *GatedDeltaRule:
 		return true
 	case *MultiHeadAttention, *TransformerDecoder, *Block:
 		return len(placeOf(l).Inputs.List()) > 1

@@ -86,6 +86,8 @@ func (tw *batchTwin) run(layers []LayerSpec, x [][]float64, shape []int) ([][]fl
 			tw.params = rest
 		} else if a, ok := l.(*DotProductAttention); ok {
 			x, shape = tw.attend(a, sources[0], sources[1], sources[2], sources[3:]...)
+		} else if r, ok := l.(*GatedDeltaRule); ok {
+			x, shape = tw.deltaRule(r, sources[0], sources[1], sources[2])
 		} else if c, ok := l.(composite); ok && len(sources) > 1 {
 			x, shape = tw.compose(c, sources)
 		} else if joinsInputs(l) {
@@ -247,6 +249,15 @@ func (tw *batchTwin) layer(l LayerSpec, x [][]float64, shape []int) ([][]float64
 		return tw.biases(l, len(x), shape[0])
 	case *Projection:
 		return tw.project(l, x, shape)
+	case *CausalConv1D:
+		return tw.causalConv(l, x, shape), shape
+	case *Slice:
+		return each(func(_ int, v []float64) (all []float64) {
+			for r := range len(v) / in {
+				all = append(all, row64(v, r, in)[l.Start:][:l.Size]...)
+			}
+			return all
+		}), append(slices.Clone(shape[:len(shape)-1]), l.Size)
 	case *RotaryEmbedding:
 		return rotated(l, x, shape), shape
 	case composite:
@@ -561,6 +572,9 @@ func drawnLayers(t *rapid.T) (layers []LayerSpec, input []int, vocabulary int) {
 			} else {
 				layers = append(layers, drawnAttention(t, len(layers))...)
 			}
+		}
+		if rapid.IntRange(0, 3).Draw(t, "delta net") == 3 {
+			layers = append(layers, drawnDeltaNet(t, len(layers))...)
 		}
 		if vocabulary > 0 && yes.Draw(t, "reversed") {
 			layers = append(layers, drawDense(t, width, "tanh"), &Shared{Layer: "words", Reverse: true})

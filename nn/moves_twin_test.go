@@ -39,7 +39,10 @@ func (tw *batchTwin) moved(l LayerSpec, x [][]float64, shape []int) ([][]float64
 			return (v[i] - l.Mean[i%c%len(l.Mean)]) / math.Sqrt(l.Variance[i%c%len(l.Variance)])
 		})
 	case *LayerScale:
-		gamma := tw.cut(c)
+		gamma := slices.Clone(tw.cut(c))
+		for i := 0; i < c && l.Logarithmic; i++ {
+			gamma[i] = math.Exp(gamma[i])
+		}
 		return each(shape, func(v []float64, i int) float64 { return v[i] * gamma[i%c] })
 	case *PatchPositionEmbedding:
 		return tw.patchPositions(l, x, shape)

@@ -134,6 +134,14 @@ func (a timeAxis) rows(w *Workspace) int {
 	return w.masks[a.slot].start[w.n]
 }
 
+// longest returns the most rows that a sample can have within the capacity of a workspace.
+func (a timeAxis) longest(mem *arena) int {
+	if a.slot >= 0 && mem.tokens > 0 {
+		return min(a.steps, mem.tokens)
+	}
+	return a.steps
+}
+
 // stored returns the timesteps of sample i that are stored, and the row of the first.
 func (a timeAxis) stored(w *Workspace, i int) (steps interval, at int) {
 	if a.slot < 0 {

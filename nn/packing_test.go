@@ -36,6 +36,7 @@ func TestPackingChangesNoResult(t *testing.T) {
 		"encoder":         {[]LayerSpec{NewPositionEmbedding(words + 3), encoder, mean}, true},
 		"decoder":         {[]LayerSpec{&SinePositionEncoding{MaxWavelength: 100}, decoder, mean}, true},
 		"composed":        {[]LayerSpec{normalizedAttention(), mean}, true},
+		"delta net":       {append(deltaNet(0, 1, 4, 2, 3, 3), mean), true},
 		"cross-attention": {[]LayerSpec{encoder, cross, mean}, true},
 		"first token":     {[]LayerSpec{encoder, crop(0, 1), NewFlatten()}, true},
 		"middle tokens":   {[]LayerSpec{NewBidirectional(lstm), crop(9, 12), NewFlatten()}, true},

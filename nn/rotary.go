@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -13,6 +14,7 @@ import (
 type RotaryEmbedding struct {
 	MaxWavelength float64       `yaml:"max_wavelength" json:"max_wavelength"`      // maximum wavelength (base) of the rotations
 	Scaling       RotaryScaling `yaml:"scaling,omitempty" json:"scaling,omitzero"` // scaling of the frequencies, see [RotaryScaling]
+	Dim           int           `yaml:"dim,later,omitempty" json:"dim,omitempty"`  // if set, only the first dim elements of each head are rotated
 	Place         `yaml:",inline"`
 }
 
@@ -22,6 +24,7 @@ func (*RotaryEmbedding) Kind() string { return "rotary_embedding" }
 func (r *RotaryEmbedding) Validate() error {
 	return errors.Join(
 		field.Check(r.MaxWavelength >= 1 && r.MaxWavelength <= 1e12, "max_wavelength", r.MaxWavelength, "a number from 1 to 1e12"),
+		field.Check(r.Dim >= 0 && r.Dim%2 == 0, "dim", r.Dim, "an even number, or 0 for the whole head"),
 		field.Within("scaling", r.Scaling.validate()),
 	)
 }
@@ -30,9 +33,12 @@ func (r *RotaryEmbedding) add(b *builder) error {
 	if !rotates(b.shape) {
 		return fmt.Errorf("expected an input of shape timesteps x heads x features, with an even number of features, got %s", shapeString(b.shape))
 	}
+	if r.Dim > b.shape[2] {
+		return field.Check(false, "dim", r.Dim, "at most %d, the size of a head", b.shape[2])
+	}
 	o := rotation{
 		rotary: rotary{r.MaxWavelength, r.Scaling}, timeAxis: timeAxis{b.mask, b.shape[0]},
-		heads: b.shape[1], dim: b.shape[2], positions: b.positions(), inPlace: b.reusable,
+		heads: b.shape[1], dim: b.shape[2], turned: cmp.Or(r.Dim, b.shape[2]), positions: b.positions(), inPlace: b.reusable,
 	}
 	return b.push(operation{plan: o, name: r.Kind(), reusable: true, packed: true})
 }
@@ -47,10 +53,11 @@ type rotation struct {
 	rotary
 	timeAxis
 	heads, dim int
+	turned     int  // elements of a head that are rotated
 	positions  int  // rows of turns
 	inPlace    bool // y overwrites x
 
-	turns   []float32 // [positions, dim]
+	turns   []float32 // [positions, turned]
 	reverse bool      // the current pass is backward
 }
 
@@ -58,7 +65,7 @@ func (r rotation) bind(mem *arena, maxBatch int) op {
 	if !r.inPlace {
 		mem.output(maxBatch * r.steps * r.heads * r.dim)
 	}
-	r.turns = mem.rotaryTable(r.rotary, r.positions, r.dim)
+	r.turns = mem.rotaryTable(r.rotary, r.positions, r.turned)
 	return &r
 }
 
@@ -85,7 +92,14 @@ func (r *rotation) rotate(w *Workspace, x []float32, reverse bool) []float32 {
 				position = p.w.decoding.positions[i]
 			}
 			heads := vectors{x: p.dst, time: r.timeAxis, stride: r.heads * r.dim, at: first * r.dim}
-			kernel.Rotate(heads.of(p.w, i), r.turns[position*r.dim:], steps.len(), end-first, r.dim, r.reverse)
+			x, turns := heads.of(p.w, i), r.turns[position*r.turned:]
+			if r.turned == r.dim {
+				kernel.Rotate(x, turns, steps.len(), end-first, r.dim, r.reverse)
+				continue
+			}
+			for head := range end - first {
+				kernel.Rotate(x.Right(head*r.dim), turns, steps.len(), 1, r.turned, r.reverse)
+			}
 		}
 	})
 	return x

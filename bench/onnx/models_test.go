@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"strconv"
+	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -41,6 +42,9 @@ func (m model) about() *dataset.Preprocessing {
 
 func models() (all []model, err error) {
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
+		if strings.Contains(string(f.Text), "gated_delta_rule") { // it can't be exported
+			continue
+		}
 		m, err := synthetic(f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)

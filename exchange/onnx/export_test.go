@@ -65,8 +65,9 @@ func TestEveryLayerHasAConversion(t *testing.T) {
 			exported = append(exported, n.Layer.Kind())
 		}
 	}
+	onlyInQwen35 := []string{"causal_conv1d", "gated_delta_rule", "slice"}
 	for _, kind := range nn.LayerKinds() {
-		if !slices.Contains(exported, kind) {
+		if !slices.Contains(exported, kind) && !slices.Contains(onlyInQwen35, kind) {
 			t.Errorf("layer %s: add it to everyLayer and to convert in layers.go, and run bench/onnx", kind)
 		}
 	}
@@ -343,6 +344,22 @@ func TestIRVersionSupportsTheOpset(t *testing.T) {
 		}
 		if m, err := onnxpb.Decode(file); err != nil || m.IrVersion != want {
 			t.Errorf("opset %d: got IR version %d, %v, want %d", opset, m.GetIrVersion(), err, want)
+		}
+	}
+}
+
+func TestTheLayersOfQwen35AreRejectedByName(t *testing.T) {
+	t.Parallel()
+	for _, layer := range []string{"causal_conv1d: {kernel_size: 2}", "slice: {size: 1}", "layer_scale: {logarithmic: true}", "rotary_embedding: {max_wavelength: 10, dim: 2}"} {
+		shape := "[4]"
+		if strings.HasPrefix(layer, "rotary") {
+			shape = "[1, 4]"
+		}
+		text := "data: {synthetic: {samples: 9}}\nmodel: [projection: {output_shape: " + shape + "}, " + layer + ", flatten, dense: {units: 1}]\nloss: mse"
+		kind, _, _ := strings.Cut(layer, ":")
+		_, err := Export(snapshotOf(t, text, []int{3, 2}, nil), Options{Input: []int{3, 2}})
+		if err == nil || !strings.Contains(err.Error(), kind) || !strings.Contains(err.Error(), "can't be exported") {
+			t.Errorf("%s: got the error %v", layer, err)
 		}
 	}
 }

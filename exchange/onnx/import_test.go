@@ -52,6 +52,9 @@ var oneWay = regexp.MustCompile("attention|bidirectional|lora|transformer|positi
 func TestModelsRoundTrip(t *testing.T) {
 	same := 0
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
+		if strings.Contains(string(f.Text), "gated_delta_rule") { // see TestTheLayersOfQwen35AreRejectedByName
+			continue
+		}
 		j, err := job.Parse(f.Name, f.Text)
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package onnx
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/dlnode/dlnode/nn"
@@ -25,6 +26,9 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 	case *nn.PReLU:
 		v = e.withTensor("PRelu", at, "alpha")
 	case *nn.LayerScale:
+		if l.Logarithmic {
+			return nil, errors.New("layer_scale with logarithmic: true can't be exported")
+		}
 		v = e.withTensor("Mul", at, "gamma")
 	case *nn.Rescaling:
 		v = e.columnwise(in, "Mul", l.Scale, "Add", l.Offset)
@@ -117,6 +121,9 @@ func (e *exporter) convert(layer nn.LayerSpec, at site) (v *value, err error) {
 	case *nn.PatchPositionEmbedding:
 		v, err = e.patchPositionEmbedding(l, at)
 	case *nn.RotaryEmbedding:
+		if l.Dim != 0 {
+			return nil, errors.New("rotary_embedding with dim can't be exported")
+		}
 		v = e.rotaryEmbedding(l, at)
 	case *nn.Projection:
 		v = e.projection(l, at)

@@ -5,7 +5,10 @@
 //	        │  page  │  page  │
 //	second  └────────┴────────┴─► page
 //
-// A shared page is copied before it is written. Nothing here is safe for concurrent use, except for [Sequence.Pages].
+// A shared page is copied before it is written. If the model has recurrent layers, each sequence also has their state. That holds only
+// for the whole sequence, so such sequences share nothing.
+//
+// Nothing here is safe for concurrent use, except for [Sequence.Pages] and [Sequence.State].
 package kvcache
 
 import (
@@ -19,10 +22,21 @@ type Pool struct {
 	width int
 	users map[*float32]int // the number of sequences that have a page, by its first element
 	free  [][]float32
+
+	stateLen int
+	states   int // in use
 }
 
-// NewPool returns a pool for a model that caches width values for each timestep.
-func NewPool(width int) *Pool { return &Pool{width: max(width, 1), users: map[*float32]int{}} }
+// NewPool returns a pool for a model that caches width values for each timestep, and has a recurrent state of stateLen values.
+func NewPool(width, stateLen int) *Pool {
+	return &Pool{width: max(width, 1), users: map[*float32]int{}, stateLen: stateLen}
+}
+
+// Shares reports whether a new sequence can begin with timesteps of another: see [Pool.Fork].
+func (p *Pool) Shares() bool { return p.stateLen == 0 }
+
+// StateBytes returns the memory of the recurrent states in use.
+func (p *Pool) StateBytes() int { return 4 * p.states * p.stateLen }
 
 // Steps returns the number of timesteps that fit into the pages in use.
 func (p *Pool) Steps() int { return len(p.users) * kernel.PageSteps }
@@ -42,7 +56,13 @@ func (p *Pool) take() (page []float32) {
 }
 
 // A Sequence is the pages of one text. The zero value has none.
-type Sequence struct{ pages [][]float32 }
+type Sequence struct {
+	pages [][]float32
+	state []float32
+}
+
+// State returns the recurrent state.
+func (s Sequence) State() []float32 { return s.state }
 
 // Pages returns the pages in the order of their timesteps.
 func (s Sequence) Pages() [][]float32 { return s.pages }
@@ -50,17 +70,26 @@ func (s Sequence) Pages() [][]float32 { return s.pages }
 // pagesFor returns the number of pages that some timesteps need.
 func pagesFor(steps int) int { return (steps + kernel.PageSteps - 1) / kernel.PageSteps }
 
-// Fork returns a new sequence that begins with the first timesteps of s.
+// Fork returns a new sequence that begins with the first timesteps of s. These must be none unless the pool [Pool.Shares].
 func (p *Pool) Fork(s Sequence, steps int) Sequence {
+	if steps > 0 && !p.Shares() {
+		panic("kvcache: a sequence with a recurrent state cannot be forked")
+	}
 	shared := slices.Clone(s.pages[:pagesFor(steps)])
 	for _, page := range shared {
 		p.users[&page[0]]++
 	}
-	return Sequence{shared}
+	return Sequence{pages: shared}
 }
 
-// Reserve makes the timesteps of s from lo to hi writable.
+// Reserve makes the timesteps of s from lo to hi writable. If lo is 0, it resets the recurrent state to zeros.
 func (p *Pool) Reserve(s *Sequence, lo, hi int) {
+	if s.state == nil && p.stateLen > 0 {
+		s.state = make([]float32, p.stateLen)
+		p.states++
+	} else if lo == 0 {
+		clear(s.state)
+	}
 	for len(s.pages) < pagesFor(hi) {
 		s.pages = append(s.pages, p.take())
 	}
@@ -82,7 +111,10 @@ func (p *Pool) Release(s *Sequence) {
 			p.free = append(p.free, page)
 		}
 	}
-	s.pages = nil
+	if s.state != nil {
+		p.states--
+	}
+	*s = Sequence{}
 }
 
 // An Extension is the part of a forward pass that belongs to one sequence.

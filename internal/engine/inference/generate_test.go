@@ -18,6 +18,12 @@ import (
 // writerModel trains a small language model on a text that repeats itself.
 func writerModel(t testing.TB, window int) *inference.Predictor {
 	t.Helper()
+	return writerWith(t, window, "")
+}
+
+// writerWith is writerModel with further layers before the last.
+func writerWith(t testing.TB, window int, layers string) *inference.Predictor {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "text.txt")
 	if err := os.WriteFile(path, []byte(strings.Repeat("Ein Männlein steht im Walde, ganz still und stumm.\n", 60)), 0o644); err != nil {
 		t.Fatal(err)
@@ -26,7 +32,7 @@ func writerModel(t testing.TB, window int) *inference.Predictor {
 data: {corpus: {path: '`+path+`', sequence_length: `+strconv.Itoa(window)+`}}
 model:
   - embedding: {input_dim: 22, output_dim: 16}
-  - residual: [multi_head_attention: {num_heads: 2, key_dim: 8, use_causal_mask: true, rotary: 100}]
+  - residual: [multi_head_attention: {num_heads: 2, key_dim: 8, use_causal_mask: true, rotary: 100}]`+layers+`
   - dense: {units: 22, activation: softmax}
 loss: sparse_categorical_crossentropy
 optimizer: {adam: {learning_rate: 0.01}}

@@ -19,7 +19,8 @@ import (
 //	waiting ──admit──► active ──► finished
 //	   ▲─────evict───────┘
 //
-// The prompts are sorted, so each has its longest common prefix with the one before it, and takes over that part of its KV cache.
+// The prompts are sorted, so each has its longest common prefix with the one before it, and takes over that part of its KV cache,
+// unless the model has a recurrent state.
 // A row of a pass depends only on the tokens of its own sequence. So no decision of the scheduler changes a result.
 type scheduler struct {
 	*Predictor
@@ -134,7 +135,7 @@ func (s *scheduler) plan() {
 
 // cacheWith returns the bytes of the KV cache with some more tokens. The prefix doesn't count, or a long one would prevent batching.
 func (s *scheduler) cacheWith(tokens int) int {
-	return (s.pool.Steps() - len(s.prefix) + tokens) * s.pool.StepBytes()
+	return (s.pool.Steps()-len(s.prefix)+tokens)*s.pool.StepBytes() + s.pool.StateBytes()
 }
 
 // admit makes the first waiting sequence active, unless it should wait for a later pass.
@@ -147,7 +148,7 @@ func (s *scheduler) admit() bool {
 	cached := q.sharedWith(s.prefix)
 	if len(s.active) > 0 {
 		newest := s.active[len(s.active)-1]
-		cachedSoon := newest.prefilling() && q.sharedWith(newest.context()) >= cached+worthWaiting
+		cachedSoon := s.pool.Shares() && newest.prefilling() && q.sharedWith(newest.context()) >= cached+worthWaiting
 		crowded := s.cacheWith(len(q.context())-cached) > s.cacheBytes/4*3 // the rest is for the answers
 		if cachedSoon || crowded {
 			return false
@@ -193,7 +194,7 @@ func (s *scheduler) forward(ctx context.Context) (ready []*sequence, err error) 
 	s.computed += len(s.input)
 	for i, e := range s.extensions {
 		q := s.active[i]
-		if q.prefilling() && len(s.waiting) > 0 {
+		if q.prefilling() && len(s.waiting) > 0 && s.pool.Shares() {
 			s.pool.Release(&s.prefixCache)
 			s.prefix = q.context()[:e.Past+e.Steps]
 			s.prefixCache = s.pool.Fork(q.cache, len(s.prefix))

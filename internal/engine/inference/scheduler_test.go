@@ -109,3 +109,21 @@ func TestABatchReportsProgressAndCanBeCancelled(t *testing.T) {
 		t.Errorf("got %v after %v", err, counts)
 	}
 }
+
+func TestSequencesWithARecurrentStateShareNothingAndTakeTurns(t *testing.T) {
+	t.Parallel()
+	p := writerWith(t, 48, `
+  - causal_conv1d: {kernel_size: 3, name: qkv}
+  - dense: {units: 1, activation: sigmoid, name: gate}
+  - gated_delta_rule: {num_key_heads: 1, key_dim: 4, inputs: [qkv, gate, gate]}
+  - projection: {output_shape: [16]}`)
+	requests, how := interleaved(7, 20), inference.Sampling{MaxTokens: 40, Temperature: 1} // so the window slides
+	want, alone, errAlone := p.CompleteWithin(t.Context(), requests, how, 200, 1, 1000)
+	got, tight, errTight := p.CompleteWithin(t.Context(), requests, how, 13, 8, 300)
+	if err := errors.Join(errAlone, errTight); err != nil || !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %v, want %v (%v)", got, want, err)
+	}
+	if tight.Computed <= alone.Computed || tight.Leaked > 0 {
+		t.Errorf("no sequence was evicted, or pages have leaked: %+v; one at a time: %+v", tight, alone)
+	}
+}
