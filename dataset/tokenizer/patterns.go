@@ -14,6 +14,7 @@ const (
 	gpt2Pattern   = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
 	llama3Pattern = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	qwen2Pattern  = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+	qwen35Pattern = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?[\p{L}\p{M}]+|\p{N}| ?[^\s\p{L}\p{M}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 )
 
 // finder returns the first match in text that begins at from or later, or -1.
@@ -48,9 +49,11 @@ func (p pattern) finder() (finder, error) {
 	case gpt2Pattern:
 		return match(gpt2Word), nil
 	case llama3Pattern:
-		return match(func(text []byte, from int) int { return llama3Word(text, from, 3) }), nil
+		return match(func(text []byte, from int) int { return llama3Word(text, from, 3, letter) }), nil
 	case qwen2Pattern:
-		return match(func(text []byte, from int) int { return llama3Word(text, from, 1) }), nil
+		return match(func(text []byte, from int) int { return llama3Word(text, from, 1, letter) }), nil
+	case qwen35Pattern:
+		return match(func(text []byte, from int) int { return llama3Word(text, from, 1, letter|patternMark) }), nil
 	}
 	return simple(*p.Regex)
 }
@@ -61,7 +64,7 @@ func simple(expression string) (finder, error) {
 	re, err := regexp.Compile(expression)
 	special := strings.ContainsAny(expression, `\.^$`) || strings.Contains(expression, "(?") || strings.Contains(expression, "[:")
 	if err != nil || special || re.Match(nil) {
-		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen 2, or one without character classes and anchors)", expression)
+		return nil, fmt.Errorf("pattern: %q is not supported (expected the pattern of GPT-2, Llama 3 or Qwen, or one without character classes and anchors)", expression)
 	}
 	return func(text []byte, from int) (int, int) {
 		at := re.FindIndex(text[from:])
@@ -103,6 +106,18 @@ func run(text []byte, at int, class, mask property) int {
 	return at
 }
 
+// runOfAny returns the end of the characters from at on that have one of some properties.
+func runOfAny(text []byte, at int, some property) int {
+	for at < len(text) {
+		r, n := utf8.DecodeRune(text[at:])
+		if properties(r)&some == 0 {
+			break
+		}
+		at += n
+	}
+	return at
+}
+
 // spaces returns the end of \s+(?!\S)|\s+ at from: a run of whitespace, except for the last space before a word.
 func spaces(text []byte, from int) int {
 	end := run(text, from, space, space)
@@ -137,18 +152,19 @@ func contraction(text []byte, anyCase bool) int {
 	return 0
 }
 
-// llama3Word returns the end of the match of llama3Pattern at from. A number has at most digits digits.
-func llama3Word(text []byte, from, digits int) int {
+// llama3Word returns the end of the match of llama3Pattern at from. A number has at most digits digits, and the characters of a word have
+// one of the properties in letters.
+func llama3Word(text []byte, from, digits int, letters property) int {
 	if text[from] == '\'' {
 		if n := contraction(text[from+1:], true); n > 0 {
 			return from + 1 + n
 		}
 	}
-	const classes = letter | number | space
+	classes := letters | number | space
 	r, n := utf8.DecodeRune(text[from:])
 	class := properties(r) & classes
-	if class == letter {
-		return run(text, from+n, letter, letter)
+	if class&letters != 0 {
+		return runOfAny(text, from+n, letters)
 	}
 	if class == number {
 		at := from
@@ -162,7 +178,7 @@ func llama3Word(text []byte, from, digits int) int {
 		return at
 	}
 	if r != '\r' && r != '\n' {
-		if end := run(text, from+n, letter, letter); end > from+n {
+		if end := runOfAny(text, from+n, letters); end > from+n {
 			return end
 		}
 	}

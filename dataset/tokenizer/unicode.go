@@ -23,10 +23,11 @@ const (
 	punctuationMark                      // P
 	control                              // C: what BERT removes
 	unknown                              // x: newer than Hugging Face's normalization tables
+	patternMark                          // K: \p{M} in patterns
 	upper                                // has a lower-case character
 )
 
-const propertyLetters = "LNswnMmPCx"
+const propertyLetters = "LNswnMmPCxK"
 
 // unicodeTable holds the character properties that Hugging Face uses. Go's own tables follow another Unicode version and change
 // between Go releases, whereas token ids must be stable.

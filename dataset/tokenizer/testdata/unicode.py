@@ -56,6 +56,7 @@ PROPERTIES = {
     "P": pieces(pre_tokenizers.Punctuation()),
     "C": empty(normalizers.BertNormalizer(**{**bert, "clean_text": True})),
     "x": unknown(),
+    "K": matches(r"\p{M}"),
 }
 
 
