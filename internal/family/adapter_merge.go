@@ -159,7 +159,7 @@ type merger struct {
 
 // key returns the name of a tensor without the parts in which PEFT and the versions of transformers differ.
 func (m *merger) key(name string) string {
-	name = strings.NewReplacer(peftPrefix, "", ".base_layer.", ".", ".token_adapter.", ".", ".modules_to_save.", ".").Replace(name)
+	name = strings.NewReplacer(peftPrefix, "", ".base_layer.", ".", ".token_adapter.", ".", ".modules_to_save.", ".", textPart, ".").Replace(name)
 	return strings.TrimPrefix(m.model.loaded(Tensor{Name: name}).Name, m.model.prefix)
 }
 

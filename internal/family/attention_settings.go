@@ -69,20 +69,20 @@ const (
 	slidingAttention = "sliding_attention"
 )
 
-// layerTypes reads which blocks have a sliding window. By default, every n-th block from the given one has none.
-func (s *settings) layerTypes(blocks, first, n int) []string {
-	types := periodicTypes(blocks, first, n)
+// layerTypes reads which blocks have full attention, and which the other type. By default, every n-th block from the given one has the former.
+func (s *settings) layerTypes(other string, blocks, first, n int) []string {
+	types := periodicTypes(other, blocks, first, n)
 	given := get(s, "layer_types", types)
-	if len(given) != blocks || slices.ContainsFunc(given, func(t string) bool { return t != fullAttention && t != slidingAttention }) {
-		s.reject("layer_types", "%d times %s or %s", blocks, fullAttention, slidingAttention)
+	if len(given) != blocks || slices.ContainsFunc(given, func(t string) bool { return t != fullAttention && t != other }) {
+		s.reject("layer_types", "%d times %s or %s", blocks, fullAttention, other)
 		return types
 	}
 	return given
 }
 
 // periodicTypes returns layer types with full attention in every n-th block from the given one.
-func periodicTypes(blocks, first, n int) []string {
-	types := slices.Repeat([]string{slidingAttention}, blocks)
+func periodicTypes(other string, blocks, first, n int) []string {
+	types := slices.Repeat([]string{other}, blocks)
 	for i := first; i < blocks; i += n {
 		types[i] = fullAttention
 	}

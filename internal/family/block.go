@@ -130,6 +130,16 @@ func (b *block) scale(x, name string, factor float64) string {
 	return b.push(&nn.Rescaling{Scale: nn.Numbers{factor}, Offset: nn.Numbers{0}, Place: b.place(name, x)})
 }
 
+func (b *block) activation(x, function string) string {
+	return b.push(&nn.Activation{Function: function, Place: b.place(x+"_"+function, x)})
+}
+
+// gate multiplies x by an activation function of gates.
+func (b *block) gate(x, gates, function string) string {
+	gates = b.activation(gates, function)
+	return b.push(&nn.Multiply{Place: b.place(x+"_gated", x, gates)})
+}
+
 // attention takes queries, keys, values and optionally a position bias. It has the dropout rate of the model.
 func (b *block) attention(a nn.DotProductAttention, inputs ...string) string {
 	a.Dropout, a.Place = b.n.dropout, b.place("attention", inputs...)

@@ -46,7 +46,8 @@ func (r *Run) config(dtype string) (string, error) {
 			edits["sentence_transformers"] = map[string]string{"activation_fn": identityModule}
 		}
 	}
-	if rope := get[map[string]any](d.config, "rope_parameters", nil); rope["rope_theta"] != nil && !d.config.has("rope_scaling") {
+	rope := get[map[string]any](d.config, "rope_parameters", nil)
+	if rope["rope_theta"] != nil && !d.config.has("rope_scaling") && r.Type != qwen35Text { // transformers 4 lacks that family
 		edits["rope_theta"], edits["rope_parameters"] = rope["rope_theta"], nil
 		delete(rope, "rope_theta")
 		if kind := cmp.Or(rope["rope_type"], rope["type"]); kind != nil && kind != "default" {

@@ -43,7 +43,7 @@ func gemma3(d *directory, n *network) {
 	base := n.base("model.")
 	tokens := n.embeddings(base+"embed_tokens", c.size("vocab_size", 262208))
 	n.add(nn.NewRescaling(float64(float32(math.Sqrt(float64(n.Width))))))
-	types := c.layerTypes(c.count("num_hidden_layers", 26), pattern-1, pattern)
+	types := c.layerTypes(slidingAttention, c.count("num_hidden_layers", 26), pattern-1, pattern)
 	for i, kind := range types {
 		b, x := n.block(blockName(i), fmt.Sprintf("%slayers.%d.", base, i)), blockInput
 
@@ -114,11 +114,11 @@ func (a *architecture) slideWindows(types []string, window int, wavelength float
 	a.settings["attention.sliding_window"] = window
 	a.settings["rope.freq_base_swa"] = wavelength
 	a.settings["rope.local.freq_base"] = wavelength // for Ollama
-	if slices.Equal(types, periodicTypes(len(types), gemma3Period-1, gemma3Period)) {
+	if slices.Equal(types, periodicTypes(slidingAttention, len(types), gemma3Period-1, gemma3Period)) {
 		return
 	}
 	period := cmp.Or(slices.Index(types, fullAttention)+1, len(types)+1)
 	a.settings["attention.sliding_window_pattern"] = period
-	a.require(slices.Equal(types, periodicTypes(len(types), period-1, period)), "layer_types that repeat")
+	a.require(slices.Equal(types, periodicTypes(slidingAttention, len(types), period-1, period)), "layer_types that repeat")
 	a.warnings = append(a.warnings, "warning: Ollama assumes full attention in every sixth block, unlike this model (run it with llama.cpp)")
 }

@@ -73,6 +73,9 @@ var inBlock = regexp.MustCompile(`^\w+\.(\d+)\.(.+)$`)
 func (a *architecture) tensors(published []safetensors.Lazy, prefix string) (all []gguf.Tensor, err error) {
 	for _, p := range published {
 		block, kind := "", path.Ext(p.Name)
+		if kind != ".weight" && kind != ".bias" { // a parameter that belongs directly to a larger module has its own entry
+			kind = ""
+		}
 		module := strings.TrimSuffix(strings.TrimPrefix(p.Name, prefix), kind)
 		if m := inBlock.FindStringSubmatch(module); m != nil {
 			block, module = "blk."+m[1]+".", m[2]

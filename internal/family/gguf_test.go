@@ -103,7 +103,7 @@ func TestARunAndItsDirectoryGiveTheSameGGUF(t *testing.T) {
 		must(t, cmp.Or(errWrite, err))
 		return b
 	}
-	for _, model := range []string{"llama", "qwen2", "qwen3", "gemma3", "gpt2", "granite-hybrid"} {
+	for _, model := range []string{"llama", "qwen2", "qwen3", "gemma3", "gpt2", "granite-hybrid", "qwen3_5"} {
 		base, exported := changed(t, model, ConfigFile, `{"attention_bias": null}`), t.TempDir()
 		run := adaptedRun(t, base, nn.Lora{Rank: 1})
 		g, err := run.GGUF()

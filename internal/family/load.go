@@ -66,6 +66,9 @@ func (o *Origin) Plan(net *nn.Model, data *dataset.Preprocessing) (*Plan, error)
 	if o.Pooling {
 		p.note(false, "the pooling of sentence-transformers is dropped for the classifier of transformers (to keep it, set pretrained.head: embedding)")
 	}
+	if o.Type == qwen35Text {
+		p.note(false, "this model has recurrent layers, so a prefix that chats share is computed for each of them")
+	}
 	if random != nil {
 		p.note(false, "randomly initialized: %s", field.FirstFew(random))
 	}

@@ -32,7 +32,7 @@ func modernBERT(d *directory, n *network) {
 	tokens.MaskZero, tokens.PaddingID = true, n.textInput(d, tokens.InputDim, 0)
 	n.addNorm(base+"embeddings.norm", "embeddings_norm")
 	n.addDropout()
-	for i, kind := range c.layerTypes(c.count("num_hidden_layers", 22), 0, c.size("global_attn_every_n_layers", 3)) {
+	for i, kind := range c.layerTypes(slidingAttention, c.count("num_hidden_layers", 22), 0, c.size("global_attn_every_n_layers", 3)) {
 		b, x, h := n.block(blockName(i), fmt.Sprintf("%slayers.%d.", base, i)), blockInput, blockInput
 		if i > 0 {
 			h = b.norm(x, "self_attention_layer_norm", "attn_norm")

@@ -65,8 +65,10 @@ func (n *network) unused(published ...string) {
 	}
 }
 
-// oldNames replaces the names that TensorFlow gave to the tensors of a normalization.
-var oldNames = strings.NewReplacer(".gamma", ".weight", ".beta", ".bias")
+// oldNames replaces the names that TensorFlow gave to the tensors of a normalization, and the prefix of a text model beside a vision part.
+var oldNames = strings.NewReplacer(".gamma", ".weight", ".beta", ".bias", textPart, ".")
+
+const textPart = ".language_model."
 
 // match finds the tensors of the table in a file, and records those of the file that the table lacks.
 func (m *Model) match(f *weights.File) error {

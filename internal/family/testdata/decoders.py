@@ -11,9 +11,9 @@ common = dict(vocab_size=len(tokens) + 2, bos_token_id=0, eos_token_id=0)
 sizes = dict(hidden_size=8, num_hidden_layers=2, num_attention_heads=2, intermediate_size=12, max_position_embeddings=48, **common)
 
 
-def decoder(name, config, tokenizer=hf.GPT2Tokenizer):
+def decoder(name, config, tokenizer=hf.GPT2Tokenizer, published=hf.AutoModelForCausalLM):
     folder = fresh(name)
-    scatter(hf.AutoModelForCausalLM.from_config(config)).save_pretrained(folder)
+    scatter(published.from_config(config)).save_pretrained(folder)
     tokenizer(vocabulary, merges).save_pretrained(folder)
     model, tokenizer = hf.AutoModelForCausalLM.from_pretrained(folder), hf.AutoTokenizer.from_pretrained(folder)
     record(folder, texts, lambda x: model(tokenizer(x["text"], return_tensors="pt").input_ids).logits[0, -1].softmax(-1))
@@ -34,3 +34,8 @@ granite = dict(num_key_value_heads=1, embedding_multiplier=3.0, attention_multip
 decoder("granite", hf.GraniteConfig(**sizes, **granite, attention_bias=True))
 dense = dict(num_local_experts=0, layer_types=["attention"] * 2, position_embedding_type="rope", shared_intermediate_size=10, mamba_n_heads=2)
 decoder("granite-hybrid", hf.GraniteMoeHybridConfig(**sizes, **granite, **dense, tie_word_embeddings=True))
+rope = dict(rope_type="default", rope_theta=50.0, partial_rotary_factor=0.5, mrope_section=[1, 1, 0], mrope_interleaved=True)
+delta = dict(linear_num_key_heads=2, linear_num_value_heads=4, linear_key_head_dim=3, linear_value_head_dim=3, linear_conv_kernel_dim=3)
+qwen35 = hf.Qwen3_5TextConfig(**sizes, **delta, num_key_value_heads=1, head_dim=8, full_attention_interval=2, rope_parameters=rope, tie_word_embeddings=True)
+vision = dict(depth=1, hidden_size=4, intermediate_size=4, num_heads=1, out_hidden_size=8, patch_size=1, num_position_embeddings=4)
+decoder("qwen3_5", hf.Qwen3_5Config(text_config=qwen35, vision_config=vision, tie_word_embeddings=True), hf.Qwen3_5Tokenizer, hf.AutoModelForImageTextToText)

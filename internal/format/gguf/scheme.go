@@ -31,6 +31,9 @@ var schemes = map[string]Scheme{
 	words(`\p{N}`) + `, ByteLevel, BPE`:                     {Pre: "qwen2"},
 	`NFC, ` + words(`\p{N}`) + `, ByteLevel, BPE`:           {Pre: "qwen2"},
 
+	// Qwen3.5, whose words include combining marks.
+	`NFC, ` + strings.NewReplacer(`\p{L}+`, `[\p{L}\p{M}]+`, `\s\p{L}`, `\s\p{L}\p{M}`).Replace(words(`\p{N}`)) + `, ByteLevel, BPE`: {Pre: "qwen35"},
+
 	// Granite 4. The matches cover any text, so removing the rest isolates them.
 	strings.Replace(words(`\p{N}{1,3}`), "Isolated", "Removed invert", 1) + `, ByteLevel, BPE`: {Pre: "dbrx"},
 

@@ -1,0 +1,85 @@
+package family
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// deltaNetModules holds GGUF's names for the modules of Qwen3.5 that differ from Llama's.
+var deltaNetModules = map[string]string{
+	"post_attention_layernorm": "post_attention_norm",
+	"linear_attn.in_proj_qkv":  "attn_qkv", "linear_attn.in_proj_z": "attn_gate", "linear_attn.in_proj_a": "ssm_alpha", "linear_attn.in_proj_b": "ssm_beta",
+	"linear_attn.conv1d": "ssm_conv1d", "linear_attn.norm": "ssm_norm", "linear_attn.out_proj": "ssm_out",
+	"linear_attn.A_log": "ssm_a", "linear_attn.dt_bias": "ssm_dt.bias",
+}
+
+// qwen35Architecture describes the model to llama.cpp. Rotary embeddings cover the first rotated elements of a head.
+func (n *network) qwen35Architecture(types []string, b nn.TransformerBlock, rotated int, net deltaNet) {
+	modules := maps.Clone(llamaModules)
+	maps.Copy(modules, deltaNetModules)
+	a := n.runsAs("qwen35", len(types), b, modules)
+	period, pairs := max(1, slices.Index(types, fullAttention)+1), int32(rotated/2)
+	maps.Copy(a.settings, gguf.Metadata{
+		"full_attention_interval": period,
+		"rope.dimension_count":    rotated,
+		"rope.dimension_sections": []int32{(pairs + 2) / 3, (pairs + 1) / 3, pairs / 3, 0}, // the pairs for time, height and width alternate
+		"ssm.conv_kernel":         net.kernelSize,
+		"ssm.group_count":         net.keyHeads,
+		"ssm.state_size":          net.keyDim,
+		"ssm.time_step_rank":      net.heads,
+		"ssm.inner_size":          net.heads * net.valueDim,
+	})
+	a.require(slices.Equal(types, periodicTypes(linearAttention, len(types), period-1, period)), "layer_types that repeat")
+	a.require(net.keyDim == net.valueDim, "a linear_value_head_dim that equals linear_key_head_dim")
+	a.adjust = net.adjust
+}
+
+// adjust converts a tensor to the layout of llama.cpp.
+func (net deltaNet) adjust(t *gguf.Tensor) {
+	values := net.heads * net.valueDim
+	switch name := strings.TrimSuffix(t.Name, ".weight"); name[strings.LastIndexByte(name, '.')+1:] {
+	case "attn_norm", "post_attention_norm", "attn_q_norm", "attn_k_norm", "output_norm":
+		rewrite(t, func(dst, src []float32) {
+			for i, v := range src {
+				dst[i] = 1 + v // the norms of llama.cpp are not zero-centered
+			}
+		})
+	case "ssm_a":
+		rewrite(t, func(dst, src []float32) {
+			kernel.Exp(dst, src)
+			kernel.Scale(dst, dst, -1)
+		})
+		net.tileHeads(t, net.heads, 1)
+	case "bias": // of ssm_dt
+		net.tileHeads(t, net.heads, 1)
+	case "ssm_alpha", "ssm_beta":
+		net.tileHeads(t, net.heads*t.Shape[1], t.Shape[1])
+	case "ssm_conv1d":
+		t.Shape, t.Exact = []int{t.Shape[0], net.kernelSize}, true
+		fallthrough
+	case "attn_qkv", "attn_gate":
+		net.tileHeads(t, t.Shape[0]*t.Shape[1], net.valueDim*t.Shape[1])
+	case "ssm_out":
+		net.tileHeads(t, values, net.valueDim)
+	}
+}
+
+// tileHeads reorders the value heads, of size elements each, with which each span of a tensor ends. In transformers, those that share a
+// key head are adjacent, whereas llama.cpp cycles through the key heads.
+func (net deltaNet) tileHeads(t *gguf.Tensor, span, size int) {
+	group := net.heads / net.keyHeads
+	rewrite(t, func(dst, src []float32) {
+		copy(dst, src)
+		for first := span - net.heads*size; first < len(src); first += span {
+			for head := range net.heads {
+				from := head%net.keyHeads*group + head/net.keyHeads
+				copy(dst[first+head*size:], src[first+from*size:][:size])
+			}
+		}
+	})
+}
