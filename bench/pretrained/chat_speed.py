@@ -24,6 +24,7 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 import peft
+import psutil
 import torch
 import transformers
 from torch.nn.utils.rnn import pad_sequence
@@ -110,16 +111,21 @@ def peer_steps(loss_of: Callable[[Any, list[Chat]], torch.Tensor], dtype: torch.
         yield
 
 
-def time_turns(programs: dict[str, Steps], turns: int) -> dict[str, list[float]]:
+def cpu_time() -> float:
+    """Returns the seconds that this process and its running children have computed."""
+    return time.process_time() + sum(float(child.cpu_times().user + child.cpu_times().system) for child in psutil.Process().children())
+
+
+def time_turns(programs: dict[str, Steps], turns: int, clock: Callable[[], float]) -> dict[str, list[float]]:
     seconds: dict[str, list[float]] = {name: [] for name in programs}
     with contextlib.ExitStack() as running:
         for steps in programs.values():
             next(running.enter_context(contextlib.closing(steps)))
         for _ in range(turns):
             for name, steps in programs.items():
-                start = time.perf_counter()
+                start = clock()
                 next(steps)
-                seconds[name].append(time.perf_counter() - start)
+                seconds[name].append(clock() - start)
     return seconds
 
 
@@ -134,6 +140,7 @@ def main() -> None:
     parser.add_argument("--no-shared", action="store_true", help="omit the peer that shares the prefix")
     parser.add_argument("--apart", action="store_true", help="for programs that do not fit into memory together")
     parser.add_argument("--peer-microbatch", type=int, choices=(1, 2, 4, 8), default=BATCH, help="the peers accumulate gradients")
+    parser.add_argument("--cpu-time", action="store_true", help="for a busy machine; fair only with one thread, since idle threads spin")
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--turns", type=int, default=5)
     args = parser.parse_args()
@@ -150,7 +157,7 @@ def main() -> None:
             programs[f"PEFT with a shared prefix, {dtype}"] = peer_steps(shared_loss, dtype, args)
     seconds: dict[str, list[float]] = {}
     for together in [{name: steps} for name, steps in programs.items()] if args.apart else [programs]:
-        seconds |= time_turns(together, args.turns)
+        seconds |= time_turns(together, args.turns, cpu_time if args.cpu_time else time.perf_counter)
     print("| program | chats per second | dlnode's speedup |\n|---|--:|--:|")
     for name, times in seconds.items():
         ratios = [theirs / ours for theirs, ours in zip(times, seconds["dlnode"])]

@@ -52,7 +52,7 @@ def language(bench, name, prompt=PROMPT):
     compare(bench, "adapter", run, bench.adapt(base, run), tokenizer, prompt)
 
 
-def training(bench, name):
+def training(bench, name, rate=0.05):
     """Three steps of gradient descent on all weights, for one chat."""
     model, tokenizer = AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32), AutoTokenizer.from_pretrained(name)
     messages = [{"role": "user", "content": CHATS[2]["prompt"]}, {"role": "assistant", "content": CHATS[2]["completion"]}]
@@ -61,14 +61,14 @@ def training(bench, name):
     shutil.rmtree("tuned")
     run = bench.train({
         "pretrained": name, "data": {"chats": {"path": "chat.jsonl", "sequence_length": 64}}, "loss": "sparse_categorical_crossentropy",
-        "optimizer": {"sgd": {"learning_rate": 0.05}}, "batch": 1, "epochs": 3,
+        "optimizer": {"sgd": {"learning_rate": rate}}, "batch": 1, "epochs": 3,
     })
     ours = bench.load(AutoModelForCausalLM, bench.export(run))
 
     prompt = tokenizer.apply_chat_template(messages[:1], add_generation_prompt=True)["input_ids"]
     ids = torch.tensor([prompt + tokenizer(messages[1]["content"] + tokenizer.eos_token).input_ids])
     labels = ids.masked_fill(torch.arange(ids.shape[1]) < len(prompt), -100)
-    before, optimizer = [p.clone() for p in model.parameters()], torch.optim.SGD(model.parameters(), lr=0.05)
+    before, optimizer = [p.clone() for p in model.parameters()], torch.optim.SGD(model.parameters(), lr=rate)
     with torch.enable_grad():
         for _ in range(3):
             optimizer.zero_grad()
@@ -76,6 +76,11 @@ def training(bench, name):
             optimizer.step()
     changes = [torch.cat([(p - b).flatten() for p, b in zip(m.parameters(), before)]) for m in (ours, model)]
     bench.compare("change of the weights", *changes)
+
+
+def granite(bench, name):
+    language(bench, name)
+    training(bench, name, 0.002)
 
 
 def save_random(config, shard="10MB"):
@@ -119,5 +124,8 @@ CHECKS = {
     "distilbert/distilgpt2": language,
     "random Qwen 2": randomized(transformers.Qwen2Config(**SIZES)),
     "random Qwen3": randomized(transformers.Qwen3Config(**SIZES, head_dim=64, tie_word_embeddings=True, rope_theta=1e6)),
+    "ibm-granite/granite-4.0-350m": granite,
+    "random Mistral": randomized(transformers.MistralConfig(**SIZES, sliding_window=16)),
+    "random Qwen3.5": randomized(transformers.Qwen3_5TextConfig(**SIZES | {"num_hidden_layers": 4}, linear_num_key_heads=2, linear_num_value_heads=4)),
     "random Gemma 3": randomized(transformers.Gemma3TextConfig(**SIZES, head_dim=256, sliding_window=16, sliding_window_pattern=2)),
 }

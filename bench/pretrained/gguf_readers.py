@@ -178,8 +178,7 @@ def check_llama_cpp(model: Model, kind: str) -> None:
     with serve(command, "/health") as address:
         prompts = QUESTIONS
         if model.chats:
-            date = {"chat_template_kwargs": {"date_string": "26 Jul 2024"}}  # dlnode's; the template of Llama 3.2 would insert today's
-            prompts = [post(address, "/apply-template", {"messages": [{"role": "user", "content": q}], **date})["prompt"] for q in QUESTIONS]
+            prompts = [post(address, "/apply-template", {"messages": [{"role": "user", "content": q}]})["prompt"] for q in QUESTIONS]
         ids = [post(address, "/tokenize", {"content": p, "add_special": True})["tokens"] for p in prompts]
         answers = [post(address, "/completion", {"prompt": p, "n_predict": model.max_tokens})["content"].strip() for p in prompts]
     report(reader, "token ids", ids, model.ids)
