@@ -62,7 +62,7 @@ func (b *baseModel) describe() *recipe.Base {
 	return &recipe.Base{
 		Input: b.input(), Length: b.Length, MaxLength: b.maxLength, Preprocessing: b.Preprocessing, Pooling: b.Pooling, Embeds: b.Head == family.Embedding,
 		OutputLayer: family.OutputLayer, Outputs: b.Outputs, Labels: b.Labels, Classifier: b.Model, Task: b.task, Width: b.Width,
-		Tags: b.Head == family.Tagger, Epochs: b.epochs,
+		Tags: b.Head == family.Tagger, Epochs: b.epochs, Projections: b.Projections,
 	}
 }
 

@@ -59,6 +59,7 @@ type Model struct {
 	Width         int                    // hidden size of a text model
 	HeadLayers    []string               // the layers with weights that a classifier adds to the backbone
 	LoraLayers    []string               // the default of lora.layers; nil for the query and value projections
+	Projections   []string               // the linear layers of its blocks that nn.TransformerDecoder lacks
 	Loss          string                 // the loss that matches the activation of the published head
 
 	// An embedding is the model's output, divided by its L2 norm if Normalize is set, and then truncated to Dim values unless that is 0.

@@ -52,6 +52,7 @@ func qwen35(d *directory, n *network) {
 	n.Head, n.Length, n.Width = Language, c.size("max_position_embeddings", 32768), c.size("hidden_size", 4096)
 	n.norms = norms{epsilon: c.number("rms_norm_eps", 1e-6, minEpsilon, 1), rms: true, zeroCentered: true}
 	n.LoraLayers = []string{"query", "value", "query_key_value"}
+	n.Projections = []string{"query_key_value", "attention_gate", "time_step", "beta"}
 	t := nn.NewTransformerDecoder(c.size("intermediate_size", 12288), c.size("num_attention_heads", 16)).TransformerBlock
 	t.NumKeyValueHeads, t.KeyDim = c.keyHeads(t.NumHeads, 4, 256)
 	rope, net := partialRotary(c, t.KeyDim), readDeltaNet(c)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strings"
 )
 
 // The method for a published language model. bench/pretrained/chats.py measures its epochs.
@@ -59,10 +60,11 @@ func heldFraction(samples int) float64 {
 
 // languageTuning returns the plan that fine-tunes a language model with LoRA.
 func languageTuning(k Kind, d Data, b *Base, command string) Plan {
+	layers := append([]string{"query", "key", "value", "attention_output", "feedforward_*"}, b.Projections...)
 	m := Method{
 		Name: "LoRA", Command: command, Batch: 8, Micro: 2, Epochs: minLoraEpochs, Frozen: true, Int8: true,
 		Rate: fmt.Sprint(steadyRate), RateInRounds: fmt.Sprint(steadyRate),
-		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [query, key, value, attention_output, feedforward_*]",
+		Fields: "lora: # trains low-rank adapters; the model stays frozen\n  rank: 8\n  alpha: 48\n  layers: [" + strings.Join(layers, ", ") + "]",
 	}
 	if d.Samples == 0 || d.Samples >= FewSequences || d.Held {
 		m.Validation = heldFraction(d.Samples)

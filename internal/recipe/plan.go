@@ -70,6 +70,9 @@ type Base struct {
 	Tags          bool // the job's head classifies each token
 	Width         int  // hidden size of a text model
 
+	// Projections names the linear layers of its blocks that a transformer_decoder lacks.
+	Projections []string
+
 	OutputLayer string   // the name of a classifier's last layer
 	Outputs     int      // of the published classifier; 0 if there is none
 	Labels      []string // its names for them, if it has any
