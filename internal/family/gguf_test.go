@@ -165,7 +165,7 @@ func TestACanceledGGUFLeavesNoFile(t *testing.T) {
 
 func TestADirectoryWarnsIfOllamaNeedsGGUF(t *testing.T) {
 	t.Parallel()
-	for model, want := range map[string]string{"qwen2": "", "qwen3": "cannot import a directory of qwen3", "llama": "other tokens"} {
+	for model, want := range map[string]string{"qwen2": "", "mistral": "unable to import a directory of mistral", "llama": "other tokens"} {
 		run := adaptedRun(t, changed(t, model, ConfigFile, `{"attention_bias": null}`), nn.Lora{Rank: 1})
 		run.Preprocessing.Preprocess.Windows.Model.Template = "{% for m in messages %}{{ m.content }}{% endfor %}"
 		notes, err := run.Export(t.TempDir())

@@ -83,7 +83,7 @@ func templateWarnings(template string) (warnings []string) {
 }
 
 // importWarnings says what goes wrong if Ollama converts the directory of a chat model itself.
-func (a *architecture) importWarnings(w *dataset.Windows) []string {
+func (a *architecture) importWarnings(modelType string, w *dataset.Windows) []string {
 	vocabulary, err := gguf.ReadVocabulary(w.Tokenizer)
 	if err := cmp.Or(a.err, err); err != nil {
 		return []string{fmt.Sprintf("warning: %v; run the model with transformers or dlnode generate", err)}
@@ -91,7 +91,7 @@ func (a *architecture) importWarnings(w *dataset.Windows) []string {
 	var problem string
 	switch start, prompted := startToken(w); {
 	case !a.ollamaImports:
-		problem = "cannot import a directory of " + a.name
+		problem = "may be unable to import a directory of " + modelType
 	case vocabulary.Pre == "gpt-2" || vocabulary.Pre == "smollm": // it recognizes a pre-tokenizer only by the pattern of a Split
 		problem = "would split some texts into other tokens than the training did, if it imports this directory"
 	case start != "" && !prompted:
