@@ -31309,3 +31309,2096 @@ underloop:
 	JNZ  row
 	VZEROUPPER
 	RET
+
+DATA fifthBits<>+0(SB)/4, $0x00000001
+DATA fifthBits<>+4(SB)/4, $0x00000002
+DATA fifthBits<>+8(SB)/4, $0x00000004
+DATA fifthBits<>+12(SB)/4, $0x00000008
+DATA fifthBits<>+16(SB)/4, $0x00000010
+DATA fifthBits<>+20(SB)/4, $0x00000020
+DATA fifthBits<>+24(SB)/4, $0x00000040
+DATA fifthBits<>+28(SB)/4, $0x00000080
+DATA fifthBits<>+32(SB)/4, $0x00000100
+DATA fifthBits<>+36(SB)/4, $0x00000200
+DATA fifthBits<>+40(SB)/4, $0x00000400
+DATA fifthBits<>+44(SB)/4, $0x00000800
+DATA fifthBits<>+48(SB)/4, $0x00001000
+DATA fifthBits<>+52(SB)/4, $0x00002000
+DATA fifthBits<>+56(SB)/4, $0x00004000
+DATA fifthBits<>+60(SB)/4, $0x00008000
+DATA fifthBits<>+64(SB)/4, $0x00010000
+DATA fifthBits<>+68(SB)/4, $0x00020000
+DATA fifthBits<>+72(SB)/4, $0x00040000
+DATA fifthBits<>+76(SB)/4, $0x00080000
+DATA fifthBits<>+80(SB)/4, $0x00100000
+DATA fifthBits<>+84(SB)/4, $0x00200000
+DATA fifthBits<>+88(SB)/4, $0x00400000
+DATA fifthBits<>+92(SB)/4, $0x00800000
+DATA fifthBits<>+96(SB)/4, $0x01000000
+DATA fifthBits<>+100(SB)/4, $0x02000000
+DATA fifthBits<>+104(SB)/4, $0x04000000
+DATA fifthBits<>+108(SB)/4, $0x08000000
+DATA fifthBits<>+112(SB)/4, $0x10000000
+DATA fifthBits<>+116(SB)/4, $0x20000000
+DATA fifthBits<>+120(SB)/4, $0x40000000
+DATA fifthBits<>+124(SB)/4, $0x80000000
+GLOBL fifthBits<>(SB), RODATA|NOPTR, $128
+
+// func decodeQ40Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ40Vec256(SB), $0-48
+	MOVQ         dst+0(FP), AX
+	MOVQ         dstStride+32(FP), CX
+	SHLQ         $0x02, CX
+	MOVQ         src+8(FP), DX
+	MOVQ         srcStride+40(FP), BX
+	MOVQ         blocks+24(FP), SI
+	MOVQ         group+16(FP), DI
+	VBROADCASTSS c0000000800000008<>+0(SB), Y0
+	CMPQ         DI, $0x00
+	JNE          after0
+
+group0:
+	VBROADCASTSS (DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x00, Y1, Y1
+	VPMOVZXBD    2(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, (AX)
+	VPMOVZXBD    10(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 32(AX)
+	VPMOVZXBD    2(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 64(AX)
+	VPMOVZXBD    10(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	VZEROUPPER
+	RET
+
+DATA c0000000800000008<>+0(SB)/8, $0x0000000800000008
+GLOBL c0000000800000008<>(SB), RODATA|NOPTR, $8
+
+// func decodeQ41Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ41Vec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ srcStride+40(FP), BX
+	MOVQ blocks+24(FP), SI
+	MOVQ group+16(FP), DI
+	CMPQ DI, $0x00
+	JNE  after0
+
+group0:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS (DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VPMOVZXBD    4(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, (AX)
+	VPMOVZXBD    12(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 32(AX)
+	VPMOVZXBD    4(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 64(AX)
+	VPMOVZXBD    12(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	VZEROUPPER
+	RET
+
+// func decodeQ50Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ50Vec256(SB), $0-48
+	MOVQ         dst+0(FP), AX
+	MOVQ         dstStride+32(FP), CX
+	SHLQ         $0x02, CX
+	MOVQ         src+8(FP), DX
+	MOVQ         srcStride+40(FP), BX
+	MOVQ         blocks+24(FP), SI
+	MOVQ         group+16(FP), DI
+	VBROADCASTSS c0000001000000010<>+0(SB), Y0
+	CMPQ         DI, $0x00
+	JNE          after0
+
+group0:
+	VBROADCASTSS (DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x00, Y1, Y1
+	VBROADCASTSS 2(DX), Y3
+	VMOVDQU      fifthBits<>+0(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    6(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, (AX)
+	VBROADCASTSS 2(DX), Y3
+	VMOVDQU      fifthBits<>+32(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    14(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 32(AX)
+	VBROADCASTSS 2(DX), Y3
+	VMOVDQU      fifthBits<>+64(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    6(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 64(AX)
+	VBROADCASTSS 2(DX), Y3
+	VMOVDQU      fifthBits<>+96(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    14(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VPSUBD       Y0, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	VZEROUPPER
+	RET
+
+DATA c0000001000000010<>+0(SB)/8, $0x0000001000000010
+GLOBL c0000001000000010<>(SB), RODATA|NOPTR, $8
+
+// func decodeQ51Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ51Vec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ srcStride+40(FP), BX
+	MOVQ blocks+24(FP), SI
+	MOVQ group+16(FP), DI
+	CMPQ DI, $0x00
+	JNE  after0
+
+group0:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS (DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 4(DX), Y3
+	VMOVDQU      fifthBits<>+0(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    8(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, (AX)
+	VBROADCASTSS 4(DX), Y3
+	VMOVDQU      fifthBits<>+32(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    16(DX), Y2
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 32(AX)
+	VBROADCASTSS 4(DX), Y3
+	VMOVDQU      fifthBits<>+64(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    8(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 64(AX)
+	VBROADCASTSS 4(DX), Y3
+	VMOVDQU      fifthBits<>+96(SB), Y2
+	VPAND        Y2, Y3, Y3
+	VPCMPEQD     Y2, Y3, Y3
+	VPMOVZXBD    16(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VADDPS       Y1, Y2, Y2
+	VMOVUPS      Y2, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	VZEROUPPER
+	RET
+
+// func decodeQ80Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ80Vec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ srcStride+40(FP), BX
+	MOVQ blocks+24(FP), SI
+	MOVQ group+16(FP), DI
+	CMPQ DI, $0x00
+	JNE  after0
+
+group0:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VPMOVZXBD    2(DX), Y1
+	VPSLLD       $0x18, Y1, Y1
+	VPSRAD       $0x18, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    10(DX), Y1
+	VPSLLD       $0x18, Y1, Y1
+	VPSRAD       $0x18, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    18(DX), Y1
+	VPSLLD       $0x18, Y1, Y1
+	VPSRAD       $0x18, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    26(DX), Y1
+	VPSLLD       $0x18, Y1, Y1
+	VPSRAD       $0x18, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	VZEROUPPER
+	RET
+
+// func decodeQ4KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ4KVec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ srcStride+40(FP), BX
+	MOVQ blocks+24(FP), SI
+	MOVQ group+16(FP), DI
+	CMPQ DI, $0x00
+	JNE  after0
+
+group0:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x1a, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    16(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    24(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    32(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    40(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	CMPQ DI, $0x01
+	JNE  after1
+
+group1:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x12, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x12, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    16(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    24(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    32(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    40(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group1
+
+after1:
+	CMPQ DI, $0x02
+	JNE  after2
+
+group2:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x0a, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x0a, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    48(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    56(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    64(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    72(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group2
+
+after2:
+	CMPQ DI, $0x03
+	JNE  after3
+
+group3:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x02, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x02, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    48(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    56(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    64(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    72(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group3
+
+after3:
+	CMPQ DI, $0x04
+	JNE  after4
+
+group4:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    80(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    88(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    96(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    104(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group4
+
+after4:
+	CMPQ DI, $0x05
+	JNE  after5
+
+group5:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x14, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x10, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x10, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    80(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    88(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    96(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    104(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group5
+
+after5:
+	CMPQ DI, $0x06
+	JNE  after6
+
+group6:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x0c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x08, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x08, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x08, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    112(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    120(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    128(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    136(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group6
+
+after6:
+	CMPQ DI, $0x07
+	JNE  after7
+
+group7:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x04, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x00, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x00, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x00, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    112(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    120(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    128(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    136(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group7
+
+after7:
+	VZEROUPPER
+	RET
+
+// func decodeQ5KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ5KVec256(SB), $0-48
+	MOVQ dst+0(FP), AX
+	MOVQ dstStride+32(FP), CX
+	SHLQ $0x02, CX
+	MOVQ src+8(FP), DX
+	MOVQ srcStride+40(FP), BX
+	MOVQ blocks+24(FP), SI
+	MOVQ group+16(FP), DI
+	CMPQ DI, $0x00
+	JNE  after0
+
+group0:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x1a, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    48(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    56(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    64(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    72(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1f, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	CMPQ DI, $0x01
+	JNE  after1
+
+group1:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x12, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x12, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    48(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1e, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    56(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1e, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    64(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1e, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    72(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1e, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group1
+
+after1:
+	CMPQ DI, $0x02
+	JNE  after2
+
+group2:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x0a, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x0a, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    80(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1d, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    88(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1d, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    96(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1d, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    104(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1d, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group2
+
+after2:
+	CMPQ DI, $0x03
+	JNE  after3
+
+group3:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 4(DX), Y1
+	VPSLLD       $0x02, Y1, Y1
+	VPSRLD       $0x1a, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 8(DX), Y2
+	VPSLLD       $0x02, Y2, Y2
+	VPSRLD       $0x1a, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    80(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1c, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    88(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1c, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    96(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1c, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    104(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1c, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group3
+
+after3:
+	CMPQ DI, $0x04
+	JNE  after4
+
+group4:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    112(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1b, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    120(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1b, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    128(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1b, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    136(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1b, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group4
+
+after4:
+	CMPQ DI, $0x05
+	JNE  after5
+
+group5:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x14, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x10, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x10, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    112(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x1a, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    120(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x1a, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    128(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x1a, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    136(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x1a, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group5
+
+after5:
+	CMPQ DI, $0x06
+	JNE  after6
+
+group6:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x0c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x08, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x08, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x08, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    144(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x19, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    152(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x19, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    160(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x19, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    168(DX), Y0
+	VPSLLD       $0x1c, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x19, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group6
+
+after6:
+	CMPQ DI, $0x07
+	JNE  after7
+
+group7:
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x00, Y0, Y0
+	VBROADCASTSS 12(DX), Y1
+	VPSLLD       $0x04, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VBROADCASTSS 4(DX), Y2
+	VPSLLD       $0x00, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y0, Y1, Y1
+	VBROADCASTSS (DX), Y0
+	VCVTPH2PS    X0, Y0
+	VPSHUFD      $0x55, Y0, Y0
+	VBROADCASTSS 12(DX), Y2
+	VPSLLD       $0x00, Y2, Y2
+	VPSRLD       $0x1c, Y2, Y2
+	VBROADCASTSS 8(DX), Y3
+	VPSLLD       $0x00, Y3, Y3
+	VPSRLD       $0x1e, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y0, Y2, Y2
+	VPMOVZXBD    144(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    16(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, (AX)
+	VPMOVZXBD    152(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    24(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 32(AX)
+	VPMOVZXBD    160(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    32(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 64(AX)
+	VPMOVZXBD    168(DX), Y0
+	VPSLLD       $0x18, Y0, Y0
+	VPSRLD       $0x1c, Y0, Y0
+	VPMOVZXBD    40(DX), Y3
+	VPSLLD       $0x18, Y3, Y3
+	VPSRLD       $0x1f, Y3, Y3
+	VPSLLD       $0x04, Y3, Y3
+	VPOR         Y3, Y0, Y0
+	VCVTDQ2PS    Y0, Y0
+	VMULPS       Y1, Y0, Y0
+	VSUBPS       Y2, Y0, Y0
+	VMOVUPS      Y0, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group7
+
+after7:
+	VZEROUPPER
+	RET
+
+// func decodeQ6KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·decodeQ6KVec256(SB), $0-48
+	MOVQ         dst+0(FP), AX
+	MOVQ         dstStride+32(FP), CX
+	SHLQ         $0x02, CX
+	MOVQ         src+8(FP), DX
+	MOVQ         srcStride+40(FP), BX
+	MOVQ         blocks+24(FP), SI
+	MOVQ         group+16(FP), DI
+	VBROADCASTSS c0000002000000020<>+0(SB), Y0
+	CMPQ         DI, $0x00
+	JNE          after0
+
+group0:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 192(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 192(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    (DX), Y1
+	VPMOVZXBD    128(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    8(DX), Y1
+	VPMOVZXBD    136(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    16(DX), Y1
+	VPMOVZXBD    144(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    24(DX), Y1
+	VPMOVZXBD    152(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group0
+
+after0:
+	CMPQ DI, $0x01
+	JNE  after1
+
+group1:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 194(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 194(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    32(DX), Y1
+	VPMOVZXBD    128(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    40(DX), Y1
+	VPMOVZXBD    136(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    48(DX), Y1
+	VPMOVZXBD    144(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    56(DX), Y1
+	VPMOVZXBD    152(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group1
+
+after1:
+	CMPQ DI, $0x02
+	JNE  after2
+
+group2:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 196(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 196(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    (DX), Y1
+	VPMOVZXBD    128(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    8(DX), Y1
+	VPMOVZXBD    136(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    16(DX), Y1
+	VPMOVZXBD    144(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    24(DX), Y1
+	VPMOVZXBD    152(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group2
+
+after2:
+	CMPQ DI, $0x03
+	JNE  after3
+
+group3:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 198(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 198(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    32(DX), Y1
+	VPMOVZXBD    128(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    40(DX), Y1
+	VPMOVZXBD    136(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    48(DX), Y1
+	VPMOVZXBD    144(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    56(DX), Y1
+	VPMOVZXBD    152(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group3
+
+after3:
+	CMPQ DI, $0x04
+	JNE  after4
+
+group4:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 200(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 200(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    64(DX), Y1
+	VPMOVZXBD    160(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    72(DX), Y1
+	VPMOVZXBD    168(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    80(DX), Y1
+	VPMOVZXBD    176(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    88(DX), Y1
+	VPMOVZXBD    184(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1e, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group4
+
+after4:
+	CMPQ DI, $0x05
+	JNE  after5
+
+group5:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 202(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 202(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    96(DX), Y1
+	VPMOVZXBD    160(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    104(DX), Y1
+	VPMOVZXBD    168(DX), Y4
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    112(DX), Y1
+	VPMOVZXBD    176(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    120(DX), Y1
+	VPMOVZXBD    184(DX), Y2
+	VPSLLD       $0x1c, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1c, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group5
+
+after5:
+	CMPQ DI, $0x06
+	JNE  after6
+
+group6:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 204(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 204(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    64(DX), Y1
+	VPMOVZXBD    160(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    72(DX), Y1
+	VPMOVZXBD    168(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    80(DX), Y1
+	VPMOVZXBD    176(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    88(DX), Y1
+	VPMOVZXBD    184(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x1a, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group6
+
+after6:
+	CMPQ DI, $0x07
+	JNE  after7
+
+group7:
+	VBROADCASTSS 206(DX), Y1
+	VCVTPH2PS    X1, Y1
+	VPSHUFD      $0x55, Y1, Y1
+	VBROADCASTSS 206(DX), Y2
+	VPSLLD       $0x18, Y2, Y2
+	VPSRAD       $0x18, Y2, Y2
+	VCVTDQ2PS    Y2, Y2
+	VMULPS       Y1, Y2, Y2
+	VBROADCASTSS 206(DX), Y3
+	VPSLLD       $0x10, Y3, Y3
+	VPSRAD       $0x18, Y3, Y3
+	VCVTDQ2PS    Y3, Y3
+	VMULPS       Y1, Y3, Y3
+	VPMOVZXBD    96(DX), Y1
+	VPMOVZXBD    160(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, (AX)
+	VPMOVZXBD    104(DX), Y1
+	VPMOVZXBD    168(DX), Y4
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y4, Y4
+	VPSRLD       $0x1e, Y4, Y4
+	VPSLLD       $0x04, Y4, Y4
+	VPOR         Y4, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y2, Y1, Y1
+	VMOVUPS      Y1, 32(AX)
+	VPMOVZXBD    112(DX), Y1
+	VPMOVZXBD    176(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 64(AX)
+	VPMOVZXBD    120(DX), Y1
+	VPMOVZXBD    184(DX), Y2
+	VPSLLD       $0x18, Y1, Y1
+	VPSRLD       $0x1c, Y1, Y1
+	VPSLLD       $0x18, Y2, Y2
+	VPSRLD       $0x1e, Y2, Y2
+	VPSLLD       $0x04, Y2, Y2
+	VPOR         Y2, Y1, Y1
+	VPSUBD       Y0, Y1, Y1
+	VCVTDQ2PS    Y1, Y1
+	VMULPS       Y3, Y1, Y1
+	VMOVUPS      Y1, 96(AX)
+	ADDQ         CX, AX
+	ADDQ         BX, DX
+	DECQ         SI
+	JNZ          group7
+
+after7:
+	VZEROUPPER
+	RET
+
+DATA c0000002000000020<>+0(SB)/8, $0x0000002000000020
+GLOBL c0000002000000020<>(SB), RODATA|NOPTR, $8

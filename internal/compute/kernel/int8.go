@@ -74,7 +74,7 @@ func QuantizedBytes(k, n int) int {
 func (s *Scratch) Quantize(b Factor, k, n int) Quantized {
 	q := Quantized{pages.Make[uint32](QuantizedBytes(k, n) / 4), s.int8Code().cols}
 	for p := 0; p < k; p += int8Depth(k) {
-		int8Packing{s.int8.code, q.part(p, n), b, patch{p, min(p+int8Depth(k), k), 0, n}, q.cols, false}.run(s)
+		int8Packing{s.int8.code, q.part(p, n), b.alongBlocks(), patch{p, min(p+int8Depth(k), k), 0, n}, q.cols, false}.run(s)
 	}
 	return q
 }

@@ -94,11 +94,11 @@ func (s *Scratch) stage(f *Factor, p patch) []float32 {
 	if k < Int8Block || n%8 != 0 {
 		clear(x)
 	}
-	switch half := f.Half.Bits != nil; {
-	case half && f.Transposed:
+	switch narrow := f.Narrow(); {
+	case narrow && f.Transposed:
 		transposeSteps(x, s.widened(f, p).x, n, k, stagedStride, k)
-	case half:
-		f.Half.widenRows(x, stagedStride, at, f.Stride, k, n)
+	case narrow:
+		f.widenRows(x, stagedStride, at, f.Stride, k, n)
 	case f.Transposed:
 		transposeSteps(x, f.Float32[at:], n, k, stagedStride, f.Stride)
 	default:

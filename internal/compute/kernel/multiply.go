@@ -2,23 +2,39 @@ package kernel
 
 import "fmt"
 
-// Values is a vector in one of two forms: Float32, unless Half has elements.
+// Values is a vector in one of three forms: Float32, unless Half or Blocks has elements.
 type Values struct {
 	Float32 []float32
 	Half    Half
+	Blocks  Blocks
 }
 
 // Copy sets dst to the elements from at on.
 func (v Values) Copy(dst []float32, at int) {
-	if v.Half.Bits != nil {
+	switch {
+	case v.Half.Bits != nil:
 		v.Half.Widen(dst, at)
-	} else {
+	case v.Blocks.Format != nil:
+		v.Blocks.Decode(dst, at)
+	default:
 		copy(dst, v.Float32[at:at+len(dst)])
 	}
 }
 
 // Len returns the number of elements.
-func (v Values) Len() int { return len(v.Float32) + len(v.Half.Bits) }
+func (v Values) Len() int { return len(v.Float32) + len(v.Half.Bits) + v.Blocks.Len() }
+
+// Narrow reports whether the elements are stored in fewer bits than float32 has.
+func (v Values) Narrow() bool { return v.Half.Bits != nil || v.Blocks.Format != nil }
+
+// widenRows is Half.widenRows for any narrow values.
+func (v *Values) widenRows(dst []float32, dstStride, at, stride, rows, n int) {
+	if v.Blocks.Format != nil {
+		v.Blocks.decodeRows(dst, dstStride, at, stride, rows, n)
+	} else {
+		v.Half.widenRows(dst, dstStride, at, stride, rows, n)
+	}
+}
 
 // Factor is a row-major matrix, or the transpose of one.
 type Factor struct {
@@ -30,7 +46,7 @@ type Factor struct {
 // Product describes c[M,N] = a[M,K]·b[K,N].
 type Product struct {
 	M, N, K int
-	A, B    Factor // only B may have 16-bit values
+	A, B    Factor // only B may have narrow values
 	C       []float32
 	Stride  int // elements between the rows of C
 
@@ -56,12 +72,30 @@ func (s *Scratch) Multiply(p *Product) {
 	case min(m, n, k) == 0:
 		s.gemmAlone(m, n, k, a, matrix{}, p.C, p.Stride, p.Accumulate, end)
 	case p.Int8:
-		s.int8Product(*p)
-	case p.B.Half.Bits != nil:
-		s.halfProduct(*p)
+		s.int8Product(p.alongBlocks())
+	case p.B.Narrow():
+		s.narrowProduct(p.alongBlocks())
 	default:
 		s.gemm(m, n, k, a, p.B.matrix(), p.C, p.Stride, p.Accumulate, end)
 	}
+}
+
+// alongBlocks returns the same product with B.alongBlocks.
+func (p Product) alongBlocks() Product {
+	p.B = p.B.alongBlocks()
+	return p
+}
+
+// alongBlocks returns the same matrix as a factor whose stored rows consist of whole blocks, if it has any.
+func (f Factor) alongBlocks() Factor {
+	if rows := f.Blocks.Rows; rows > 0 {
+		same("a factor of blocks", f.Len(), rows*f.Stride)
+		f.Stride, f.Transposed, f.Blocks.Rows = rows, !f.Transposed, 0
+	}
+	if format := f.Blocks.Format; format != nil && f.Stride%format.Len != 0 {
+		panic(fmt.Sprintf("kernel: rows of %d elements in %s", f.Stride, format.Name))
+	}
+	return f
 }
 
 // stored converts a row and a column, or numbers of them, to those of the stored matrix.
@@ -84,25 +118,28 @@ func (f *Factor) matrix() matrix {
 	return matrix{f.Float32, rs, cs}
 }
 
-// widened returns a part of a factor with 16-bit values as float32, in a buffer that the next call overwrites.
+// widened returns a part of a factor with narrow values as float32, in a buffer that the next call overwrites.
 func (s *Scratch) widened(f *Factor, p patch) matrix {
 	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
 	x := grow(&s.wide, rows*cols)
-	f.Half.widenRows(x, cols, f.at(p.i0, p.j0), f.Stride, rows, cols)
+	f.widenRows(x, cols, f.at(p.i0, p.j0), f.Stride, rows, cols)
 	rs, cs := f.stored(cols, 1)
 	return matrix{x, rs, cs}
 }
 
-// halfProduct widens b part by part, while the products with the part before prefetch it.
-func (s *Scratch) halfProduct(p Product) {
+// narrowProduct widens b part by part, while the products with the part before prefetch it.
+func (s *Scratch) narrowProduct(p Product) {
 	const widenCost = 16 // multiply-adds per element
 	sharePatches(s, ProductCost(p.M+widenCost, p.N, p.K), p.M, p.N, p, func(p Product, s *Scratch, at patch) {
-		if rows := at.i1 - at.i0; rows == 1 || rows <= fewRows && !p.B.Transposed {
+		if rows := at.i1 - at.i0; rows == 1 && p.B.Transposed {
+			s.finishRow(&p, at, at.j0)
+			return
+		} else if rows <= fewRows && !p.B.Transposed && p.B.Half.Bits != nil {
 			s.halfRows(&p, at)
 			return
 		}
 		v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
-		tall, deep := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, widenUnit)
+		tall, deep := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, groupLen)
 		w.crs, w.runs = p.Stride, 1
 		for i, high := at.i0, even(rows, BlockRows, tall); i < at.i1; i += high {
 			high = min(high, at.i1-i)
@@ -129,7 +166,7 @@ func (s *Scratch) halfProduct(p Product) {
 						next = patch{q + w.k, q + 2*w.k, at.j0, at.j0 + width}
 					}
 					b := s.widened(&p.B, patch{q, q + w.k, j, j1})
-					w.prefetch = s.prefetchLists.ofHalf(v, &p.B, next)
+					w.prefetch = s.prefetchLists.ofNarrow(v, &p.B, next)
 					s.block(v, b, 0, j1-j, p.C[i*p.Stride+j:], end.columns(j, j1), false)
 				}
 			}
@@ -145,7 +182,7 @@ const fewRows = 3
 func (s *Scratch) halfRows(p *Product, at patch) {
 	const deep = 32 // rows of b that stay in the cache
 	a, done := p.A.matrix(), 0
-	for q := 0; q < p.K && !p.B.Transposed; q += deep {
+	for q := 0; q < p.K; q += deep {
 		for i := at.i0; i < at.i1; i++ {
 			c := p.C[i*p.Stride:][at.j0:at.j1]
 			if q == 0 {
@@ -155,12 +192,12 @@ func (s *Scratch) halfRows(p *Product, at patch) {
 		}
 	}
 	for i := at.i0; i < at.i1; i++ {
-		s.finishHalfRow(p, patch{i, i + 1, at.j0, at.j1}, at.j0+done)
+		s.finishRow(p, patch{i, i + 1, at.j0, at.j1}, at.j0+done)
 	}
 }
 
-// finishHalfRow computes a row of c from column first on, and applies the epilogue to all of it.
-func (s *Scratch) finishHalfRow(p *Product, at patch, first int) {
+// finishRow computes a row of c from column first on, and applies the epilogue to all of it.
+func (s *Scratch) finishRow(p *Product, at patch, first int) {
 	const deep, width = 768, 8 // of the parts that are widened
 	a, c := p.A.matrix(), p.C[at.i0*p.Stride:]
 	start(c[at.j0:first], true) // for its canonical NaN

@@ -49136,6 +49136,3815 @@ underloop:
 	BNE row
 	RET
 
+TEXT ·decodeQ40Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	FMOVQ 2960(R0), F0
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2432(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2432(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVD 2(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 0(R1)
+	FMOVD 10(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 2(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 10(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	RET
+
+TEXT ·decodeQ41Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVD 4(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 12(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 4(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 12(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
+	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	RET
+
+TEXT ·decodeQ50Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	FMOVQ 2992(R0), F0
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2432(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2432(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 2(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	FMOVQ 3008(R0), F4
+	FMOVQ 3024(R0), F5
+	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
+	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
+	FMOVD 6(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 0(R1)
+	FMOVS 2(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	FMOVQ 3040(R0), F4
+	FMOVQ 3056(R0), F5
+	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
+	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
+	FMOVD 14(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVS 2(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	FMOVQ 3072(R0), F4
+	FMOVQ 3088(R0), F5
+	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
+	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
+	FMOVD 6(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVS 2(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	FMOVQ 3104(R0), F4
+	FMOVQ 3120(R0), F5
+	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
+	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
+	FMOVD 14(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	RET
+
+TEXT ·decodeQ51Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 4(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	FMOVQ 3008(R0), F5
+	FMOVQ 3024(R0), F6
+	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
+	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
+	FMOVD 8(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVS 4(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	FMOVQ 3040(R0), F5
+	FMOVQ 3056(R0), F6
+	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
+	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVS 4(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	FMOVQ 3072(R0), F5
+	FMOVQ 3088(R0), F6
+	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
+	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
+	FMOVD 8(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
+	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVS 4(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	FMOVQ 3104(R0), F5
+	FMOVQ 3120(R0), F6
+	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
+	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
+	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
+	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
+	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
+	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	RET
+
+TEXT ·decodeQ80Vec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVD 2(R3), F2
+	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
+	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
+	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	FSTPQ (F3, F2), 0(R1)
+	FMOVD 10(R3), F2
+	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
+	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
+	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	FSTPQ (F3, F2), 32(R1)
+	FMOVD 18(R3), F2
+	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
+	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
+	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
+	FSTPQ (F3, F2), 64(R1)
+	FMOVD 26(R3), F2
+	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
+	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
+	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	RET
+
+TEXT ·decodeQ4KVec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f3a5442 // shl v2.4s, v2.4s, #26
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f3a5484 // shl v4.4s, v4.4s, #26
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 16(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 24(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 32(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 40(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	CMP $1, R6
+	BNE after1
+
+group1:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f325442 // shl v2.4s, v2.4s, #18
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f325484 // shl v4.4s, v4.4s, #18
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 16(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 24(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 32(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 40(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group1
+
+after1:
+	CMP $2, R6
+	BNE after2
+
+group2:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f2a5442 // shl v2.4s, v2.4s, #10
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f2a5484 // shl v4.4s, v4.4s, #10
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 48(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 56(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 64(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 72(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group2
+
+after2:
+	CMP $3, R6
+	BNE after3
+
+group3:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f225442 // shl v2.4s, v2.4s, #2
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f225484 // shl v4.4s, v4.4s, #2
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 48(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 56(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 64(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 72(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group3
+
+after3:
+	CMP $4, R6
+	BNE after4
+
+group4:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f3c5442 // shl v2.4s, v2.4s, #28
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 80(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 88(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 96(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 104(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group4
+
+after4:
+	CMP $5, R6
+	BNE after5
+
+group5:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f345442 // shl v2.4s, v2.4s, #20
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f305463 // shl v3.4s, v3.4s, #16
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f305484 // shl v4.4s, v4.4s, #16
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 80(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 88(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 96(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 104(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group5
+
+after5:
+	CMP $6, R6
+	BNE after6
+
+group6:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f2c5442 // shl v2.4s, v2.4s, #12
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f285463 // shl v3.4s, v3.4s, #8
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f285484 // shl v4.4s, v4.4s, #8
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f2854a5 // shl v5.4s, v5.4s, #8
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 112(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 120(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 128(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 136(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group6
+
+after6:
+	CMP $7, R6
+	BNE after7
+
+group7:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f245442 // shl v2.4s, v2.4s, #4
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f205463 // shl v3.4s, v3.4s, #0
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f205484 // shl v4.4s, v4.4s, #0
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f2054a5 // shl v5.4s, v5.4s, #0
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 112(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 120(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 128(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 136(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group7
+
+after7:
+	RET
+
+TEXT ·decodeQ5KVec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	CBNZ R6, after0
+
+group0:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f3a5442 // shl v2.4s, v2.4s, #26
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f3a5484 // shl v4.4s, v4.4s, #26
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 48(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
+	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 56(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
+	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 64(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
+	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 72(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
+	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	CMP $1, R6
+	BNE after1
+
+group1:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f325442 // shl v2.4s, v2.4s, #18
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f325484 // shl v4.4s, v4.4s, #18
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 48(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 56(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 64(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 72(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group1
+
+after1:
+	CMP $2, R6
+	BNE after2
+
+group2:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f2a5442 // shl v2.4s, v2.4s, #10
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f2a5484 // shl v4.4s, v4.4s, #10
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 80(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
+	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 88(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
+	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 96(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
+	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 104(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
+	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group2
+
+after2:
+	CMP $3, R6
+	BNE after3
+
+group3:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 4(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f225442 // shl v2.4s, v2.4s, #2
+	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 8(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f225484 // shl v4.4s, v4.4s, #2
+	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 80(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 88(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 96(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 104(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group3
+
+after3:
+	CMP $4, R6
+	BNE after4
+
+group4:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f3c5442 // shl v2.4s, v2.4s, #28
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 112(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
+	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 120(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
+	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 128(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
+	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 136(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
+	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group4
+
+after4:
+	CMP $5, R6
+	BNE after5
+
+group5:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f345442 // shl v2.4s, v2.4s, #20
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f305463 // shl v3.4s, v3.4s, #16
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f305484 // shl v4.4s, v4.4s, #16
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 112(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 120(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 128(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 136(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group5
+
+after5:
+	CMP $6, R6
+	BNE after6
+
+group6:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f2c5442 // shl v2.4s, v2.4s, #12
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f285463 // shl v3.4s, v3.4s, #8
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f285484 // shl v4.4s, v4.4s, #8
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f2854a5 // shl v5.4s, v5.4s, #8
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 144(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
+	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 152(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
+	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 160(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
+	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 168(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
+	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group6
+
+after6:
+	CMP $7, R6
+	BNE after7
+
+group7:
+	FMOVS 0(R3), F0
+	WORD $0x4e040400 // dup v0.4s, v0.s[0]
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
+	FMOVQ 2432(R0), F2
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVS 12(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x4f245442 // shl v2.4s, v2.4s, #4
+	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
+	FMOVS 4(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f205463 // shl v3.4s, v3.4s, #0
+	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
+	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
+	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
+	FMOVS 0(R3), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
+	FMOVQ 2976(R0), F4
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVS 12(R3), F4
+	WORD $0x4e040484 // dup v4.4s, v4.s[0]
+	WORD $0x4f205484 // shl v4.4s, v4.4s, #0
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVS 8(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f2054a5 // shl v5.4s, v5.4s, #0
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVD 144(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 16(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 0(R1)
+	FMOVD 152(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 24(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 32(R1)
+	FMOVD 160(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 32(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FSTPQ (F5, F4), 64(R1)
+	FMOVD 168(R3), F4
+	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
+	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
+	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	FMOVD 40(R3), F6
+	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
+	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
+	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
+	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
+	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
+	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
+	FSTPQ (F1, F0), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group7
+
+after7:
+	RET
+
+TEXT ·decodeQ6KVec256(SB), $0-48
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD dstStride+32(FP), R2
+	LSL $2, R2, R2
+	MOVD src+8(FP), R3
+	MOVD srcStride+40(FP), R4
+	MOVD blocks+24(FP), R5
+	MOVD group+16(FP), R6
+	FMOVQ 3136(R0), F0
+	CBNZ R6, after0
+
+group0:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 192(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 192(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 0(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 128(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 8(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 136(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 16(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 144(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 24(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 152(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group0
+
+after0:
+	CMP $1, R6
+	BNE after1
+
+group1:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 194(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 194(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 32(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 128(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 40(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 136(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 48(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 144(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 56(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 152(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group1
+
+after1:
+	CMP $2, R6
+	BNE after2
+
+group2:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 196(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 196(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 0(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 128(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 8(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 136(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 16(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 144(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 24(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 152(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group2
+
+after2:
+	CMP $3, R6
+	BNE after3
+
+group3:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 198(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 198(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 32(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 128(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 40(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 136(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 48(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 144(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 56(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 152(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group3
+
+after3:
+	CMP $4, R6
+	BNE after4
+
+group4:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 200(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 200(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 64(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 160(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 72(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 168(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
+	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 80(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 176(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 88(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 184(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
+	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group4
+
+after4:
+	CMP $5, R6
+	BNE after5
+
+group5:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 202(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 202(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 96(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 160(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 104(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 168(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
+	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 112(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 176(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 120(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 184(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
+	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
+	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group5
+
+after5:
+	CMP $6, R6
+	BNE after6
+
+group6:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 204(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 204(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 64(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 160(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 72(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 168(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
+	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 80(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 176(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 88(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 184(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
+	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group6
+
+after6:
+	CMP $7, R6
+	BNE after7
+
+group7:
+	FMOVS 206(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
+	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
+	FMOVQ 2976(R0), F3
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVS 206(R3), F3
+	WORD $0x4e040463 // dup v3.4s, v3.s[0]
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FMOVS 206(R3), F5
+	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
+	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
+	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
+	FMOVD 96(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 160(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
+	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
+	FSTPQ (F6, F5), 0(R1)
+	FMOVD 104(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	FMOVD 168(R3), F7
+	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
+	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
+	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
+	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
+	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
+	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
+	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
+	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
+	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
+	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FSTPQ (F4, F3), 32(R1)
+	FMOVD 112(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 176(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	FSTPQ (F4, F3), 64(R1)
+	FMOVD 120(R3), F3
+	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
+	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
+	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
+	FMOVD 184(R3), F5
+	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
+	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
+	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
+	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
+	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
+	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
+	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
+	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
+	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
+	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
+	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
+	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
+	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
+	FSTPQ (F2, F1), 96(R1)
+	ADD R2, R1, R1
+	ADD R4, R3, R3
+	SUBS $1, R5, R5
+	BNE group7
+
+after7:
+	RET
+
 // loadFirst moves R26 words between (R25) and V30, V31.
 TEXT loadFirst<>(SB), NOSPLIT|NOFRAME, $0-0
 	TBNZ $3, R26, from8
@@ -49616,4 +53425,28 @@ DATA constants<>+2928(SB)/8, $0xf5408080f5408080
 DATA constants<>+2936(SB)/8, $0xf5408080f5408080
 DATA constants<>+2944(SB)/8, $0x7800100078001000
 DATA constants<>+2952(SB)/8, $0x7800100078001000
-GLOBL constants<>(SB), RODATA|NOPTR, $2960
+DATA constants<>+2960(SB)/8, $0x0000000800000008
+DATA constants<>+2968(SB)/8, $0x0000000800000008
+DATA constants<>+2976(SB)/8, $0x0706050407060504
+DATA constants<>+2984(SB)/8, $0x0706050407060504
+DATA constants<>+2992(SB)/8, $0x0000001000000010
+DATA constants<>+3000(SB)/8, $0x0000001000000010
+DATA constants<>+3008(SB)/8, $0x0000000200000001
+DATA constants<>+3016(SB)/8, $0x0000000800000004
+DATA constants<>+3024(SB)/8, $0x0000002000000010
+DATA constants<>+3032(SB)/8, $0x0000008000000040
+DATA constants<>+3040(SB)/8, $0x0000020000000100
+DATA constants<>+3048(SB)/8, $0x0000080000000400
+DATA constants<>+3056(SB)/8, $0x0000200000001000
+DATA constants<>+3064(SB)/8, $0x0000800000004000
+DATA constants<>+3072(SB)/8, $0x0002000000010000
+DATA constants<>+3080(SB)/8, $0x0008000000040000
+DATA constants<>+3088(SB)/8, $0x0020000000100000
+DATA constants<>+3096(SB)/8, $0x0080000000400000
+DATA constants<>+3104(SB)/8, $0x0200000001000000
+DATA constants<>+3112(SB)/8, $0x0800000004000000
+DATA constants<>+3120(SB)/8, $0x2000000010000000
+DATA constants<>+3128(SB)/8, $0x8000000040000000
+DATA constants<>+3136(SB)/8, $0x0000002000000020
+DATA constants<>+3144(SB)/8, $0x0000002000000020
+GLOBL constants<>(SB), RODATA|NOPTR, $3152

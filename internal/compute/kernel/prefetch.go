@@ -96,19 +96,19 @@ func PrefetchNow(b []byte) {
 	}
 }
 
-// ofHalf returns the list for a part of a factor with 16-bit values, which may lie beyond its end.
-func (w *prefetchLists) ofHalf(v *variant, f *Factor, p patch) *uintptr {
+// ofNarrow returns the list for a part of a factor with narrow values, which may lie beyond its end.
+func (w *prefetchLists) ofNarrow(v *variant, f *Factor, p patch) *uintptr {
 	if !v.packs {
 		return nil
 	}
-	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
-	at, step := uintptr(unsafe.Pointer(&f.Half.Bits[0]))+2*uintptr(f.at(p.i0, p.j0)), 2*v.cols
-	if !f.Transposed {
+	memory, first, l := f.extent(p)
+	at, step := uintptr(unsafe.Pointer(&memory[0]))+uintptr(first), 4*v.cols
+	if !f.Transposed && f.Half.Bits != nil {
 		at += lineBytes - 2 // as in nextColumn
 	}
-	list := w.column[:]
-	for i := range rows {
-		list = progression(list, (cols+step-1)/step, at+2*uintptr(i*f.Stride), 2*uintptr(step))
+	list, each := w.column[:], (l.length+step-1)/step
+	for i := 0; i < l.rows && each < len(list); i++ {
+		list = progression(list, each, at+uintptr(i*l.stride), uintptr(step))
 	}
 	list[0] = 0
 	return &w.column[0]
@@ -122,16 +122,25 @@ type lookahead struct {
 }
 
 func (f *Factor) lookahead(p patch) lookahead {
+	if p.i0 == p.i1 || p.j0 == p.j1 {
+		return lookahead{}
+	}
+	memory, first, l := f.extent(p)
+	l.bytes = memory[first:]
+	return l
+}
+
+// extent returns the memory of a factor, the offset of a part of it, and the sizes of that part. It consists of whole blocks.
+func (f *Factor) extent(p patch) (memory []byte, first int, l lookahead) {
+	memory, n, size := bytesOf(f.Float32), 1, 4 // n elements take size bytes
+	if f.Half.Bits != nil {
+		memory, size = bytesOf(f.Half.Bits), 2
+	} else if format := f.Blocks.Format; format != nil {
+		memory, n, size = f.Blocks.Data, format.Len, format.Bytes
+	}
 	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
 	at := f.at(p.i0, p.j0)
-	switch {
-	case rows == 0 || cols == 0:
-		return lookahead{}
-	case f.Half.Bits != nil:
-		return lookahead{bytesOf(f.Half.Bits[at:]), rows, 2 * cols, 2 * f.Stride, 0}
-	default:
-		return lookahead{bytesOf(f.Float32[at:]), rows, 4 * cols, 4 * f.Stride, 0}
-	}
+	return memory, at / n * size, lookahead{rows: rows, length: (at%n + cols + n - 1) / n * size, stride: f.Stride / n * size}
 }
 
 // lookaheadBytes is the most that a step prefetches.

@@ -115,6 +115,14 @@ var vec256Functions = map[string]any{
 	"addRowsBFloat16":    addRowsBFloat16Vec256,
 	"widenFloat16":       widenFloat16Vec256,
 	"addRowsFloat16":     addRowsFloat16Vec256,
+	"decodeQ40":          decodeQ40Vec256,
+	"decodeQ41":          decodeQ41Vec256,
+	"decodeQ50":          decodeQ50Vec256,
+	"decodeQ51":          decodeQ51Vec256,
+	"decodeQ80":          decodeQ80Vec256,
+	"decodeQ4K":          decodeQ4KVec256,
+	"decodeQ5K":          decodeQ5KVec256,
+	"decodeQ6K":          decodeQ6KVec256,
 }
 
 func productVec256(w *panel)
@@ -226,3 +234,11 @@ func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStrid
 func addRowsBFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)
 func widenFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
 func addRowsFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)
+func decodeQ40Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ41Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ50Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ51Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ80Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ4KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ5KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+func decodeQ6KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/format"
@@ -46,9 +47,9 @@ func parameters(function, typ string) (names []string) {
 }
 
 // readSignatures returns the types of the functions in the kernels' table, by their names:
-// of what the portable code takes, or, without portable code, of define's type argument.
+// of what the portable code takes, or, without portable code, of define's type argument, which may be an alias declared before.
 func readSignatures(dir string) map[string]*ast.FuncType {
-	types := map[string]*ast.FuncType{}
+	types, aliases := map[string]*ast.FuncType{}, map[string]*ast.FuncType{}
 	for _, name := range must(filepath.Glob(filepath.Join(dir, "*.go"))) {
 		ast.Inspect(must(parser.ParseFile(files, name, nil, 0)), func(n ast.Node) bool {
 			switch n := n.(type) {
@@ -56,9 +57,12 @@ func readSignatures(dir string) map[string]*ast.FuncType {
 				if name, ok := strings.CutSuffix(n.Name.Name, "Generic"); ok {
 					types[name] = n.Type
 				}
+			case *ast.TypeSpec:
+				aliases[n.Name.Name], _ = n.Type.(*ast.FuncType)
 			case *ast.CallExpr:
 				if index, ok := n.Fun.(*ast.IndexExpr); ok && text(index.X) == "define" {
-					types[must(strconv.Unquote(text(n.Args[0])))] = index.Index.(*ast.FuncType)
+					signature, _ := index.Index.(*ast.FuncType)
+					types[must(strconv.Unquote(text(n.Args[0])))] = cmp.Or(signature, aliases[text(index.Index)])
 				}
 			}
 			return true

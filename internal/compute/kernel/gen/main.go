@@ -39,6 +39,7 @@ func main() {
 		quantizeInt8()
 		halfKernels("BFloat16", fromBFloat16)
 		halfKernels("Float16", fromFloat16)
+		blockKernels()
 	case "avx512":
 		s = avx512
 		functions(s)
