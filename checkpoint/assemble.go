@@ -112,7 +112,7 @@ type tensorFile struct {
 func (f *tensorFile) readHeader() error {
 	entries, err := format.ReadHeader(io.TeeReader(f, &f.header), f.size, false)
 	for _, e := range entries {
-		if e.DType.Size() == 0 {
+		if !e.DType.Holds(0) {
 			return fmt.Errorf("tensor %q has the dtype %s", e.Name, e.DType)
 		}
 		f.tensors = append(f.tensors, &storedTensor{Entry: e, from: f})
@@ -126,28 +126,45 @@ type storedTensor struct {
 	from *tensorFile
 	skip bool // it is passed over, and reads as empty
 
-	stored, wide floats.Values // the current chunk
+	stored, wide floats.Values // the current chunk; a quantized tensor is stored whole, since its blocks may be in another order
+	decoded      int           // elements of stored that have been in wide
 	unread       []byte        // of wide
 }
 
 func (t *storedTensor) Read(b []byte) (int, error) {
 	if len(t.unread) == 0 {
-		n := int(min(t.Size/int64(t.DType.Size()), floats.ChunkLen))
-		if t.skip || n == 0 {
-			t.stored, t.wide, t.unread = floats.Values{}, floats.Values{}, nil
+		if t.skip || t.Size == 0 && t.decoded == t.stored.Len() {
+			t.stored, t.wide, t.decoded, t.unread = floats.Values{}, floats.Values{}, 0, nil
 			_, err := io.CopyN(io.Discard, t.from, t.Size)
 			return 0, cmp.Or(err, io.EOF)
 		}
-		if t.wide.Len() != n {
-			t.stored, t.wide = floats.Make(t.DType, n), floats.Make(floats.F32, n)
-		}
-		if err := t.stored.Read(t.from); err != nil {
+		if err := t.advance(); err != nil {
 			return 0, fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
-		t.stored.CopyTo(t.wide)
-		t.unread, t.Size = t.wide.Bytes(), t.Size-int64(n*t.DType.Size())
 	}
 	n := copy(b, t.unread)
 	t.unread = t.unread[n:]
 	return n, nil
+}
+
+// advance decodes the next chunk.
+func (t *storedTensor) advance() error {
+	if t.decoded == t.stored.Len() {
+		n := t.DType.Len(t.Size)
+		if !t.DType.Quantized() {
+			n = min(n, floats.ChunkLen)
+		}
+		if t.stored.Len() != n {
+			t.stored = floats.Make(t.DType, n)
+			t.wide = floats.Make(floats.F32, t.stored.DecodeLen())
+		}
+		if err := t.stored.Read(t.from); err != nil {
+			return err
+		}
+		t.decoded, t.Size = 0, t.Size-t.DType.Bytes(n)
+	}
+	chunk := t.wide.Slice(0, t.stored.Len()-t.decoded)
+	t.stored.Copy(chunk.Float32, t.decoded)
+	t.unread, t.decoded = chunk.Bytes(), t.decoded+chunk.Len()
+	return nil
 }

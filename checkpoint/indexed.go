@@ -109,7 +109,11 @@ func (s *Store) loadIntermediate(snap *Snapshot, path string, trained FileSum) e
 		return err
 	}
 	defer a.Close() // read-only
-	if snap.Model, err = s.Decoder.Read(a, a.size); err != nil {
+	decoder, err := s.decoderFor(a)
+	if err != nil {
+		return err
+	}
+	if snap.Model, err = decoder.Read(a, a.size); err != nil {
 		return unreadable(path, modelFile, err)
 	}
 	if got := Hash(a.trainedSum.Sum(nil)); got != trained.SHA256 {

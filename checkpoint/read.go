@@ -150,7 +150,7 @@ func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error)
 			return nil, err
 		}
 	}
-	return snap, nil
+	return s.widenQuantized(snap), nil
 }
 
 // loadFile reads a file of a checkpoint into the snapshot, and verifies it.
@@ -168,7 +168,12 @@ func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 			snap.BaseIndex = pieces.Index{}
 		}
 	}
-	return s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, s.Decoder, f.Name, r, f.Size) })
+	decoder, err := s.decoderFor(r)
+	if err != nil {
+		_ = r.Close() // read-only
+		return err
+	}
+	return s.readChecked(r, path, f, func(r io.Reader) error { return readPart(snap, decoder, f.Name, r, f.Size) })
 }
 
 // Verify compares the sizes and digests of a checkpoint's files with its manifest. The error wraps a *Damage if they differ.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/pieces"
 )
 
@@ -43,9 +44,9 @@ type Snapshot struct {
 	Intermediate bool
 }
 
-// Widened returns the snapshot with the elements of all tensors in Data. It copies only those that are in Half. s may be nil.
+// Widened returns the snapshot with the elements of all tensors in Data. It copies only those in Half or Blocks. s may be nil.
 func (s *Snapshot) Widened() *Snapshot {
-	if s == nil || !slices.ContainsFunc(s.Model, func(t Tensor) bool { return t.Half.Bits != nil }) {
+	if s == nil || !slices.ContainsFunc(s.Model, func(t Tensor) bool { return t.Values().Type() != floats.F32 }) {
 		return s
 	}
 	wide := *s

@@ -60,7 +60,7 @@ func (e *Embedding) add(b *builder) error {
 	if err != nil {
 		return err
 	}
-	t.mayStayHalf()
+	t.mayStayNarrow()
 	p := embedding{timeAxis: timeAxis{-1, b.width}, size: e.InputDim, d: e.OutputDim, table: t, place: b.m.tableSlot(t), frozen: b.frozen, padding: float32(e.PaddingID)}
 	if p.tokens, err = b.adaptTokens(t, false); err != nil {
 		return err

@@ -21,7 +21,7 @@ type linear struct {
 }
 
 func (b *builder) linear(weights, bias Tensor, in int, transposed bool) linear {
-	weights.mayStayHalf()
+	weights.mayStayNarrow()
 	units := weights.Len / in
 	l := linear{in: in, units: units, kernel: weights, bias: bias, transposed: transposed, int8: b.int8 && min(in, units) >= kernel.Int8Block}
 	l.mask, l.tail = b.mask, b.markTail(b.mask, l.int8 && !b.frozen) // the gradient of the kernel quantizes blocks of rows

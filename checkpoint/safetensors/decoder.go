@@ -1,6 +1,7 @@
 package safetensors
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"slices"
@@ -44,7 +45,9 @@ func (d Decoder) values(r io.Reader, e format.Entry) (v floats.Values, err error
 	n, narrow := int(e.Size/4), d.Narrow && len(e.Shape) > 1
 	known := slices.IndexFunc(d.Known, func(t Tensor) bool { return t.Name == e.Name && t.Values().Len() == n })
 	if known >= 0 {
-		v = d.Known[known].Values()
+		if v = d.Known[known].Values(); v.Quantized() {
+			return d.quantized(r, e, v)
+		}
 	} else if !narrow {
 		v = floats.Make(floats.F32, n)
 		return v, v.Read(r)
@@ -71,4 +74,22 @@ func (d Decoder) values(r io.Reader, e format.Entry) (v floats.Values, err error
 		chunk.CopyTo(v.Slice(at, at+chunk.Len()))
 	}
 	return v, nil
+}
+
+// quantized is values for a tensor whose known values are quantized.
+func (d Decoder) quantized(r io.Reader, e format.Entry, known floats.Values) (floats.Values, error) {
+	var got []byte
+	equal := 0 // elements
+	for want := range known.Chunks(floats.F32) {
+		got = slices.Grow(got[:0], len(want))[:len(want)]
+		if _, err := io.ReadFull(r, got); err != nil {
+			return floats.Values{}, err
+		}
+		if !bytes.Equal(got, want) {
+			before := bytes.NewReader(known.As(floats.F32).Slice(0, equal).Bytes())
+			return Decoder{Narrow: d.Narrow}.values(io.MultiReader(before, bytes.NewReader(got), r), e)
+		}
+		equal += len(want) / 4
+	}
+	return known, nil
 }

@@ -41,18 +41,22 @@ type Tensor struct {
 
 	// Half replaces Data in a tensor that is stored in 16 bits. Callers get such a tensor only if they set [Decoder.Narrow].
 	Half kernel.Half
+	// Blocks likewise replaces Data in a quantized tensor, which comes from a GGUF file.
+	Blocks kernel.Blocks
 }
 
 // Values returns the elements, in the type in which they are stored.
-func (t Tensor) Values() floats.Values { return floats.Values{Float32: t.Data, Half: t.Half} }
+func (t Tensor) Values() floats.Values {
+	return floats.Values{Float32: t.Data, Half: t.Half, Blocks: t.Blocks}
+}
 
 // With returns the tensor with other elements.
 func (t Tensor) With(v floats.Values) Tensor {
-	t.Data, t.Half = v.Float32, v.Half
+	t.Data, t.Half, t.Blocks = v.Float32, v.Half, v.Blocks
 	return t
 }
 
-// Widened returns the tensor with its elements in Data. It copies them only if they are in Half.
+// Widened returns the tensor with its elements in Data. It copies them only if they are in Half or Blocks.
 func (t Tensor) Widened() Tensor { return t.With(t.Values().As(floats.F32)) }
 
 // Check returns an error if the tensors can't be written because a name, shape or length is invalid.
@@ -94,7 +98,8 @@ func NewEncoderWithMetadata(tensors []Tensor, metadata map[string]string) (*Enco
 	return newEncoder(tensors, metadata, func(...floats.Values) floats.Type { return floats.F32 })
 }
 
-// NewNarrowEncoder is like NewEncoder, but writes a tensor as bfloat16 or float16 if that changes none of its values.
+// NewNarrowEncoder is like NewEncoder, but writes a tensor as bfloat16 or float16 if that changes none of its values. A
+// quantized tensor keeps its blocks, under a dtype that only dlnode reads.
 func NewNarrowEncoder(tensors []Tensor) *Encoder {
 	return must(newEncoder(tensors, nil, floats.Narrowest))
 }

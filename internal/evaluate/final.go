@@ -56,5 +56,5 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 // StoredFor returns the scores that [Final] has stored beside the checkpoints of a model, or nil if there are none.
 func StoredFor(model *run.Run) (*scorecard.Card, error) {
 	saved := &run.Saved{Dir: rundir.Dir(filepath.Dir(rundir.StoreOf(model.Path)))}
-	return Stored(saved, fmt.Sprintf("%x", checkpoint.Describe(model.Snapshot.Widened()).ModelDigest()))
+	return Stored(saved, fmt.Sprintf("%x", checkpoint.Describe(model.Snapshot).ModelDigest()))
 }

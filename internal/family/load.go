@@ -127,11 +127,11 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
 
 // WeightBytes returns the memory that a frozen weight from a file takes, judging by the largest tensor. It is 0 if the file can't be read.
-func WeightBytes(path string) (n int) {
+func WeightBytes(path string) (n float64) {
 	_ = withFile(path, func(f *weights.File) error { // loading reports the error
 		if all := f.Tensors(); len(all) > 0 {
 			largest := slices.MaxFunc(all, func(a, b weights.Tensor) int { return a.Elements() - b.Elements() })
-			n = cmp.Or(narrowTypes[largest.Type], floats.F32).Size()
+			n = float64(cmp.Or(narrowTypes[largest.Type], floats.F32).Bytes(1))
 		}
 		return nil
 	})

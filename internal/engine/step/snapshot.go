@@ -3,6 +3,7 @@ package step
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
@@ -19,7 +20,7 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 	snap := &checkpoint.Snapshot{
 		Trajectory: t.Trajectory, Transition: s.Transition, Step: s.Step, Epoch: len(s.History),
 		Meta: b, Job: t.canonical, Data: t.preprocessing, State: t.stateTensors(s),
-		Frozen: t.sharedTensors(s), SharedBase: t.Job.Checkpoint.SharedBase, BaseIndex: t.baseIndex, Intermediate: s.Next != Done,
+		Frozen: t.sharedTensors(s), SharedBase: t.sharesBase(), BaseIndex: t.baseIndex, Intermediate: s.Next != Done,
 	}
 	if !t.LacksWeights() {
 		snap.Model = t.ModelTensors(s.params)
@@ -27,14 +28,19 @@ func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
 	return snap
 }
 
+// sharesBase reports whether the checkpoints have a shared base. No other file can store quantized tensors.
+func (t *Task) sharesBase() bool {
+	return t.Job.Checkpoint.SharedBase || slices.ContainsFunc(tensors.Held(t.Trained), func(x checkpoint.Tensor) bool { return x.Values().Quantized() })
+}
+
 // minSharedBytes is the size of frozen tensors from which checkpoints share them with the initial state.
 const minSharedBytes = 4 << 20
 
-// sharedTensors returns the frozen tensors that the checkpoint of s shares: all, if the job has a shared base. Otherwise it shares them
+// sharedTensors returns the frozen tensors that the checkpoint of s shares: all, if the run has a shared base. Otherwise it shares them
 // with the stored initial state. The final one then shares none, so that other frameworks can read it. Nor do those of older numerics
 // versions, whose files stay as their release wrote them.
 func (t *Task) sharedTensors(s *State) map[string]bool {
-	always := t.Job.Checkpoint.SharedBase
+	always := t.sharesBase()
 	intermediate := s.Transition != 0 && s.Next != Done
 	withStart := t.from != nil && intermediate && !numerics.UnsharedCheckpoints.In(t.Job.Numerics)
 	if !always && !withStart {

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/backbone"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -175,13 +176,11 @@ func must(err error) {
 // WeightBytes, it is a lower bound, which assumes that pretrained weights have 16 bits.
 func (t *Task) HeldBytes() (n int64) {
 	for i, x := range t.Trained.HeldTensors() {
-		size := 4
-		if v := t.Trained.HeldValues(i); v.Half.Bits != nil {
-			size = 2
-		} else if v.Len() == 0 && t.Job.Weights != nil {
-			size = cmp.Or(t.WeightBytes, 2)
+		if v := floats.Values(t.Trained.HeldValues(i)); v.Len() > 0 || t.Job.Weights == nil {
+			n += v.Type().Bytes(x.Len)
+		} else {
+			n += int64(cmp.Or(t.WeightBytes, 2) * float64(x.Len))
 		}
-		n += int64(size) * int64(x.Len)
 	}
 	return n
 }

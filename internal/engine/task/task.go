@@ -36,7 +36,7 @@ type Task struct {
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained
 
-	WeightBytes int // of a frozen pretrained weight that is not loaded yet; 0 if unknown
+	WeightBytes float64 // of a frozen pretrained weight that is not loaded yet; 0 if unknown
 
 	spec      nn.Spec       // of Model
 	evaluates bool          // see ForEvaluation

@@ -10,7 +10,7 @@ import (
 )
 
 // Frozen tensors are never modified, so a process needs each only once: its models, its snapshots and the checkpoints that it reads all
-// share the same memory, which has 16 bits per value if that is exact.
+// share the same memory, which has 16 bits per value if that is exact, or the quantized blocks of a GGUF file.
 
 // Held lists the frozen tensors that a model holds outside its parameter vector, without copying.
 func Held(m *nn.Model) []checkpoint.Tensor {
@@ -57,11 +57,11 @@ func Take(m *nn.Model, src []checkpoint.Tensor) error {
 }
 
 // Load returns a model with the tensors of src, and its parameters. m is the model that build returns for spec. With spec.HoldFrozen, or
-// if src has frozen tensors in 16 bits, the result is another model, which shares the memory of all frozen tensors with src.
+// if src has narrow frozen tensors, the result is another model, which shares the memory of all frozen tensors with src.
 func Load(m *nn.Model, spec nn.Spec, build func(nn.Spec) (*nn.Model, error), src []checkpoint.Tensor) (_ *nn.Model, params []float32, err error) {
 	narrow := func(t nn.Tensor) bool {
 		x, _ := checkpoint.Find(src, t.Name)
-		return t.Use == nn.Frozen && x.Half.Bits != nil
+		return t.Use == nn.Frozen && x.Values().Type() != floats.F32
 	}
 	if spec.HoldFrozen = spec.HoldFrozen || slices.ContainsFunc(m.Tensors(), narrow); spec.HoldFrozen {
 		if m, err = build(spec); err != nil {

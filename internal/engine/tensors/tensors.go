@@ -41,6 +41,10 @@ func Move(dst, src []checkpoint.Tensor) error {
 
 func move(dst, src floats.Values) {
 	const pieceLen = 1 << 20
+	if src.Quantized() { // its parts can't be decoded
+		src.CopyTo(dst)
+		return
+	}
 	for at := 0; at < src.Len(); at += pieceLen {
 		piece := src.Slice(at, at+pieceLen)
 		piece.CopyTo(dst.Slice(at, at+pieceLen))

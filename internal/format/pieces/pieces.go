@@ -2,7 +2,8 @@
 // a part by itself. One pass over the frozen base of a run thus serves its fingerprint, its checkpoints, and the nodes that copy it.
 //
 // A piece is at most 2 MiB of one tensor, in 16 bits if that is exact for the whole tensor. The hashes depend only on the values, not on
-// how they are stored. Run fingerprints contain them, so their definition must not change.
+// how they are stored, except that a quantized tensor is hashed as its blocks.
+// Run fingerprints contain them, so their definition must not change.
 package pieces
 
 import (
@@ -35,13 +36,16 @@ type Tensor struct {
 
 // Cut returns the pieces of a tensor that is hashed in the given type. They share its memory.
 func Cut(v floats.Values, dtype floats.Type) (all []floats.Values) {
-	for at, n := 0, Bytes/dtype.Size(); at < v.Len(); at += n {
+	for at, n := 0, dtype.Len(Bytes); at < v.Len(); at += n {
 		all = append(all, v.Slice(at, at+n))
 	}
 	return all
 }
 
-// Hash sets the DType and the Sums of all tensors from their Values. Values in 16 bits are never modified, so if known has the same memory
+// Count returns the number of pieces of n elements.
+func Count(n int, dtype floats.Type) int { return (n + dtype.Len(Bytes) - 1) / dtype.Len(Bytes) }
+
+// Hash sets the DType and the Sums of all tensors from their Values. Narrow values are never modified, so if known has the same memory
 // under the same name, they are not read again.
 func (x Index) Hash(known Index) {
 	todo := make(chan func(), 64)
@@ -54,7 +58,7 @@ func (x Index) Hash(known Index) {
 		})
 	}
 	for name, t := range x {
-		if k := known[name]; sameMemory(k.Values.Half.Bits, t.Values.Half.Bits) {
+		if k := known[name]; k.Values.Same(t.Values) {
 			t.DType, t.Sums = k.DType, k.Sums
 		} else {
 			t.DType = floats.Narrowest(t.Values)
@@ -69,8 +73,6 @@ func (x Index) Hash(known Index) {
 	close(todo)
 	workers.Wait()
 }
-
-func sameMemory(a, b []uint16) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
 
 func sum(piece floats.Values, dtype floats.Type) [32]byte {
 	if piece.IsZero() {
@@ -91,12 +93,11 @@ func Read(r io.Reader, size int64) (Index, error) {
 	}
 	x := Index{}
 	for _, e := range entries {
-		width := int64(e.DType.Size())
-		if width == 0 {
+		if !e.DType.Holds(0) {
 			return nil, fmt.Errorf("tensor %q has the dtype %s", e.Name, e.DType)
 		}
-		t, buf := Tensor{Shape: e.Shape, DType: e.DType}, floats.Make(e.DType, int(min(e.Size, Bytes)/width))
-		for left := int(e.Size / width); left > 0; left -= buf.Len() {
+		t, buf := Tensor{Shape: e.Shape, DType: e.DType}, floats.Make(e.DType, e.DType.Len(min(e.Size, Bytes)))
+		for left := e.DType.Len(e.Size); left > 0; left -= buf.Len() {
 			piece := buf.Slice(0, left)
 			if err := piece.Read(r); err != nil {
 				return nil, fmt.Errorf("tensor %q: %w", e.Name, err)

@@ -151,6 +151,9 @@ func (e *Entry) decode(dec *json.Decoder, strict bool) error {
 		return err
 	}
 	e.DType, e.Type, e.Shape = floats.Type(fields.DType), dtypes[fields.DType], fields.Shape
+	if e.DType.Quantized() { // only in the shared base of a run; no block has more bytes than its elements in 16 bits
+		e.Type = dtype.Type{Name: fields.DType, Size: 2}
+	}
 	switch {
 	case strict && fields.DType != "F32":
 		return fmt.Errorf("dtype is %q, only F32 is supported", fields.DType)
@@ -164,6 +167,12 @@ func (e *Entry) decode(dec *json.Decoder, strict bool) error {
 		return err
 	}
 	e.Offset, e.Size = fields.Range[0], int64(n*e.Type.Size)
+	if e.DType.Quantized() {
+		if !e.DType.Holds(n) {
+			return fmt.Errorf("shape %v does not consist of whole blocks of %s", e.Shape, e.DType)
+		}
+		e.Size = e.DType.Bytes(n)
+	}
 	if end := fields.Range[1]; e.Offset < 0 || end < e.Offset || end-e.Offset != e.Size {
 		return fmt.Errorf("%s of shape %v needs %d bytes, but data_offsets is [%d, %d]", e.Type.Name, e.Shape, e.Size, e.Offset, end)
 	}

@@ -29,7 +29,7 @@ func Prefix(entries []Entry, metadata map[string]string) (b []byte, size int64) 
 			}
 			b = strconv.AppendInt(b, int64(d), 10)
 		}
-		end := size + int64(e.DType.Size())*int64(ndarray.Size(e.Shape))
+		end := size + e.DType.Bytes(ndarray.Size(e.Shape))
 		b, size = fmt.Appendf(b, `],"data_offsets":[%d,%d]}`, size, end), end
 	}
 	b = append(b, '}')

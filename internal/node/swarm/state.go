@@ -49,7 +49,7 @@ type piece struct {
 	sum    checkpoint.Hash
 }
 
-func (p piece) size() int64 { return int64(p.values.Len() * p.dtype.Size()) }
+func (p piece) size() int64 { return p.dtype.Bytes(p.values.Len()) }
 
 func (p piece) bytes() []byte { return p.values.As(p.dtype).Bytes() }
 
@@ -116,8 +116,8 @@ func Empty(index []byte, limit int64) (_ *State, err error) {
 	for i, list := range []*[]checkpoint.Tensor{&s.snap.Model, &s.snap.State} {
 		for _, x := range all[i] {
 			n, err := safetensors.Elements(x.Shape, 4)
-			size := int64(n * x.DType.Size())
-			if err != nil || x.DType.Size() == 0 || int64(len(x.Sums)) != (size+PieceBytes-1)/PieceBytes {
+			size := x.DType.Bytes(n)
+			if err != nil || !x.DType.Holds(n) || len(x.Sums) != pieces.Count(n, x.DType) {
 				return nil, fmt.Errorf("tensor %q: invalid shape, dtype or number of pieces", x.Name)
 			}
 			if left -= size; left < 0 {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // startBytes is the size of the pieces of start: two for the base, and one for the adapter.
@@ -147,5 +148,24 @@ func TestAnInvalidIndexIsRejected(t *testing.T) {
 		if _, err := Empty(bytes.Replace(index, []byte(c[0]), []byte(c[1]), 1), 1000); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: got the error %v, want %q", c[1], err, c[2])
 		}
+	}
+}
+
+func TestQuantizedTensorsTravelAsTheirBlocks(t *testing.T) {
+	const dtype floats.Type = "Q6_K/256"
+	columns := dtype.Len(PieceBytes)/256 + 1 // for two pieces
+	v, want := floats.Make(dtype, 256*columns), start(1)
+	for i := range v.Blocks.Data {
+		v.Blocks.Data[i] = byte(i % 59)
+	}
+	want.Model = []checkpoint.Tensor{checkpoint.Tensor{Name: "base", Shape: []int{256, columns}}.With(v)}
+	from := Of(want)
+	to, err := Empty(from.index, int64(len(v.Blocks.Data))+400)
+	if err != nil {
+		t.Fatal(err)
+	}
+	received := copyStart(t, want, to, Cache{}, map[string]answer{"a": from.Answer})
+	if got := to.snap.Model[0].Values(); received != int64(len(v.Blocks.Data)) || got.Type() != dtype {
+		t.Errorf("received %d bytes of %s, want %d of %s", received, got.Type(), len(v.Blocks.Data), dtype)
 	}
 }
