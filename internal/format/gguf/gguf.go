@@ -1,4 +1,4 @@
-// Package gguf writes version 3 of GGUF, the model format of llama.cpp and Ollama.
+// Package gguf reads and writes GGUF, the model format of llama.cpp and Ollama.
 //
 //	"GGUF", version, counts │ metadata: key, type, value │ tensors: name, shape, type, offset │ elements of each tensor
 //
@@ -92,7 +92,7 @@ func padding(offset int64) int64 { return -offset & (alignment - 1) }
 func (f File) header() []byte {
 	metadata := Metadata{"general.file_type": f.Type.fileCode, "general.quantization_version": quantizationVersion}
 	maps.Copy(metadata, f.Metadata)
-	b := le.AppendUint32([]byte("GGUF"), version)
+	b := le.AppendUint32([]byte(magic), version)
 	b = le.AppendUint64(b, uint64(len(f.Tensors)))
 	b = le.AppendUint64(b, uint64(len(metadata)))
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {

@@ -18,8 +18,10 @@ type Scheme struct {
 }
 
 // words is the Split of Llama 3 and Qwen, which differ in the length of a group of digits.
-func words(digits string) string {
-	return `Split("(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|` + digits + `| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+" Isolated)`
+func words(digits string) string { return `Split("` + wordPattern(digits) + `" Isolated)` }
+
+func wordPattern(digits string) string {
+	return `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|` + digits + `| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 }
 
 // schemes maps the steps of a tokenizer to the scheme that gives the same tokens. The exception is NFC, which llama.cpp does not apply.
@@ -36,6 +38,7 @@ var schemes = map[string]Scheme{
 
 	// Granite 4. The matches cover any text, so removing the rest isolates them.
 	strings.Replace(words(`\p{N}{1,3}`), "Isolated", "Removed invert", 1) + `, ByteLevel, BPE`: {Pre: "dbrx"},
+	words(`\p{N}{1,3}`) + `, ByteLevel, BPE`:                                                   {Pre: "dbrx"},
 
 	// Gemma. No space is left for its Split.
 	`Replace(" " ▁), BPE(byte_fallback)`:                                {},

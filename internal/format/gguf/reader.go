@@ -1,0 +1,146 @@
+package gguf
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strconv"
+)
+
+// Reader is an open file, or all parts of a split one. Its tensors may be read concurrently.
+type Reader struct {
+	Metadata Metadata // integers are int, and arrays may also be of bool
+	Tensors  []Entry
+	files    []*os.File
+}
+
+// IsFile reports whether a path is a regular file that begins like a GGUF file. Those in Ollama's store have no extension.
+func IsFile(path string) bool {
+	f, _, err := openRegular(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close() // read-only
+	head := make([]byte, len(magic))
+	_, err = io.ReadFull(f, head)
+	return err == nil && string(head) == magic
+}
+
+func openRegular(path string) (_ *os.File, size int64, _ error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, 0, err
+	} else if !info.Mode().IsRegular() {
+		return nil, 0, fmt.Errorf("%s is not a regular file", path)
+	}
+	f, err := os.Open(path)
+	return f, info.Size(), err
+}
+
+// partName matches the names that llama-gguf-split gives to the parts of a file.
+var partName = regexp.MustCompile(`^(.*)-\d{5}-of-(\d{5})\.gguf$`)
+
+// Parts returns the paths of all parts of a split file, given that of any one. For another file, it returns its path.
+func Parts(path string) (all []string) {
+	m := partName.FindStringSubmatch(path)
+	if m == nil || m[2] == "00000" {
+		return []string{path}
+	}
+	n, _ := strconv.Atoi(m[2]) // it has five digits
+	for i := range n {
+		all = append(all, fmt.Sprintf("%s-%05d-of-%s.gguf", m[1], i+1, m[2]))
+	}
+	return all
+}
+
+// Open reads the header of a file, and those of its other [Parts].
+func Open(path string) (*Reader, error) {
+	r, parts := &Reader{}, Parts(path)
+	for i, part := range parts {
+		if err := r.add(part, i, len(parts)); err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+	}
+	seen := map[string]bool{}
+	for _, e := range r.Tensors {
+		if seen[e.Name] {
+			return nil, errors.Join(fmt.Errorf("%s: the tensor %.100q occurs twice", path, e.Name), r.Close())
+		}
+		seen[e.Name] = true
+	}
+	return r, nil
+}
+
+// add opens the i-th of some parts. The first has the metadata.
+func (r *Reader) add(path string, i, parts int) error {
+	f, size, err := openRegular(path)
+	if err != nil {
+		return err
+	}
+	r.files = append(r.files, f)
+	m, entries, err := parse(f, size)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	number, _ := m["split.no"].(int)
+	if count, _ := m["split.count"].(int); number != i || max(count, 1) != parts {
+		return fmt.Errorf("%s is part %d of %d, unlike its name says (keep the names of all parts, which end like -00001-of-00002.gguf)", path, number+1, max(count, 1))
+	}
+	if i == 0 {
+		r.Metadata = m
+	}
+	r.Tensors = append(r.Tensors, entries...)
+	return nil
+}
+
+// Close closes the files.
+func (r *Reader) Close() (err error) {
+	for _, f := range r.files {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
+
+// Fields reads the values of some metadata, and collects the errors.
+type Fields struct {
+	Metadata Metadata
+	Prefix   string // of the keys
+	Read     map[string]bool
+	Err      error
+}
+
+// Under returns the fields whose keys have a prefix.
+func (m Metadata) Under(prefix string) *Fields {
+	return &Fields{Metadata: m, Prefix: prefix, Read: map[string]bool{}}
+}
+
+// Has reports whether a key has a value.
+func (f *Fields) Has(key string) bool { return f.Metadata[f.Prefix+key] != nil }
+
+// Reject records an error about a key.
+func (f *Fields) Reject(key, format string, args ...any) {
+	f.Err = errors.Join(f.Err, fmt.Errorf("%s%s: %s", f.Prefix, key, fmt.Sprintf(format, args...)))
+}
+
+// Get returns the value of a key, or a fallback if it has none. A value of another type is an error.
+func Get[T any](f *Fields, key string, fallback T) T {
+	f.Read[f.Prefix+key] = true
+	v, ok := f.Metadata[f.Prefix+key].(T)
+	if ok {
+		return v
+	}
+	if f.Has(key) {
+		f.Reject(key, "got a value of the type %T, want %T", f.Metadata[f.Prefix+key], v)
+	}
+	return fallback
+}
+
+// Need is like Get for a key that must have a value.
+func Need[T any](f *Fields, key string) (zero T) {
+	if !f.Has(key) {
+		f.Reject(key, "missing")
+	}
+	return Get(f, key, zero)
+}
