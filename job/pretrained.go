@@ -17,7 +17,8 @@ import (
 // Pretrained names a published model to fine-tune. The model provides the layers, the initial weights and the preprocessing of the data,
 // so the job sets neither "model" nor "weights". A run stores all three when it starts, and does not read the model again.
 type Pretrained struct {
-	// A model on the Hugging Face Hub, as OWNER/NAME or OWNER/NAME@REVISION, or a directory in the same format.
+	// A model on the Hugging Face Hub, as OWNER/NAME or OWNER/NAME@REVISION, or a directory in the same format. A GGUF model is a file,
+	// ollama:NAME or OWNER/NAME:TYPE.
 	From string `yaml:"from" json:"-"`
 	// The head of an encoder or an image model. By default, the run trains the classifier that transformers or timm has for the model.
 	// With "embedding", it trains a dense layer on the model's embeddings, and an export contains the embedding model, with that layer beside it.

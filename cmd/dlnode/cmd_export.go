@@ -27,6 +27,8 @@ type exportCommand struct {
 	adapter bool
 	raw     bool
 	dtype   string
+
+	dtypeGiven bool
 }
 
 func newExportCommand(m *Main) *cobra.Command {
@@ -47,9 +49,10 @@ func newExportCommand(m *Main) *cobra.Command {
 			checkpointHelp,
 		RunE: does(cmd.run),
 	}
-	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT")
+	c.PreRun = func(*cobra.Command, []string) { cmd.dtypeGiven = c.Flags().Changed("dtype") }
+	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT, or to FILE.gguf, for llama.cpp")
 	c.Flags().BoolVar(&cmd.raw, "raw", false, "write the checkpoint's model.safetensors, whose SHA-256 the run prints, to FILE.safetensors: float32, with adapters unmerged")
-	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF), or auto for the published one")
+	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF, and its default for a quantized base), or auto for the published one")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
@@ -70,9 +73,9 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	case cmd.raw && (ext != ".safetensors" || cmd.dtype != "float32"):
 		return usage("%s: --raw writes a float32 file whose name ends in .safetensors", to)
 	case ext == "":
-	case cmd.adapter:
-		return usage("%s: --adapter writes a directory; end its name with /", to)
 	case ext == ".gguf":
+	case cmd.adapter:
+		return usage("%s: --adapter writes a directory or a GGUF file; end its name with / or .gguf", to)
 	case ext != ".onnx" && ext != ".safetensors": // it may be something that the user did not want to replace
 		return usage("%s: the file name must end in .onnx or .gguf, or in .safetensors to export only the weights, or in / for a directory", to)
 	case cmd.Opset < onnx.OldestOpset || cmd.Opset > onnx.NewestOpset:
@@ -97,7 +100,7 @@ func holdsExport(path string) bool {
 // write exports a model in the format that the name of the output selects.
 func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
 	ext := filepath.Ext(to)
-	if ext == ".gguf" {
+	if ext == ".gguf" && !cmd.adapter {
 		return cmd.writeGGUF(ctx, from, to)
 	}
 	run, err := cmd.openRun(from)
@@ -113,6 +116,10 @@ func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
 		return usage("--dtype applies only to the merged weights of a published model; adapters and other files are float32")
 	case ext == ".onnx":
 		err = cmd.writeONNX(run, to)
+	case ext == ".gguf" && err != nil:
+		return usage("%s: %w, so llama.cpp does not know its architecture", run.Path, err)
+	case ext == ".gguf":
+		return cmd.writeGGUFAdapter(run, tuned, to)
 	case err == nil:
 		return cmd.writePublished(ctx, run, tuned, to)
 	case ext != "":

@@ -87,7 +87,7 @@ func newInitCommand(m *Main) *cobra.Command {
 func (cmd *initCommand) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVarP(&cmd.output, "output", "o", "job.yaml", "`file` to write, which must not exist; - is standard output")
-	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, or OWNER/NAME[@REVISION] on the Hugging Face Hub")
+	fl.StringVar(&cmd.from, "from", "", "published `model` to fine-tune: a directory, a GGUF file, ollama:NAME[:TAG], or OWNER/NAME[:TYPE][@REVISION] on the Hugging Face Hub")
 	fl.StringVar(&cmd.task, "task", "", "`task` to fine-tune for, if the data allows several: "+strings.Join(recipe.Tasks(), ", ")+" (default inferred from the data)")
 	addTarget := func(names string) error { cmd.target = append(cmd.target, names); return nil }
 	fl.Var(funcFlag{"string", addTarget}, "target", "`column` or array to predict; for several columns, repeat the flag or separate them by commas (default inferred from the data)")

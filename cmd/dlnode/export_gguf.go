@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/run"
+	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
 // writeGGUF writes a language model and its Modelfile, and prints how to run it.
@@ -40,6 +41,29 @@ func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error 
 	return nil
 }
 
+// chosenDType returns the value of --dtype, or "" if the flag is not given.
+func (cmd *exportCommand) chosenDType() string {
+	if cmd.dtypeGiven {
+		return cmd.dtype
+	}
+	return ""
+}
+
+// writeGGUFAdapter writes the LoRA adapters of a run, and prints how to apply them.
+func (cmd *exportCommand) writeGGUFAdapter(r *run.Run, tuned *family.Run, to string) error {
+	adapter, err := tuned.GGUFAdapter()
+	if err != nil {
+		return usage("%s: %w; export it without --adapter instead", r.Path, err)
+	}
+	if err := files.Write(to, adapter); err != nil {
+		return err
+	}
+	cmd.stdout.printf("%s: the adapters for %s, as fine-tuned in %s\n\n", to, tuned.Name, r.Path)
+	cmd.stdout.printf("To serve them with llama.cpp and a GGUF file of that model:\n  llama-server -m BASE.gguf --lora %s\n", shellText([]string{to}))
+	cmd.stdout.printf("Ollama accepts no adapters since version 0.34.1: for it, export without --adapter.\n")
+	return nil
+}
+
 // tunedGGUF opens the model of a run.
 func (cmd *exportCommand) tunedGGUF(ctx context.Context, path string) (_ *family.GGUF, description string, _ error) {
 	run, err := cmd.openRun(path)
@@ -53,8 +77,8 @@ func (cmd *exportCommand) tunedGGUF(ctx context.Context, path string) (_ *family
 	} else if err != nil {
 		return nil, "", exit(codeData, fmt.Errorf("%s: %w", run.Path, err))
 	}
-	tuned.DType = cmd.dtype
-	if cmd.dtype == family.PublishedDType {
+	tuned.DType = tuned.GGUFDType(cmd.chosenDType())
+	if tuned.DType == family.PublishedDType {
 		if err := locate.ReadBase(ctx, tuned, run.Path, cmd.dataEnv()); err != nil {
 			return nil, "", dataError(ctx, fmt.Errorf("--dtype auto needs the published model: %w", err))
 		}
@@ -87,5 +111,5 @@ func (cmd *exportCommand) publishedGGUF(ctx context.Context, name string) (_ *fa
 	if err != nil {
 		return nil, "", dataError(ctx, err)
 	}
-	return model, source.Name, exit(codeData, model.UseWeights(weights, cmd.dtype))
+	return model, source.Name, exit(codeData, model.UseWeights(weights, cmd.chosenDType()))
 }

@@ -64,6 +64,8 @@ func diagnose(head []byte) string {
 		return "this is a web page, not a weights file: download the file again"
 	case strings.HasPrefix(text, "{"):
 		return "this is a JSON file, not a weights file (the name of the index of a sharded model must end in " + indexSuffix + ")"
+	case bytes.HasPrefix(head, []byte("GGUF")):
+		return "this is a GGUF file, which holds a whole model: name it in --from or in pretrained.from"
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		return "the file is gzip-compressed: decompress it first"
 	case bytes.HasPrefix(head, []byte("\x80")):

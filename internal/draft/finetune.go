@@ -29,7 +29,7 @@ func fineTuning(d subject, from string, p recipe.Plan) string {
 		b.line("checkpoint: {shared_base: true} # the run directory holds the frozen weights once, as they were published")
 	}
 	if m.Int8 {
-		b.line("precision: int8 # of the matrix products in training; the weights are never quantized")
+		b.line("precision: int8 # of the matrix products in training; the stored weights are not rounded")
 	}
 	b.objective(p)
 	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", m.Rate)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/checkpoint/safetensors"
-	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -54,6 +53,8 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 		return nil, err
 	case spec.Lora == nil:
 		return nil, errors.New("the run has no adapters, since its job does not set lora (export the whole model instead)")
+	case r.GGUFType != "":
+		return nil, errors.New("the run started from a GGUF file, which PEFT cannot load as a base model (for llama.cpp, export the adapter to FILE.gguf)")
 	case r.Merged:
 		return nil, fmt.Errorf("the run started from the merged weights of %s, which PEFT cannot load as a base model (export the whole model instead)", r.Name)
 	}
@@ -158,7 +159,9 @@ func (c *peftConfig) tokens(t Tensor, model []checkpoint.Tensor, ids []int) []ch
 	rows.Name, rows.Data, c.Tokens[t.module()] = peftPrefix+t.module()+tokensSuffix, slices.Clone(rows.Data), ids
 	for i := range rows.Data {
 		at := ids[i/width]*perToken + i%width*perFeature
-		rows.Data[i] += table.Values().Slice(at, at+1).As(floats.F32).Float32[0]
+		var published [1]float32
+		table.Values().Copy(published[:], at)
+		rows.Data[i] += published[0]
 	}
 	return []checkpoint.Tensor{rows}
 }

@@ -92,7 +92,7 @@ func OpenAdapter(dir string) (*Adapter, error) {
 // Identify returns the adapter as a model without files: with its digest on a base, and with any doubt that it was trained on that base.
 func (a *Adapter) Identify(ctx context.Context, adapter, base *hub.Model, adapterWeights string) (*hub.Model, error) {
 	var metadata map[string]string
-	unread := withFile(adapterWeights, func(f *weights.File) (err error) {
+	unread := withOpened(adapterWeights, weights.Open, func(f *weights.File) (err error) {
 		metadata, err = f.Metadata()
 		return err
 	})
@@ -132,7 +132,7 @@ func (a *Adapter) Merge(dir, adapterWeights, baseDir, baseWeights string) error 
 		}
 	}
 	delete(all, AdapterFile)
-	return withFile(adapterWeights, func(own *weights.File) (err error) {
+	return withOpened(adapterWeights, weights.Open, func(own *weights.File) (err error) {
 		m := &merger{Adapter: a, own: own}
 		if m.base, err = weights.Open(baseWeights); err != nil {
 			return err

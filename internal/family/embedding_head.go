@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -53,7 +52,7 @@ func (m *Model) UseEmbeddingHead(dir string) (load func(*checkpoint.Snapshot) er
 	top.Name, m.Head, m.Layers = OutputLayer, Classifier, append(m.Layers, top)
 	m.nameOutputs()
 	return func(snap *checkpoint.Snapshot) error {
-		return withFile(filepath.Join(dir, OutputLayer, weightsFile), func(f *weights.File) error {
+		return withFile(filepath.Join(dir, OutputLayer, weightsFile), func(f tensorFile) error {
 			rows := denseModule()
 			for i, t := range rows {
 				found, ok := f.Find(t.Name)

@@ -61,8 +61,8 @@ func ExpandFrom(ctx context.Context, j *job.Job, published *hub.Model) (*Model, 
 	}
 	m.Lora = nn.Lora{Layers: m.LoraLayers, Trainable: m.HeadLayers}
 	m.Name, m.Image = p.Name(), m.Preprocessing.Preprocess.Image
-	m.Merged = newDirectory(published.Dir).read(MergedFile) != nil
-	m.Local = published.IsLocal() && strings.Contains(m.Name, "/") && !numerics.UnmarkedLocalModels.In(j.Numerics)
+	m.Merged = published.GGUF == "" && newDirectory(published.Dir).read(MergedFile) != nil
+	m.Local = published.IsLocal() && !hub.IsOllama(m.Name) && strings.Contains(m.Name, "/") && !numerics.UnmarkedLocalModels.In(j.Numerics)
 	if !numerics.UnidentifiedBase.In(j.Numerics) {
 		if m.Digest, err = published.Digest(ctx); err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -210,13 +211,24 @@ func (r *Run) merger() (func(Tensor) []checkpoint.Tensor, error) {
 	return func(row Tensor) []checkpoint.Tensor {
 		model := slices.Clone(r.Weights)
 		for i, t := range model {
-			if slices.Contains(row.Ours, t.Name) {
+			if slices.Contains(row.Ours, t.Name) && (!t.Values().Quantized() || r.isAdapted(t.Name)) {
 				model[i] = editable(t)
 				net.MergeAdapter(t.Name, params, model[i].Data)
 			}
 		}
 		return model
 	}, nil
+}
+
+// isAdapted reports whether the layer of a tensor has an adapter.
+func (r *Run) isAdapted(name string) bool {
+	prefix := path.Dir(name) + "/lora_kernel_"
+	return slices.ContainsFunc(r.Weights, func(t checkpoint.Tensor) bool { return strings.HasPrefix(t.Name, prefix) })
+}
+
+// Quantized reports whether the run has kept the quantized weights of its base.
+func (r *Run) Quantized() bool {
+	return slices.ContainsFunc(r.Weights, func(t checkpoint.Tensor) bool { return t.Values().Quantized() })
 }
 
 // TokenizerOf returns the subword tokenizer of a preprocessing, or nil. p may be nil.

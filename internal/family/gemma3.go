@@ -88,11 +88,7 @@ func (n *network) gemma3Architecture(blocks int, b nn.TransformerBlock, scalar f
 	a.require(!b.UseBias, "attention_bias: false")
 
 	// GGUF has no key for the scalar. Readers assume that of the published models, and the norm of the queries makes up for another one.
-	const blocksOf27B = 62
-	assumed := b.KeyDim
-	if blocks == blocksOf27B {
-		assumed = n.Width / b.NumHeads
-	}
+	assumed := gemma3Scalar(blocks, n.Width, b.NumHeads, b.KeyDim)
 	a.adjust = func(t *gguf.Tensor) {
 		if !strings.HasSuffix(t.Name, "_norm.weight") {
 			return
@@ -107,6 +103,15 @@ func (n *network) gemma3Architecture(blocks int, b nn.TransformerBlock, scalar f
 			}
 		})
 	}
+}
+
+// gemma3Scalar returns the query_pre_attn_scalar of the published model with some sizes.
+func gemma3Scalar(blocks, width, heads, headDim int) int {
+	const blocksOf27B = 62
+	if blocks == blocksOf27B {
+		return width / heads
+	}
+	return headDim
 }
 
 // slideWindows describes the blocks with a sliding window, given the layer types.

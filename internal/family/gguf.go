@@ -12,7 +12,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -61,6 +60,19 @@ func (r *Run) GGUF() (*GGUF, error) {
 	return g, err
 }
 
+// GGUFDType returns the dtype of an export to GGUF, given the user's choice, which may be empty. It resolves [PublishedDType] only for a
+// model from a GGUF file. Merged weights are no longer on the grid of a quantized base, so rounding them to its type would lose much of
+// what was trained.
+func (o *Origin) GGUFDType(chosen string) string {
+	switch {
+	case o.GGUFType.Quantized() && (chosen == "" || chosen == PublishedDType):
+		return gguf.Q8.DType
+	case o.GGUFType != "" && chosen == PublishedDType:
+		return string(o.GGUFType)
+	}
+	return cmp.Or(chosen, gguf.F32.DType)
+}
+
 // GGUF returns the model as it was published, still without weights.
 func (m *Model) GGUF() (*GGUF, error) {
 	g, err := newGGUF(m, m.Preprocessing)
@@ -70,7 +82,7 @@ func (m *Model) GGUF() (*GGUF, error) {
 	return g, err
 }
 
-// UseWeights selects the published weights in a file, which Write reads one tensor at a time. dtype is as for a [Run].
+// UseWeights selects the published weights in a file, which Write reads one tensor at a time. See [Origin.GGUFDType] for dtype.
 func (g *GGUF) UseWeights(path, dtype string) error {
 	net, err := g.model.matchAll(path)
 	if err != nil {
@@ -80,7 +92,7 @@ func (g *GGUF) UseWeights(path, dtype string) error {
 	for _, t := range net.Tensors() {
 		shapes = append(shapes, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
 	}
-	if dtype == PublishedDType {
+	if dtype = g.model.GGUFDType(dtype); dtype == PublishedDType {
 		dtype = dtypeOf(openDirectory(filepath.Dir(path)).config) // the kept config.json says float32
 	}
 	g.weights = safetensors.Stream{DType: dtype}
@@ -100,7 +112,7 @@ func (g *GGUF) UseWeights(path, dtype string) error {
 
 // readPublished returns the row's tensor as a file stores it.
 func (t Tensor) readPublished(path string) (x []float32, err error) {
-	err = withFile(path, func(f *weights.File) error {
+	err = withFile(path, func(f tensorFile) error {
 		source, err := t.find(f)
 		if err == nil {
 			x, err = f.Read(source)
@@ -180,7 +192,7 @@ func generationMetadata(w *dataset.Windows) gguf.Metadata {
 		"tokenizer.ggml.eos_token_ids": stops, // for Ollama
 	}
 	if w.Model.Template != "" {
-		m["tokenizer.chat_template"] = chat.WithSystem(chat.WithFixedDate(w.Model.Template), w.Model.System)
+		m[templateKey] = chat.WithSystem(chat.WithFixedDate(w.Model.Template), w.Model.System)
 	}
 	start, prompted := startToken(w)
 	m["tokenizer.ggml.add_bos_token"] = prompted

@@ -69,24 +69,35 @@ func (a *architecture) require(has bool, setting string) {
 // inBlock matches the name of a module in a block, such as layers.3.mlp.up_proj.
 var inBlock = regexp.MustCompile(`^\w+\.(\d+)\.(.+)$`)
 
+// names returns those of the tensors that a published one becomes. prefix is that of the backbone.
+func (a *architecture) names(published, prefix string) (all []string, err error) {
+	block, kind := "", path.Ext(published)
+	if kind != ".weight" && kind != ".bias" { // a parameter that belongs directly to a larger module has its own entry
+		kind = ""
+	}
+	module := strings.TrimSuffix(strings.TrimPrefix(published, prefix), kind)
+	if m := inBlock.FindStringSubmatch(module); m != nil {
+		block, module = "blk."+m[1]+".", m[2]
+	}
+	if a.modules[module] == "" {
+		return nil, fmt.Errorf("GGUF has no name for the tensor %s", published)
+	}
+	for name := range strings.FieldsSeq(a.modules[module]) {
+		all = append(all, block+name+kind)
+	}
+	return all, nil
+}
+
 // tensors converts the published tensors. prefix is that of the backbone.
 func (a *architecture) tensors(published []safetensors.Lazy, prefix string) (all []gguf.Tensor, err error) {
 	for _, p := range published {
-		block, kind := "", path.Ext(p.Name)
-		if kind != ".weight" && kind != ".bias" { // a parameter that belongs directly to a larger module has its own entry
-			kind = ""
+		names, err := a.names(p.Name, prefix)
+		if err != nil {
+			return nil, err
 		}
-		module := strings.TrimSuffix(strings.TrimPrefix(p.Name, prefix), kind)
-		if m := inBlock.FindStringSubmatch(module); m != nil {
-			block, module = "blk."+m[1]+".", m[2]
-		}
-		if a.modules[module] == "" {
-			return nil, fmt.Errorf("GGUF has no name for the tensor %s", p.Name)
-		}
-		names := strings.Fields(a.modules[module])
 		for i, name := range names {
 			t := rowsOf(p, i, len(names))
-			t.Name = block + name + kind
+			t.Name = name
 			if a.adjust != nil {
 				a.adjust(&t)
 			}
@@ -121,6 +132,9 @@ func rewrite(t *gguf.Tensor, f func(dst, src []float32)) {
 	}
 }
 
+// divisorsName is that of the result of frequencyDivisors.
+const divisorsName = "rope_freqs.weight"
+
 // frequencyDivisors returns the rotary scaling of Llama 3 as the number by which it divides each frequency.
 func frequencyDivisors(b nn.TransformerBlock) gguf.Tensor {
 	s, x := b.RotaryScaling, make([]float32, b.KeyDim/2)
@@ -129,5 +143,5 @@ func frequencyDivisors(b nn.TransformerBlock) gguf.Tensor {
 		kept := min(max((turns-s.LowFrequencyFactor)/(s.HighFrequencyFactor-s.LowFrequencyFactor), 0), 1)
 		x[i] = float32(1 / (kept + (1-kept)/s.Factor))
 	}
-	return gguf.Tensor{Name: "rope_freqs.weight", Shape: []int{len(x)}, Data: func() ([]float32, error) { return x, nil }}
+	return gguf.Tensor{Name: divisorsName, Shape: []int{len(x)}, Data: func() ([]float32, error) { return x, nil }}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/exchange/weights"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -148,7 +147,7 @@ func checkRejects(t *testing.T, name, file, object string) {
 
 func readTensors(t *testing.T, dir string) (all []checkpoint.Tensor) {
 	t.Helper()
-	must(t, withFile(filepath.Join(dir, weightsFile), func(f *weights.File) error {
+	must(t, withFile(filepath.Join(dir, weightsFile), func(f tensorFile) error {
 		for _, tensor := range f.Tensors() {
 			x, err := f.Read(tensor)
 			must(t, err)

@@ -47,7 +47,7 @@ func (n *network) languageInput(d *directory, vocabulary int) {
 
 // checkTied returns an error if the output projection of a file is not a copy of its embeddings. Version 4 of transformers then uses the
 // embeddings, and version 5 the projection, so the file does not tell which model is meant.
-func checkTied(f *weights.File, table, head weights.Tensor) error {
+func checkTied(f tensorFile, table, head weights.Tensor) error {
 	x, err := f.Read(table)
 	if err != nil {
 		return err

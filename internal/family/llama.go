@@ -119,16 +119,23 @@ var llamaModules = map[string]string{
 // interleaveHeads reorders the rows of the query and key projections. The rotary embeddings of transformers pair the two halves of a
 // head, whereas those of llama.cpp's Llama pair adjacent elements.
 func (a *architecture) interleaveHeads(t *gguf.Tensor) {
-	if !strings.Contains(t.Name, ".attn_q.") && !strings.Contains(t.Name, ".attn_k.") {
+	if !isRotated(t.Name) {
 		return
 	}
 	rows, dim := t.Shape[0], a.block.KeyDim
 	rewrite(t, func(dst, src []float32) {
 		width := len(src) / rows
 		for row := range rows {
-			i := row % dim
-			from := row - i + i%2*dim/2 + i/2
+			from := row - row%dim + uninterleaved(row%dim, dim)
 			copy(dst[row*width:], src[from*width:][:width])
 		}
 	})
 }
+
+// isRotated reports whether a tensor of a GGUF file belongs to a query or key projection.
+func isRotated(name string) bool {
+	return strings.Contains(name, ".attn_q.") || strings.Contains(name, ".attn_k.")
+}
+
+// uninterleaved returns the published place of row i of a head in a GGUF file.
+func uninterleaved(i, dim int) int { return i%2*dim/2 + i/2 }

@@ -95,15 +95,20 @@ func describeOutputs(n int, labels []string) string {
 	return fmt.Sprintf("%d labels: %s", n, field.FirstFew(labels))
 }
 
-// Load reads the tensors in Filled from the published file. Those in narrow keep its dtype if that has 16 bits, and the others are float32.
+// Load reads the tensors in Filled from the published file. Those in narrow keep its dtype if that has 16 bits or is quantized, and the
+// others are float32.
 func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpoint.Tensor, err error) {
-	err = withFile(weightsPath, func(f *weights.File) error {
+	err = withFile(weightsPath, func(f tensorFile) error {
 		types := map[string]floats.Type{}
 		for _, t := range p.table {
 			source, _ := f.Find(t.source()) // read reports a missing one
+			stored := narrowTypes[source.Type]
+			if g, ok := f.(*ggufFile); ok {
+				stored = cmp.Or(g.quantizedType(t), stored)
+			}
 			if !slices.ContainsFunc(t.Ours, func(name string) bool { return !narrow[name] }) {
 				for _, name := range t.Ours {
-					types[name] = narrowTypes[source.Type]
+					types[name] = stored
 				}
 			}
 		}
@@ -126,10 +131,13 @@ func (p *Plan) Load(weightsPath string, narrow map[string]bool) (model []checkpo
 // narrowTypes are the dtypes with 16 bits.
 var narrowTypes = map[string]floats.Type{dtype.BFloat16.Name: floats.BF16, dtype.Float16.Name: floats.F16}
 
-// WeightBytes returns the memory that a frozen weight from a file takes, judging by the largest tensor. It is 0 if the file can't be read.
+// WeightBytes returns the memory that a frozen weight from a file takes: the mean for GGUF, and otherwise that of the largest
+// tensor. It is 0 if the file can't be read.
 func WeightBytes(path string) (n float64) {
-	_ = withFile(path, func(f *weights.File) error { // loading reports the error
-		if all := f.Tensors(); len(all) > 0 {
+	_ = withFile(path, func(f tensorFile) error { // loading reports the error
+		if g, ok := f.(*ggufFile); ok {
+			n = g.weightBytes()
+		} else if all := f.Tensors(); len(all) > 0 {
 			largest := slices.MaxFunc(all, func(a, b weights.Tensor) int { return a.Elements() - b.Elements() })
 			n = float64(cmp.Or(narrowTypes[largest.Type], floats.F32).Bytes(1))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -30,6 +31,8 @@ type Origin struct {
 	Merged  bool              `json:"merged,omitempty"`  // Name is an adapter or a run, whose weights were merged
 	Local   bool              `json:"local,omitempty"`   // Name is a relative path, although it has the form OWNER/NAME
 	Files   map[string]string `json:"files"`             // the settings to export, by path; the tokenizer is part of the preprocessing
+
+	GGUFType floats.Type `json:"gguf_type,omitempty"` // that of most weights, if they are from a GGUF file
 }
 
 // ErrNoOrigin is the error for a job that does not start from a published model.

@@ -11,13 +11,14 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Snapshot returns the model with the weights in a file as a checkpoint, for inference. Weights of 16 bits stay so. It sets Dropped.
+// Snapshot returns the model with the weights in a file as a checkpoint, for inference. 16-bit and quantized weights stay so. It sets Dropped.
 func (m *Model) Snapshot(weightsPath string) (*checkpoint.Snapshot, error) {
 	net, err := m.matchAll(weightsPath)
 	if err != nil {
@@ -52,7 +53,7 @@ func (m *Model) Load(weightsPath string) (net *nn.Model, params []float32, err e
 		return nil, nil, err
 	}
 	params = make([]float32, net.NumParams())
-	return net, params, withFile(weightsPath, func(f *weights.File) error { return read(f, m.Tensors, tensorsOf(net, params)) })
+	return net, params, withFile(weightsPath, func(f tensorFile) error { return read(f, m.Tensors, tensorsOf(net, params)) })
 }
 
 // matchAll returns the model's network for a short input, after checking that a weights file has all of its tensors.
@@ -61,7 +62,7 @@ func (m *Model) matchAll(weightsPath string) (*nn.Model, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ConfigFile, err)
 	}
-	return net, withFile(weightsPath, func(f *weights.File) error {
+	return net, withFile(weightsPath, func(f tensorFile) error {
 		if err := m.match(f); err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func shortInput(p *dataset.Preprocessing) []int {
 }
 
 // read copies the tensors of a table from a file to those of a model, several at a time.
-func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
+func read(f tensorFile, table []Tensor, model []checkpoint.Tensor) error {
 	const maxReaders = 4 // each needs buffers for a whole tensor
 	free := make(chan *buffers, min(maxReaders, runtime.GOMAXPROCS(0)))
 	for range cap(free) {
@@ -121,9 +122,26 @@ func read(f *weights.File, table []Tensor, model []checkpoint.Tensor) error {
 	return cmp.Or(errs...)
 }
 
-// withFile calls use with an open weights file.
-func withFile(path string, use func(*weights.File) error) error {
-	f, err := weights.Open(path)
+// tensorFile is a [weights.File], or a [ggufFile].
+type tensorFile interface {
+	Tensors() []weights.Tensor
+	Find(name string) (weights.Tensor, bool)
+	Read(weights.Tensor) ([]float32, error)
+	ReadInto([]float32, weights.Tensor) error
+	ReadBits([]uint16, weights.Tensor) error
+	Close() error
+}
+
+// withFile calls use with the open weights of a model.
+func withFile(path string, use func(tensorFile) error) error {
+	if gguf.IsFile(path) {
+		return withOpened(path, openGGUFFile, func(f *ggufFile) error { return use(f) })
+	}
+	return withOpened(path, weights.Open, func(f *weights.File) error { return use(f) })
+}
+
+func withOpened[F tensorFile](path string, open func(string) (F, error), use func(F) error) error {
+	f, err := open(path)
 	if err != nil {
 		return err
 	}

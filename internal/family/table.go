@@ -71,7 +71,7 @@ var oldNames = strings.NewReplacer(".gamma", ".weight", ".beta", ".bias", textPa
 const textPart = ".language_model."
 
 // match finds the tensors of the table in a file, and records those of the file that the table lacks.
-func (m *Model) match(f *weights.File) error {
+func (m *Model) match(f tensorFile) error {
 	plain := func(name string) string { return strings.TrimPrefix(oldNames.Replace(name), m.prefix) }
 	left := map[string]weights.Tensor{}
 	for _, t := range f.Tensors() {
@@ -108,6 +108,9 @@ func (m *Model) match(f *weights.File) error {
 		return fmt.Errorf("tensors that %s requires are missing: %s", ConfigFile, field.FirstFew(missing))
 	}
 	m.Tensors, m.Dropped = table, nil
+	if g, ok := f.(*ggufFile); ok {
+		m.GGUFType = g.mainType()
+	}
 	for _, t := range f.Tensors() {
 		if _, unused := left[plain(t.Name)]; unused && !slices.ContainsFunc(m.ignored, func(end string) bool { return strings.HasSuffix(t.Name, end) }) {
 			m.Dropped = append(m.Dropped, t.Name)
@@ -149,7 +152,7 @@ func (t Tensor) columns(parts []checkpoint.Tensor) (int, error) {
 func (t Tensor) source() string { return cmp.Or(t.From, t.Name) }
 
 // find returns the row's tensor in the file that the table was matched with.
-func (t Tensor) find(f *weights.File) (weights.Tensor, error) {
+func (t Tensor) find(f tensorFile) (weights.Tensor, error) {
 	source, ok := f.Find(t.source())
 	if !ok || !slices.Equal(source.Shape, t.Shape) {
 		return source, errors.New("the file has changed since its settings were read")
@@ -158,7 +161,7 @@ func (t Tensor) find(f *weights.File) (weights.Tensor, error) {
 }
 
 // read copies the row's tensor from a file to the tensors of a model. They are either all float32, or have the dtype of the file.
-func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, b *buffers) error {
+func (t Tensor) read(f tensorFile, model []checkpoint.Tensor, b *buffers) error {
 	source, err := t.find(f)
 	if err != nil {
 		return err
@@ -170,6 +173,9 @@ func (t Tensor) read(f *weights.File, model []checkpoint.Tensor, b *buffers) err
 	columns, err := t.columns(parts)
 	if err != nil {
 		return err
+	}
+	if parts[0].Values().Quantized() {
+		return f.(*ggufFile).readBlocks(t, parts)
 	}
 	if parts[0].Half.Bits != nil {
 		return readParts(t, columns, func(i int) []uint16 { return parts[i].Half.Bits }, &b.narrow, func(x []uint16) error { return f.ReadBits(x, source) })
@@ -210,6 +216,10 @@ func (t Tensor) published(model []checkpoint.Tensor) (checkpoint.Tensor, error) 
 	parts, err := t.parts(model)
 	if err != nil || len(parts) == 0 {
 		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: make([]float32, ndarray.Size(t.Shape))}, err
+	}
+	if v := parts[0].Values(); len(parts) == 1 && v.Blocks.Rows > 0 && slices.Equal(t.Axes, linearAxes) && v.Len() == ndarray.Size(t.Shape) {
+		v.Blocks.Rows = 0 // the blocks are in the published order, which saves a copy of a large head
+		return checkpoint.Tensor{Name: t.Name, Shape: t.Shape}.With(v).Widened(), nil
 	}
 	for i, p := range parts {
 		parts[i] = p.Widened()

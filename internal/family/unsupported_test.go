@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/dlnode/dlnode/exchange/weights"
 )
 
 func TestKeysThatTransformersDoesNotReadAreOnlyReported(t *testing.T) {
@@ -45,7 +43,7 @@ func TestATiedHeadMustBeACopy(t *testing.T) {
 	dir := changed(t, "qwen2", ConfigFile, `{"tie_word_embeddings": true}`)
 	m, err := Open(dir, Options{})
 	must(t, err)
-	must(t, withFile(filepath.Join(dir, weightsFile), func(f *weights.File) error {
+	must(t, withFile(filepath.Join(dir, weightsFile), func(f tensorFile) error {
 		if err := m.match(f); !strings.Contains(fmt.Sprint(err), "lm_head.weight differs") {
 			t.Errorf("got %v", err)
 		}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"path"
 	"slices"
-
-	"github.com/dlnode/dlnode/exchange/weights"
 )
 
 // maxTwinDistance is the distance from another token within which a token counts as untrained, relative to the root mean square distance
@@ -16,7 +14,7 @@ const maxTwinDistance = 0.07
 // UntrainedTokens returns those of some tokens that a language model can't tell from another token, in its embedding or in its output
 // projection. weightsPath is the model's weights file.
 func (m *Model) UntrainedTokens(weightsPath string, tokens []int32) (ids []int, err error) {
-	err = withFile(weightsPath, func(f *weights.File) error {
+	err = withFile(weightsPath, func(f tensorFile) error {
 		if err := m.match(f); err != nil {
 			return err
 		}

@@ -12,14 +12,16 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// IsPublished reports whether path refers to a published model and not to checkpoints: it is a name on the Hugging Face Hub, or a
-// directory with the configuration of a model or an adapter. A run stays a run if its user keeps a config.json in it.
+// IsPublished reports whether path refers to a published model and not to checkpoints: it is a name of Ollama or on the Hugging Face Hub,
+// a GGUF file, or a directory with the configuration of a model or an adapter. A run stays a run if its user keeps a config.json in it.
 func IsPublished(path string) bool {
 	if !files.Exists(filepath.Join(path, family.ConfigFile)) && !files.Exists(filepath.Join(path, family.AdapterFile)) {
-		return hub.IsName(path, "")
+		return hub.IsName(path, "") || hub.IsOllama(path) || gguf.IsFile(path) || hub.HasGGUFName(path) && !files.Exists(rundir.Dir(path).Checkpoints())
 	}
 	_, findErr := locate.Find(path)
 	return findErr != nil

@@ -12,14 +12,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -121,9 +118,6 @@ func (l Loader) OpenToEvaluate(ctx context.Context, path string, known []checkpo
 }
 
 func (l Loader) openModel(ctx context.Context, path string, known []checkpoint.Tensor, embeddings bool) (*Run, error) {
-	if info, err := os.Stat(path); err == nil && !info.IsDir() && strings.EqualFold(filepath.Ext(path), ".gguf") {
-		return nil, inference.Incompatible(fmt.Errorf("%s: dlnode does not read GGUF files (use the run or the model directory that it was made from)", path))
-	}
 	if IsPublished(path) {
 		return l.published(ctx, path, embeddings)
 	}

@@ -77,6 +77,9 @@ func WeightsFile(path string) (string, error) {
 // LacksWeightsFile reports whether a job starts from weights that are not on this machine, and that it can't download.
 func LacksWeightsFile(j *job.Job) bool {
 	switch {
+	case j.NeedsExpansion() && hub.IsOllama(j.Pretrained.From):
+		_, _, err := hub.FindOllama(j.Pretrained.From)
+		return errors.Is(err, fs.ErrNotExist)
 	case j.NeedsExpansion(): // each node downloads a model of the hub itself
 		_, err := os.Stat(j.Pretrained.From)
 		return errors.Is(err, fs.ErrNotExist) && !hub.IsName(j.Pretrained.From, "")

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -26,25 +27,40 @@ func (m *Model) Digest(ctx context.Context) (string, error) {
 	if m.KnownDigest != "" {
 		return m.KnownDigest, nil
 	}
-	weights, err := m.Weights(ctx)
+	paths, err := m.definingPaths(ctx)
 	if err != nil {
 		return "", err
 	}
-	names := []string{filepath.Base(weights)}
-	if filepath.Ext(weights) == ".json" {
-		if names, err = shardsOf(weights); err != nil {
-			return "", err
-		}
-	}
 	all := sha256.New()
-	for _, name := range append(names, definingFiles...) {
-		sum, err := fileSum(filepath.Join(m.Dir, name), m.cache)
+	for _, path := range paths {
+		sum, err := fileSum(path, m.cache)
 		if files.IgnoreMissing(err) != nil {
 			return "", fmt.Errorf("model %s: %w", m.Name, err)
 		}
 		fmt.Fprintln(all, sum)
 	}
 	return hex.EncodeToString(all.Sum(nil)), nil
+}
+
+// definingPaths returns the files whose content identifies the model. Some may not exist.
+func (m *Model) definingPaths(ctx context.Context) (paths []string, err error) {
+	if m.GGUF != "" {
+		return gguf.Parts(m.GGUF), nil
+	}
+	weights, err := m.Weights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := []string{filepath.Base(weights)}
+	if filepath.Ext(weights) == ".json" {
+		if names, err = shardsOf(weights); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range append(names, definingFiles...) {
+		paths = append(paths, filepath.Join(m.Dir, name))
+	}
+	return paths, nil
 }
 
 // fileSum returns the SHA-256 of a file. A large file is read at most once: a download is named by its SHA-256, and that of any other

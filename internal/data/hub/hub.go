@@ -1,4 +1,4 @@
-// Package hub finds a published model: in a local directory, or on the Hugging Face Hub.
+// Package hub finds a published model: in a local directory or GGUF file, in Ollama's store, or on the Hugging Face Hub.
 //
 // Downloads follow the conventions of the huggingface_hub library: its environment variables, and the layout and locks of its
 // cache. Python programs and dlnode therefore use each other's downloads. Every download is verified against the checksum in the
@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/hubname"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
@@ -30,6 +31,9 @@ type Model struct {
 	Dir string // contains the configuration, the tokenizer and the preprocessing settings
 	// Name identifies exactly these files: OWNER/NAME@COMMIT for a model from the Hub, or the directory as it was given to Open.
 	Name string
+
+	// GGUF is the path of the model's file, if it has that format. Open then leaves Dir empty: see family.UnpackGGUF.
+	GGUF string
 
 	KnownDigest string   // the result of Digest, if it is known without reading the files
 	Doubts      []string // why this may not be the model that the user means
@@ -62,15 +66,11 @@ var weightsFiles = []string{
 
 var modelName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@\w[\w.-]*(/\w[\w.-]*)*)?$`)
 
-var errGGUF = errors.New("GGUF, the format of llama.cpp and Ollama, is not supported: use the model that it was converted from, " +
-	"whose name usually lacks the suffix -GGUF, for example Qwen/Qwen3-0.6B")
-
-func isGGUF(name string) bool { return strings.EqualFold(path.Ext(name), ".gguf") }
-
-// IsName reports whether s names a model on the Hub: its address, or OWNER/NAME with an optional @ and a branch, tag or commit. If dir
-// contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path. A mistyped path is thus not sent to the Hub.
-// An address or a name with a commit is a path only if it exists.
+// IsName reports whether s names a model on the Hub: its address, or OWNER/NAME with an optional :TYPE of a GGUF file, and an optional @
+// and a branch, tag or commit. If dir contains a file or directory OWNER, or if OWNER is the default directory of runs, s is a path.
+// A mistyped path is thus not sent to the Hub. An address or a name with a commit is a path only if it exists.
 func IsName(s, dir string) bool {
+	s, _ = cutType(s)
 	parts := modelName.FindStringSubmatch(hubname.Of(s))
 	if hubname.Of(s) != s || pinnedName.MatchString(s) {
 		return parts != nil && !exists(filepath.Join(dir, s))
@@ -81,14 +81,18 @@ func IsName(s, dir string) bool {
 // IsLocal reports whether the model was opened by a path.
 func (m *Model) IsLocal() bool { return !pinnedName.MatchString(m.Name) }
 
-// Open returns the model that name refers to: a directory, which is relative to env.Dir, or a name on the Hub (see [IsName]). It
-// downloads everything but the weights. A name with a commit needs no network once its files are in the cache. Open also uses
-// env.Offline, env.Progress and env.Log.
+// Open returns the model that name refers to: a directory or a GGUF file, which is relative to env.Dir, or a name of Ollama or on the Hub
+// (see [IsOllama] and [IsName]). It downloads a GGUF file, and otherwise everything but the weights. A name with a commit needs no network
+// once its files are in the cache. Open also uses env.Offline, env.Progress and env.Log.
 func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
-	if isGGUF(name) {
-		return nil, fmt.Errorf("model %s: %w", name, errGGUF)
+	if IsOllama(name) {
+		m := &Model{Name: name, cache: env.CacheDir}
+		if err := m.openOllama(); err != nil {
+			return nil, fmt.Errorf("model %s: %w", name, err)
+		}
+		return m, nil
 	}
-	if !IsName(name, env.Dir) {
+	if HasGGUFName(name) || !IsName(name, env.Dir) {
 		return openLocal(name, env)
 	}
 	if env.Log == nil {
@@ -98,8 +102,16 @@ func Open(ctx context.Context, name string, env dataset.Env) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, revision, _ := strings.Cut(hubname.Of(name), "@")
+	plain, fileType := cutType(name)
+	id, revision, _ := strings.Cut(hubname.Of(plain), "@")
 	r := newRepository(id, s, env)
+	if fileType != "" {
+		file, err := r.openGGUF(ctx, revision, fileType)
+		if err != nil {
+			return nil, fmt.Errorf("model %s: %w", name, err)
+		}
+		return &Model{GGUF: file, Name: id + ":" + fileType + "@" + r.commit, cache: env.CacheDir}, nil
+	}
 	if err := r.open(ctx, revision); err != nil {
 		return nil, fmt.Errorf("model %s: %w", name, err)
 	}
@@ -111,17 +123,25 @@ func openLocal(name string, env dataset.Env) (*Model, error) {
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(env.Dir, dir)
 	}
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() && HasGGUFName(name) || gguf.IsFile(dir) {
+		return &Model{GGUF: dir, Name: name, cache: env.CacheDir}, nil
+	} else if err != nil && HasGGUFName(name) {
+		return nil, fmt.Errorf("model %s: expected a GGUF file, or OWNER/NAME:TYPE on the Hugging Face Hub: %w", name, err)
+	}
 	if _, err := os.Stat(filepath.Join(dir, configFile)); err != nil && !exists(filepath.Join(dir, adapterFile)) {
 		if converted, _ := fs.Glob(os.DirFS(dir), "*.gguf"); converted != nil { // the pattern is valid
-			return nil, fmt.Errorf("model %s: %w", name, errGGUF)
+			return nil, fmt.Errorf("model %s: the directory has GGUF files: specify one, such as %s", name, filepath.Join(name, converted[0]))
 		}
 		return nil, fmt.Errorf("model %s: expected a directory with %s, or OWNER/NAME on the Hugging Face Hub: %w", name, configFile, err)
 	}
 	return &Model{Dir: dir, Name: name, cache: env.CacheDir}, nil
 }
 
-// Weights downloads the weights if necessary. It returns the path of their file or of the index of their shards, for weights.Open.
+// Weights downloads the weights if necessary. It returns the path of their file or of the index of their shards.
 func (m *Model) Weights(ctx context.Context) (string, error) {
+	if m.GGUF != "" {
+		return m.GGUF, nil
+	}
 	at := slices.IndexFunc(weightsFiles, m.has)
 	if at < 0 {
 		if err := m.Absent(weightsFiles[0]); err != nil {
@@ -179,8 +199,8 @@ func (r *repository) open(ctx context.Context, revision string) error {
 		return r.unlisted
 	}
 	if !r.lists(configFile) || !slices.ContainsFunc(weightsFiles, r.lists) {
-		if slices.ContainsFunc(slices.Collect(maps.Keys(r.files)), isGGUF) {
-			return errGGUF
+		if names := modelsAmong(slices.Collect(maps.Keys(r.files))); len(names) > 0 {
+			return r.errChooseGGUF(names)
 		}
 	}
 	if !r.lists(configFile) && !r.lists(adapterFile) {

@@ -316,10 +316,10 @@ func TestNamesAsPeopleGiveThem(t *testing.T) {
 			t.Errorf("%s: got %s", address, model.Name)
 		}
 	}
-	wantError(t, "./tiny-q4.gguf", "GGUF")
+	wantError(t, "./tiny-q4.gguf", "expected a GGUF file")
 	t.Setenv("HF_HOME", t.TempDir())
 	m.files = map[string]string{"a.gguf": "a", "b.gguf": "b", "README.md": ""}
-	wantError(t, name, "GGUF")
+	wantError(t, name, "as in acme/tiny:Q4_K_M (it has a.gguf, b.gguf)")
 	t.Setenv("HF_HUB_CACHE", filepath.Join(m.cache, "refs", "main")) // a file
 	m.files["config.json"], m.files["model.safetensors"] = "{}", "weights"
 	wantError(t, name, "set HF_HOME")

@@ -82,3 +82,15 @@ func expandHome(path string) (string, error) {
 	home, err := os.UserHomeDir()
 	return filepath.Join(home, rest), err
 }
+
+// ollamaStores returns the directories in which Ollama may keep its models.
+func ollamaStores() []string {
+	const serviceStore = "/usr/share/ollama/.ollama/models" // of the service that Ollama's installer sets up on Linux
+	if dir := os.Getenv("OLLAMA_MODELS"); dir != "" {
+		return []string{dir}
+	}
+	if own, err := expandHome("~/.ollama/models"); err == nil { // a user may have no home directory
+		return []string{own, serviceStore}
+	}
+	return []string{serviceStore}
+}

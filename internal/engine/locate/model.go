@@ -16,13 +16,14 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/job"
 )
 
 // Model is hub.Open for a name that may also refer to a PEFT adapter or to a run. Those are merged into a model directory in the cache,
-// so that all other code knows only published models.
+// so that all other code knows only published models. A GGUF file gets a directory with its settings there.
 func Model(ctx context.Context, name string, env dataset.Env) (*hub.Model, error) {
 	return models{env: env}.open(ctx, name)
 }
@@ -54,6 +55,9 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 		return nil, err
 	}
 	m, err := hub.Open(ctx, name, s.env)
+	if err == nil && m.GGUF != "" {
+		return s.openGGUF(m)
+	}
 	if err != nil || !files.Exists(filepath.Join(m.Dir, family.AdapterFile)) {
 		return m, err
 	}
@@ -64,13 +68,27 @@ func (s models) open(ctx context.Context, name string) (*hub.Model, error) {
 	return s.openAdapter(ctx, m, weights)
 }
 
+func (s models) openGGUF(m *hub.Model) (*hub.Model, error) {
+	doubts, err := family.GGUFDoubts(m.GGUF)
+	if err != nil {
+		return nil, err
+	}
+	m.Doubts = append(m.Doubts, doubts...)
+	if s.peeking {
+		return m, nil
+	}
+	return s.merged(m, func(dir string) error { return family.UnpackGGUF(dir, m.GGUF) }, gguf.Parts(m.GGUF)[0])
+}
+
 func (s models) openAdapter(ctx context.Context, m *hub.Model, weights string) (*hub.Model, error) {
 	adapter, err := family.OpenAdapter(m.Dir)
 	if err != nil {
 		return nil, err
 	}
 	base, err := s.open(ctx, adapter.Base)
-	if err == nil {
+	if err == nil && base.GGUF != "" {
+		err = errors.New("a PEFT adapter can't be merged into a GGUF file (name the model that the file was made from)")
+	} else if err == nil {
 		base.KnownDigest, err = base.Digest(ctx)
 	}
 	if err != nil {
@@ -105,6 +123,10 @@ func (s models) openRun(ctx context.Context, name string, run *Checkpoints) (*hu
 		tuned, err := family.Restore(snap)
 		if err != nil {
 			return fmt.Errorf("%s: %w (to start from its weights, add weights: {from: %[1]s} to a job with the same layers)", name, err)
+		}
+		if tuned.Quantized() {
+			return fmt.Errorf("%s has a quantized base, which would take 4 bytes for each weight once it is merged "+
+				"(run 'dlnode export %[1]s tuned.gguf', and start from that file)", name)
 		}
 		if err := s.readBase(ctx, tuned, path); err != nil {
 			s.env.Log.Warn("an export will lack files of the base model", "error", err)
@@ -141,13 +163,17 @@ func (s models) readBase(ctx context.Context, r *family.Run, checkpoint string) 
 // keepMerged is how long the cache keeps a merged model after its last use.
 const keepMerged = 24 * time.Hour
 
-// merged gives m the files that write makes from some directories. They are written again if a file in those has changed.
+// merged gives m the files that write makes from some files or directories. They are written again if one of those files has changed.
 func (s models) merged(m *hub.Model, write func(dir string) error, sources ...string) (_ *hub.Model, err error) {
 	key, cache := sha256.New(), s.env.CacheDir
-	for _, dir := range sources {
-		entries, _ := os.ReadDir(dir) // write reports what it cannot read
+	for _, source := range sources {
+		names := []string{"."}
+		entries, _ := os.ReadDir(source) // write reports what it cannot read
 		for _, e := range entries {
-			path, _ := filepath.Abs(filepath.Join(dir, e.Name()))
+			names = append(names, e.Name())
+		}
+		for _, name := range names {
+			path, _ := filepath.Abs(filepath.Join(source, name))
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {
 				fmt.Fprintln(key, path, info.Size(), info.ModTime().UnixNano())
 			}

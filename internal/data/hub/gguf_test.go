@@ -1,0 +1,59 @@
+package hub
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/sys/files"
+)
+
+func TestATypeSelectsOneGGUFFile(t *testing.T) {
+	m := newMock(t)
+	m.files = map[string]string{
+		"tiny-q4_k_m.gguf": "four", "tiny-BF16.gguf": "brain", "tiny-F16.gguf": "half", "mmproj-F16.gguf": "vision",
+		"Q8_0/tiny-Q8_0-00001-of-00002.gguf": "first", "Q8_0/tiny-Q8_0-00002-of-00002.gguf": "second", "a-Q6_K.gguf": "a", "b-Q6_K.gguf": "b",
+	}
+	for fileType, want := range map[string][]string{"Q4_K_M": {"four"}, "F16": {"half"}, "Q8_0": {"first", "second"}, "b-Q6_K": {"b"}} {
+		model := mustLoad(t, name+":"+fileType)
+		content, err := os.ReadFile(model.GGUF)
+		if downloads := m.take("/resolve/"); err != nil || string(content) != want[0] || len(downloads) != len(want) {
+			t.Errorf("%s: got %q (%v) after the downloads %v", fileType, content, err, downloads)
+		}
+		if again := mustLoad(t, model.Name); again.GGUF != model.GGUF || again.IsLocal() || len(m.take("")) > 0 {
+			t.Errorf("%s is another file, or needs the network", model.Name)
+		}
+	}
+	wantError(t, name+":Q6_K", "several files")
+	wantError(t, name+":Q4_K", "no file has the type Q4_K")
+}
+
+func TestAModelIsFoundInTheStoreOfOllama(t *testing.T) {
+	store, digest := t.TempDir(), strings.Repeat("0a", 32)
+	t.Setenv("OLLAMA_MODELS", store)
+	for path, kinds := range map[string][]string{
+		"registry.ollama.ai/library/tiny/latest": {"model", "template"}, "registry.ollama.ai/me/tiny/1b": {"projector", "model"},
+		"example.org/me/tiny/Q8_0": {"model"}, "registry.ollama.ai/library/tiny/lora": {"model", "adapter"}, "registry.ollama.ai/library/tiny/cloud": nil,
+	} {
+		var layers []string
+		for _, kind := range kinds {
+			layers = append(layers, fmt.Sprintf(`{"mediaType": "application/vnd.ollama.image.%s", "digest": "sha256:%s"}`, kind, digest))
+		}
+		if err := files.Write(filepath.Join(store, "manifests", path), strings.NewReader(`{"layers": [`+strings.Join(layers, ",")+`]}`)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range []string{"tiny", "tiny:latest", "me/tiny:1b", "example.org/me/tiny:Q8_0"} {
+		m := mustLoad(t, "ollama:"+name)
+		if m.GGUF != filepath.Join(store, "blobs", "sha256-"+digest) || slices.Contains(m.Doubts, VisionDoubt) != (name == "me/tiny:1b") {
+			t.Errorf("%s: got %+v", name, m)
+		}
+	}
+	for name, want := range map[string]string{"tiny:lora": "ADAPTER", "tiny:cloud": "no GGUF file", "tiny:2b": "", "../tiny": "expected ollama:NAME"} {
+		wantError(t, "ollama:"+name, cmp.Or(want, "'ollama pull "+name+"'"))
+	}
+}

@@ -1,0 +1,82 @@
+package hub
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+)
+
+// Ollama's store is only read:
+//
+//	manifests/HOST/NAMESPACE/NAME/TAG   lists the layers of a model by their digests
+//	blobs/sha256-DIGEST                 a layer, such as a GGUF file
+const (
+	ollamaPrefix = "ollama:"
+	ollamaLayer  = "application/vnd.ollama.image."
+)
+
+var (
+	ollamaName   = regexp.MustCompile(`^(?:(?:(\w[\w.:-]*)/)?(\w[\w.-]*)/)?(\w[\w.-]*)(?::(\w[\w.-]*))?$`)
+	ollamaDigest = regexp.MustCompile(`^sha256[:-]([0-9a-f]{64})$`)
+)
+
+// IsOllama reports whether s names a model in the local store of Ollama: ollama:NAME[:TAG].
+func IsOllama(s string) bool { return strings.HasPrefix(s, ollamaPrefix) }
+
+// FindOllama returns the store and the manifest of a model for which [IsOllama] is true. The error wraps fs.ErrNotExist if no store has it.
+func FindOllama(name string) (store, manifest string, err error) {
+	name = strings.TrimPrefix(name, ollamaPrefix)
+	m := ollamaName.FindStringSubmatch(name)
+	if m == nil {
+		return "", "", errors.New("expected ollama:NAME[:TAG], with a name as 'ollama list' shows it")
+	}
+	stores := ollamaStores()
+	for _, store := range stores {
+		manifest = filepath.Join(store, "manifests", cmp.Or(m[1], "registry.ollama.ai"), cmp.Or(m[2], "library"), m[3], cmp.Or(m[4], "latest"))
+		if exists(manifest) {
+			return store, manifest, nil
+		}
+	}
+	return "", "", fmt.Errorf("%w in %s ('ollama list' shows the names, 'ollama pull %s' downloads a model, and OLLAMA_MODELS selects another store)",
+		fs.ErrNotExist, strings.Join(stores, " or "), name)
+}
+
+// openOllama sets the GGUF file of a model in Ollama's store.
+func (m *Model) openOllama() error {
+	store, path, err := FindOllama(m.Name)
+	if err != nil {
+		return err
+	}
+	manifest, err := jsonfile.Read[struct {
+		Layers []struct{ MediaType, Digest string }
+	}](path)
+	if err != nil {
+		return err
+	}
+	for _, layer := range manifest.Layers {
+		switch kind, digest := strings.TrimPrefix(layer.MediaType, ollamaLayer), ollamaDigest.FindStringSubmatch(layer.Digest); {
+		case digest == nil:
+			return fmt.Errorf("%s: invalid digest %q", path, layer.Digest)
+		case kind == "model" && m.GGUF != "":
+			return errors.New("it has several GGUF files, which is not supported (merge them with llama-gguf-split)")
+		case kind == "model":
+			m.GGUF = filepath.Join(store, "blobs", "sha256-"+digest[1])
+		case kind == "adapter":
+			return errors.New("its Modelfile has an ADAPTER, which is not supported (use its base model, or merge them with llama-export-lora)")
+		case kind == "projector":
+			m.Doubts = append(m.Doubts, VisionDoubt)
+		case kind == "system" || kind == "messages":
+			m.Doubts = append(m.Doubts, "the SYSTEM or MESSAGE of the model's Modelfile is not used (put it into the chats)")
+		}
+	}
+	if m.GGUF == "" {
+		return errors.New("the store has no GGUF file of it: it runs in the cloud, or has another format")
+	}
+	return nil
+}

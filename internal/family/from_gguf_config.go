@@ -1,0 +1,269 @@
+package family
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/nn"
+)
+
+// A GGUF file is read as the model directory that it could have been converted from. Its metadata become the files of settings, which the
+// families then read as any others, and its tensors appear under their published names: see [ggufFile].
+
+// ggufImport is the inverse of a family's [architecture].
+type ggufImport struct {
+	configure func(*ggufConfig)
+
+	interleaved bool // the rows of queries and keys are in the order of architecture.interleaveHeads
+	plusOne     bool // the scales of norms are not zero-centered, unlike the published ones
+	transposed  bool // the matrices of blocks are the transposes of the published ones
+}
+
+// ggufImports holds the supported values of general.architecture. The files of Mistral are those of Llama.
+var ggufImports = map[string]ggufImport{
+	"llama":   {configure: (*ggufConfig).llama, interleaved: true},
+	"granite": {configure: (*ggufConfig).granite, interleaved: true},
+	"qwen2":   {configure: func(c *ggufConfig) { c.rotaryDecoder("qwen2") }},
+	"qwen3":   {configure: func(c *ggufConfig) { c.rotaryDecoder("qwen3") }},
+	"gemma3":  {configure: (*ggufConfig).gemma3, plusOne: true},
+	"gpt2":    {configure: (*ggufConfig).gpt2, transposed: true},
+}
+
+// ggufConfig is a config.json while it is derived from a file.
+type ggufConfig struct {
+	*gguf.Fields // those of the architecture
+	file         *ggufFile
+	values       map[string]any
+
+	blocks, width, heads, headDim int
+}
+
+// harmlessKeys are the beginnings of the keys that change nothing that the tensors don't tell: a file with experts, Mamba layers or
+// another vocabulary has other tensors, and a vision part is dropped.
+var harmlessKeys = []string{"vocab_size", "expert_", "ssm.", "vision.", "mm.", "rope.scaling.original_context_length"}
+
+// config returns the config.json of the file. It fails for any key of the architecture that it does not apply.
+func (f *ggufFile) config() (_ []byte, err error) {
+	general := f.Metadata.Under("general.")
+	name := gguf.Need[string](general, "architecture")
+	var known bool
+	switch f.ggufImport, known = ggufImports[name]; {
+	case general.Err != nil:
+		return nil, general.Err
+	case f.Metadata["general.type"] == "adapter":
+		return nil, errors.New("this is a LoRA adapter, not a model (merge it into its base with llama-export-lora)")
+	case name == "clip":
+		return nil, errors.New("this is the vision part of a model (use the file of its language model)")
+	case !known:
+		return nil, fmt.Errorf("the architecture %.100q is not supported (want one of %s)", name, strings.Join(slices.Sorted(maps.Keys(ggufImports)), ", "))
+	}
+	table, ok := f.entry("token_embd.weight")
+	if !ok {
+		return nil, errors.New("the tensor token_embd.weight is missing")
+	}
+	c := &ggufConfig{Fields: f.Metadata.Under(name + "."), file: f}
+	c.values = map[string]any{"vocab_size": table.Shape[0], "tie_word_embeddings": !f.has("output.weight"), "dtype": "float32"}
+	if t := gguf.TypeNamed(string(f.mainType())); t != nil && t != gguf.Q8 {
+		c.values["dtype"] = t.DType
+	}
+	c.blocks, c.width, c.heads = c.size("block_count"), c.size("embedding_length"), c.size("attention.head_count")
+	if c.blocks > len(f.Reader.Tensors) {
+		c.Reject("block_count", "%d blocks can't consist of %d tensors", c.blocks, len(f.Reader.Tensors))
+	}
+	c.only("expert_count", 0)
+	c.only("attention.causal", true)
+	if c.Err != nil {
+		return nil, c.Err
+	}
+	f.configure(c)
+	for _, full := range slices.Sorted(maps.Keys(f.Metadata)) {
+		key, own := strings.CutPrefix(full, c.Prefix)
+		if own && !c.Read[full] && !slices.ContainsFunc(harmlessKeys, func(start string) bool { return strings.HasPrefix(key, start) }) {
+			c.Reject(key, "this setting is not supported")
+		}
+	}
+	if c.Err != nil {
+		return nil, c.Err
+	}
+	return json.Marshal(c.values)
+}
+
+// size reads a positive integer, which may be repeated for each block. After an error, it returns 1.
+func (c *ggufConfig) size(key string) int {
+	if each, ok := c.Metadata[c.Prefix+key].([]int32); ok && len(slices.Compact(slices.Clone(each))) == 1 {
+		c.Metadata[c.Prefix+key] = int(each[0])
+	}
+	n := gguf.Need[int](c.Fields, key)
+	if n <= 0 && c.Err == nil {
+		c.Reject(key, "got %d, want a positive number", n)
+	}
+	return max(n, 1)
+}
+
+// sizeOr is size for a key with a default.
+func (c *ggufConfig) sizeOr(key string, fallback int) int {
+	if c.Has(key) {
+		return c.size(key)
+	}
+	return fallback
+}
+
+// only rejects any value of a key but one.
+func (c *ggufConfig) only(key string, want any) {
+	if got := gguf.Get(c.Fields, key, want); got != want {
+		c.Reject(key, "%.100s is not supported (want %v)", fmt.Sprint(got), want)
+	}
+}
+
+func (c *ggufConfig) set(values map[string]any) { maps.Copy(c.values, values) }
+
+// rotaryDecoder sets what Llama and its descendants have in common.
+func (c *ggufConfig) rotaryDecoder(modelType string) {
+	c.headDim = c.sizeOr("attention.key_length", c.width/c.heads)
+	c.only("attention.value_length", c.headDim)
+	c.only("rope.dimension_count", c.headDim)
+	c.set(map[string]any{
+		"model_type": modelType, "num_hidden_layers": c.blocks, "hidden_size": c.width, "intermediate_size": c.size("feed_forward_length"),
+		"num_attention_heads": c.heads, "num_key_value_heads": c.sizeOr("attention.head_count_kv", c.heads), "head_dim": c.headDim,
+		"max_position_embeddings": c.size("context_length"), "rms_norm_eps": gguf.Need[float64](c.Fields, "attention.layer_norm_rms_epsilon"),
+		"rope_theta": gguf.Get(c.Fields, "rope.freq_base", 1e4),
+	})
+	switch kind, factor := gguf.Get(c.Fields, "rope.scaling.type", "linear"), gguf.Get(c.Fields, "rope.scaling.factor", 0.0); {
+	case kind != "linear" && kind != "none":
+		c.Reject("rope.scaling.type", "%.100q is not supported (want linear or none)", kind)
+	case kind == "linear" && factor != 0:
+		c.values["rope_scaling"] = map[string]any{"rope_type": kind, "factor": factor}
+	}
+}
+
+func (c *ggufConfig) llama() {
+	c.rotaryDecoder("llama")
+	bias := c.file.has("blk.0.attn_q.bias")
+	c.set(map[string]any{"attention_bias": bias, "mlp_bias": bias})
+	if e, ok := c.file.entry(divisorsName); ok {
+		c.Err = errors.Join(c.Err, c.llama3Scaling(e))
+	}
+}
+
+// llama3Scaling finds the settings from which frequencyDivisors computes a tensor.
+func (c *ggufConfig) llama3Scaling(e gguf.Entry) error {
+	const low, high, tolerance = 1, 4, 1e-4 // all published models have these two factors
+	if !slices.Equal(e.Shape, []int{c.headDim / 2}) || c.values["rope_scaling"] != nil {
+		return fmt.Errorf("%s of shape %v does not fit the other settings of the rotary embeddings", e.Name, e.Shape)
+	}
+	v := floats.Make(e.Type, e.Shape[0])
+	if err := v.Read(e.Part(0, 1)); err != nil {
+		return err
+	}
+	stored := v.As(floats.F32).Float32
+	b := nn.TransformerBlock{KeyDim: c.headDim, Rotary: c.values["rope_theta"].(float64)}
+	for length := 1; length <= maxSize; length *= 2 {
+		b.RotaryScaling = nn.RotaryScaling{Factor: float64(slices.Max(stored)), LowFrequencyFactor: low, HighFrequencyFactor: high, OriginalLength: length}
+		computed, err := frequencyDivisors(b).Data()
+		if err != nil {
+			return err
+		}
+		if slices.EqualFunc(stored, computed, func(x, y float32) bool { return math.Abs(float64(x/y)-1) < tolerance }) {
+			c.values["rope_scaling"] = map[string]any{
+				"rope_type": "llama3", "factor": b.RotaryScaling.Factor, "low_freq_factor": low, "high_freq_factor": high, "original_max_position_embeddings": length,
+			}
+			return nil
+		}
+	}
+	return fmt.Errorf("%s holds another scaling of the rotary embeddings than that of Llama 3, which is not supported", e.Name)
+}
+
+func (c *ggufConfig) granite() {
+	c.rotaryDecoder("granite")
+	c.only("rope.scaling.finetuned", true) // false turns the rotary embeddings off
+	factor := func(key string, fallback float64) float64 { return cmp.Or(gguf.Get(c.Fields, key, 0.0), fallback) }
+	c.set(map[string]any{
+		"embedding_multiplier": factor("embedding_scale", 1), "attention_multiplier": factor("attention.scale", 1/math.Sqrt(float64(c.headDim))),
+		"residual_multiplier": factor("residual_scale", 1), "logits_scaling": factor("logit_scale", 1), "attention_bias": c.file.has("blk.0.attn_q.bias"),
+	})
+}
+
+// gemma3 also reads the keys of the files that Ollama has converted itself.
+func (c *ggufConfig) gemma3() {
+	c.rotaryDecoder("gemma3_text")
+	c.only("final_logit_softcapping", 0.0)
+	c.only("attn_logit_softcapping", 0.0)
+	c.set(map[string]any{
+		"rope_theta":           gguf.Get(c.Fields, "rope.freq_base", gguf.Get(c.Fields, "rope.global.freq_base", 1e6)),
+		"rope_local_base_freq": gguf.Get(c.Fields, "rope.freq_base_swa", gguf.Get(c.Fields, "rope.local.freq_base", 1e4)),
+		"sliding_window":       c.size("attention.sliding_window"), "sliding_window_pattern": c.sizeOr("attention.sliding_window_pattern", gemma3Period),
+		"query_pre_attn_scalar": gemma3Scalar(c.blocks, c.width, c.heads, c.headDim),
+	})
+	if c.Has("vision.block_count") && !c.Has("rope.scaling.type") { // Ollama has built in what all models with a vision part state
+		c.values["rope_scaling"] = map[string]any{"rope_type": "linear", "factor": 8}
+	}
+}
+
+func (c *ggufConfig) gpt2() {
+	c.set(map[string]any{
+		"model_type": "gpt2", "n_layer": c.blocks, "n_embd": c.width, "n_head": c.heads, "n_inner": c.size("feed_forward_length"),
+		"n_positions": c.size("context_length"), "layer_norm_epsilon": gguf.Need[float64](c.Fields, "attention.layer_norm_epsilon"),
+	})
+}
+
+// UnpackGGUF writes the settings of a GGUF file as a model directory without weights.
+func UnpackGGUF(dir, path string) error {
+	f, err := openGGUFFile(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // read-only
+	t, err := gguf.ReadTokenizer(f.Metadata)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	m, generation := f.Metadata.Under(""), map[string]any{"eos_token_id": t.Ends}
+	if temperature := gguf.Get(m, "general.sampling.temp", 0.0); temperature > 0 {
+		generation["do_sample"], generation["temperature"] = true, temperature
+		for _, key := range []string{"top_k", "top_p"} {
+			if m.Has("general.sampling." + key) {
+				generation[key] = gguf.Get[any](m, "general.sampling."+key, nil)
+			}
+		}
+	}
+	all := contents{
+		ConfigFile: bytes.NewReader(f.configJSON), tokenizerFile: bytes.NewReader(t.JSON),
+		tokenizerConfigFile: jsonFile(t.Roles), "generation_config.json": jsonFile(generation),
+	}
+	if template := gguf.Get(m, templateKey, ""); template != "" {
+		all[templateFile] = strings.NewReader(template)
+	}
+	if m.Err != nil {
+		return fmt.Errorf("%s: %w", path, m.Err)
+	}
+	return writeDirectory(dir, all)
+}
+
+// templateKey is that of the chat template in a GGUF file.
+const templateKey = "tokenizer.chat_template"
+
+// GGUFDoubts returns the warnings for whoever uses a GGUF file. It fails if dlnode can't run its model.
+func GGUFDoubts(path string) (doubts []string, err error) {
+	f, err := openGGUFFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if f.Metadata[templateKey] == nil {
+		doubts = append(doubts, "the GGUF file has no Jinja chat template, and a TEMPLATE of Ollama is not read, so the model continues plain text "+
+			"(for chats, use a newer file, or add the template with gguf-new-metadata --chat-template)")
+	}
+	if slices.ContainsFunc(f.Reader.Tensors, isVision) {
+		doubts = append(doubts, hub.VisionDoubt)
+	}
+	return doubts, f.Close()
+}

@@ -1,0 +1,238 @@
+package family
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/exchange/weights"
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
+)
+
+// ggufFile is a [tensorFile] that has the tensors of a GGUF file under their published names, and in their published layouts.
+type ggufFile struct {
+	*gguf.Reader
+	ggufImport
+	configJSON []byte
+	headDim    int
+
+	published []weights.Tensor
+	stored    map[string]gguf.Entry // by the published names
+}
+
+// openGGUFFile fails unless the file has exactly the tensors that its settings require, apart from a vision part.
+func openGGUFFile(path string) (*ggufFile, error) {
+	r, err := gguf.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	f := &ggufFile{Reader: r, stored: map[string]gguf.Entry{}}
+	if f.configJSON, err = f.config(); err == nil {
+		err = f.rename()
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), r.Close())
+	}
+	return f, nil
+}
+
+// rename finds the tensor for each row of the family's table.
+func (f *ggufFile) rename() error {
+	m, err := FromConfig(f.configJSON, Options{})
+	if err != nil {
+		return err
+	}
+	f.headDim = m.gguf.block.KeyDim
+	used := map[string]bool{divisorsName: m.gguf.block.RotaryScaling.OriginalLength > 0}
+	var missing, unknown []string
+	for _, t := range m.Tensors {
+		names, err := m.gguf.names(t.Name, m.prefix)
+		if err != nil {
+			return err
+		}
+		e, ok := f.entry(names[0])
+		if !ok {
+			missing = append(missing, names[0])
+			continue
+		}
+		if f.isInterleaved(e) && e.Shape[0]%f.headDim != 0 {
+			return fmt.Errorf("the tensor %s of shape %v does not consist of heads of size %d", e.Name, e.Shape, f.headDim)
+		}
+		p := weights.Tensor{Name: t.Name, Shape: e.Shape, Type: string(e.Type)}
+		if f.isTransposed(e) {
+			p.Shape = reorder(e.Shape, linearAxes)
+		} else if len(e.Shape) > 1 && e.Type == floats.BF16 {
+			p.Type = dtype.BFloat16.Name
+		} else if len(e.Shape) > 1 && e.Type == floats.F16 {
+			p.Type = dtype.Float16.Name
+		}
+		f.published, f.stored[t.Name], used[e.Name] = append(f.published, p), e, true
+	}
+	for _, e := range f.Reader.Tensors {
+		if !used[e.Name] && !isVision(e) {
+			unknown = append(unknown, e.Name)
+		}
+	}
+	if unknown != nil {
+		return fmt.Errorf("these tensors are not supported in the architecture %s: %s", m.gguf.name, field.FirstFew(unknown))
+	} else if missing != nil {
+		return fmt.Errorf("these tensors are missing: %s", field.FirstFew(missing))
+	}
+	return nil
+}
+
+// isVision reports whether a tensor belongs to a vision encoder or its projector, which Ollama stores with the language model.
+func isVision(e gguf.Entry) bool {
+	return strings.HasPrefix(e.Name, "v.") || strings.HasPrefix(e.Name, "mm.")
+}
+
+func (f *ggufFile) isInterleaved(e gguf.Entry) bool { return f.interleaved && isRotated(e.Name) }
+
+func (f *ggufFile) isTransposed(e gguf.Entry) bool {
+	return f.transposed && len(e.Shape) == 2 && strings.HasPrefix(e.Name, "blk.")
+}
+
+// entry returns a tensor by its name in the file.
+func (f *ggufFile) entry(name string) (gguf.Entry, bool) {
+	if i := slices.IndexFunc(f.Reader.Tensors, func(e gguf.Entry) bool { return e.Name == name }); i >= 0 {
+		return f.Reader.Tensors[i], true
+	}
+	return gguf.Entry{}, false
+}
+
+func (f *ggufFile) has(name string) bool {
+	_, ok := f.entry(name)
+	return ok
+}
+
+// mainType returns the type that most weights have.
+func (f *ggufFile) mainType() (main floats.Type) {
+	counts := map[floats.Type]int{}
+	for _, e := range f.Reader.Tensors {
+		if !isVision(e) {
+			counts[e.Type] += ndarray.Size(e.Shape)
+		}
+		if counts[e.Type] > counts[main] {
+			main = e.Type
+		}
+	}
+	return main
+}
+
+// weightBytes returns the mean size of a weight.
+func (f *ggufFile) weightBytes() float64 {
+	var size, n int64
+	for _, e := range f.stored {
+		size, n = size+e.Size(), n+int64(ndarray.Size(e.Shape))
+	}
+	return float64(size) / float64(n)
+}
+
+func (f *ggufFile) Tensors() []weights.Tensor { return f.published }
+
+func (f *ggufFile) Find(name string) (weights.Tensor, bool) {
+	if i := slices.IndexFunc(f.published, func(t weights.Tensor) bool { return t.Name == name }); i >= 0 {
+		return f.published[i], true
+	}
+	return weights.Tensor{}, false
+}
+
+func (f *ggufFile) Read(t weights.Tensor) ([]float32, error) {
+	x := make([]float32, t.Elements())
+	return x, f.ReadInto(x, t)
+}
+
+func (f *ggufFile) ReadInto(dst []float32, t weights.Tensor) error {
+	e := f.stored[t.Name]
+	v := floats.Make(e.Type, len(dst))
+	if err := f.readPart(v, e, 0, 1); err != nil {
+		return err
+	}
+	if f.isTransposed(e) {
+		transpose(dst, v.As(floats.F32).Float32, e.Shape, linearAxes)
+	} else {
+		v.Copy(dst, 0)
+	}
+	if f.plusOne && strings.HasSuffix(e.Name, "_norm.weight") {
+		for i := range dst {
+			dst[i]--
+		}
+	}
+	return nil
+}
+
+func (f *ggufFile) ReadBits(dst []uint16, t weights.Tensor) error {
+	e := f.stored[t.Name]
+	return f.readPart(floats.Values{Half: kernel.Half{Bits: dst, Float16: e.Type == floats.F16}}, e, 0, 1)
+}
+
+// quantizedType returns the type in which the parts of a row keep the blocks of the file, or "" if it has none.
+func (f *ggufFile) quantizedType(t Tensor) floats.Type {
+	e := f.stored[t.source()]
+	switch {
+	case !e.Type.Quantized() || len(e.Shape) != 2:
+		return ""
+	case f.isTransposed(e) || len(t.Axes) > 0: // a kernel, each of whose parts is a range of the file's rows
+		return e.Type.ByColumns(e.Shape[1])
+	}
+	return e.Type
+}
+
+// readBlocks fills the parts of a row, which have its quantizedType.
+func (f *ggufFile) readBlocks(t Tensor, parts []checkpoint.Tensor) error {
+	for i, p := range parts {
+		if err := f.readPart(p.Values(), f.stored[t.source()], i, len(parts)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readPart reads the i-th of some equal ranges of a tensor's rows without decoding them, and puts them in the published order.
+func (f *ggufFile) readPart(dst floats.Values, e gguf.Entry, i, parts int) error {
+	if err := dst.Read(e.Part(i, parts)); err != nil {
+		return fmt.Errorf("tensor %s: %w", e.Name, err)
+	}
+	if !isFinite(dst) {
+		return fmt.Errorf("tensor %s: the file is corrupt: it has a weight that is not finite", e.Name)
+	}
+	if !f.isInterleaved(e) {
+		return nil
+	}
+	if len(e.Shape) == 1 && dst.Quantized() {
+		return fmt.Errorf("tensor %s: a bias can't be %s", e.Name, e.Type)
+	}
+	width := ndarray.Size(e.Shape[1:])
+	head := floats.Make(dst.Type(), f.headDim*width)
+	for at := 0; at < dst.Len(); at += head.Len() {
+		dst.Slice(at, at+head.Len()).CopyTo(head)
+		for row := range f.headDim {
+			to := at + uninterleaved(row, f.headDim)*width
+			head.Slice(row*width, (row+1)*width).CopyTo(dst.Slice(to, to+width))
+		}
+	}
+	return nil
+}
+
+func isFinite(v floats.Values) bool {
+	if v.Quantized() {
+		return v.Blocks.Finite()
+	}
+	chunk := make([]float32, v.DecodeLen())
+	for at := 0; at < v.Len(); at += len(chunk) {
+		chunk = chunk[:min(len(chunk), v.Len()-at)]
+		v.Copy(chunk, at)
+		if slices.ContainsFunc(chunk, func(x float32) bool { return !(math.Abs(float64(x)) <= math.MaxFloat32) }) {
+			return false
+		}
+	}
+	return true
+}
