@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -22,20 +23,18 @@ import (
 
 // ggufImport is the inverse of a family's [architecture].
 type ggufImport struct {
-	configure func(*ggufConfig)
-
-	interleaved bool // the rows of queries and keys are in the order of architecture.interleaveHeads
-	plusOne     bool // the scales of norms are not zero-centered, unlike the published ones
-	transposed  bool // the matrices of blocks are the transposes of the published ones
+	configure  func(*ggufConfig)
+	transposed bool // the matrices of blocks are the transposes of the published ones
 }
 
 // ggufImports holds the supported values of general.architecture. The files of Mistral are those of Llama.
 var ggufImports = map[string]ggufImport{
-	"llama":   {configure: (*ggufConfig).llama, interleaved: true},
-	"granite": {configure: (*ggufConfig).granite, interleaved: true},
+	"llama":   {configure: (*ggufConfig).llama},
+	"granite": {configure: (*ggufConfig).granite},
 	"qwen2":   {configure: func(c *ggufConfig) { c.rotaryDecoder("qwen2") }},
 	"qwen3":   {configure: func(c *ggufConfig) { c.rotaryDecoder("qwen3") }},
-	"gemma3":  {configure: (*ggufConfig).gemma3, plusOne: true},
+	"gemma3":  {configure: (*ggufConfig).gemma3},
+	"qwen35":  {configure: (*ggufConfig).qwen35},
 	"gpt2":    {configure: (*ggufConfig).gpt2, transposed: true},
 }
 
@@ -131,7 +130,9 @@ func (c *ggufConfig) set(values map[string]any) { maps.Copy(c.values, values) }
 func (c *ggufConfig) rotaryDecoder(modelType string) {
 	c.headDim = c.sizeOr("attention.key_length", c.width/c.heads)
 	c.only("attention.value_length", c.headDim)
-	c.only("rope.dimension_count", c.headDim)
+	if modelType != qwen35Text { // which rotates a part of each head
+		c.only("rope.dimension_count", c.headDim)
+	}
 	c.set(map[string]any{
 		"model_type": modelType, "num_hidden_layers": c.blocks, "hidden_size": c.width, "intermediate_size": c.size("feed_forward_length"),
 		"num_attention_heads": c.heads, "num_key_value_heads": c.sizeOr("attention.head_count_kv", c.heads), "head_dim": c.headDim,
@@ -146,8 +147,20 @@ func (c *ggufConfig) rotaryDecoder(modelType string) {
 	}
 }
 
+// interleavedHeads is the inverse of architecture.interleaveHeads.
+func (c *ggufConfig) interleavedHeads(e gguf.Entry) (l ggufLayout) {
+	if width := ndarray.Size(e.Shape[1:]); isRotated(e.Name) {
+		l = ggufLayout{span: c.headDim * width, count: c.headDim, size: width, place: func(i int) int { return uninterleaved(i, c.headDim) }}
+	}
+	return l
+}
+
+// zeroCentered converts the scale of a norm of llama.cpp.
+func zeroCentered(x float32) float32 { return x - 1 }
+
 func (c *ggufConfig) llama() {
 	c.rotaryDecoder("llama")
+	c.file.layoutOf = c.interleavedHeads
 	bias := c.file.has("blk.0.attn_q.bias")
 	c.set(map[string]any{"attention_bias": bias, "mlp_bias": bias})
 	if e, ok := c.file.entry(divisorsName); ok {
@@ -185,6 +198,7 @@ func (c *ggufConfig) llama3Scaling(e gguf.Entry) error {
 
 func (c *ggufConfig) granite() {
 	c.rotaryDecoder("granite")
+	c.file.layoutOf = c.interleavedHeads
 	c.only("rope.scaling.finetuned", true) // false turns the rotary embeddings off
 	factor := func(key string, fallback float64) float64 { return cmp.Or(gguf.Get(c.Fields, key, 0.0), fallback) }
 	c.set(map[string]any{
@@ -196,6 +210,12 @@ func (c *ggufConfig) granite() {
 // gemma3 also reads the keys of the files that Ollama has converted itself.
 func (c *ggufConfig) gemma3() {
 	c.rotaryDecoder("gemma3_text")
+	c.file.layoutOf = func(e gguf.Entry) (l ggufLayout) {
+		if strings.HasSuffix(e.Name, "_norm.weight") {
+			l.value = zeroCentered
+		}
+		return l
+	}
 	c.only("final_logit_softcapping", 0.0)
 	c.only("attn_logit_softcapping", 0.0)
 	c.set(map[string]any{

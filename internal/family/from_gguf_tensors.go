@@ -22,10 +22,40 @@ type ggufFile struct {
 	*gguf.Reader
 	ggufImport
 	configJSON []byte
-	headDim    int
+	layoutOf   func(gguf.Entry) ggufLayout
 
 	published []weights.Tensor
 	stored    map[string]gguf.Entry // by the published names
+}
+
+// ggufLayout is the inverse of architecture.adjust for one tensor. The zero value changes nothing.
+type ggufLayout struct {
+	shape []int                 // the published one, if it differs
+	value func(float32) float32 // returns the published element
+
+	// Each span of elements ends with count parts of size elements, and part i is published at place(i).
+	span, count, size int
+	place             func(i int) int
+}
+
+// fits reports whether the parts lie within a tensor.
+func (l ggufLayout) fits(e gguf.Entry) bool {
+	return l.place == nil || l.span > 0 && l.size > 0 && ndarray.Size(e.Shape)%l.span == 0 && l.count <= l.span/l.size
+}
+
+// reorder moves the parts to their published places. Those of quantized values must consist of whole blocks.
+func (l ggufLayout) reorder(v floats.Values) {
+	if l.place == nil {
+		return
+	}
+	parts := floats.Make(v.Type(), l.count*l.size)
+	for first := l.span - parts.Len(); first < v.Len(); first += l.span {
+		v.Slice(first, first+parts.Len()).CopyTo(parts)
+		for i := range l.count {
+			to := first + l.place(i)*l.size
+			parts.Slice(i*l.size, (i+1)*l.size).CopyTo(v.Slice(to, to+l.size))
+		}
+	}
 }
 
 // openGGUFFile fails unless the file has exactly the tensors that its settings require, apart from a vision part.
@@ -34,7 +64,7 @@ func openGGUFFile(path string) (*ggufFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &ggufFile{Reader: r, stored: map[string]gguf.Entry{}}
+	f := &ggufFile{Reader: r, stored: map[string]gguf.Entry{}, layoutOf: func(gguf.Entry) ggufLayout { return ggufLayout{} }}
 	if f.configJSON, err = f.config(); err == nil {
 		err = f.rename()
 	}
@@ -50,7 +80,6 @@ func (f *ggufFile) rename() error {
 	if err != nil {
 		return err
 	}
-	f.headDim = m.gguf.block.KeyDim
 	used := map[string]bool{divisorsName: m.gguf.block.RotaryScaling.OriginalLength > 0}
 	var missing, unknown []string
 	for _, t := range m.Tensors {
@@ -63,11 +92,14 @@ func (f *ggufFile) rename() error {
 			missing = append(missing, names[0])
 			continue
 		}
-		if f.isInterleaved(e) && e.Shape[0]%f.headDim != 0 {
-			return fmt.Errorf("the tensor %s of shape %v does not consist of heads of size %d", e.Name, e.Shape, f.headDim)
+		layout := f.layoutOf(e)
+		if !layout.fits(e) {
+			return fmt.Errorf("the tensor %s of shape %v does not fit the number and the size of the heads", e.Name, e.Shape)
 		}
 		p := weights.Tensor{Name: t.Name, Shape: e.Shape, Type: string(e.Type)}
-		if f.isTransposed(e) {
+		if layout.shape != nil {
+			p.Shape = layout.shape
+		} else if f.isTransposed(e) {
 			p.Shape = reorder(e.Shape, linearAxes)
 		} else if len(e.Shape) > 1 && e.Type == floats.BF16 {
 			p.Type = dtype.BFloat16.Name
@@ -93,8 +125,6 @@ func (f *ggufFile) rename() error {
 func isVision(e gguf.Entry) bool {
 	return strings.HasPrefix(e.Name, "v.") || strings.HasPrefix(e.Name, "mm.")
 }
-
-func (f *ggufFile) isInterleaved(e gguf.Entry) bool { return f.interleaved && isRotated(e.Name) }
 
 func (f *ggufFile) isTransposed(e gguf.Entry) bool {
 	return f.transposed && len(e.Shape) == 2 && strings.HasPrefix(e.Name, "blk.")
@@ -153,7 +183,7 @@ func (f *ggufFile) Read(t weights.Tensor) ([]float32, error) {
 func (f *ggufFile) ReadInto(dst []float32, t weights.Tensor) error {
 	e := f.stored[t.Name]
 	v := floats.Make(e.Type, len(dst))
-	if err := f.readPart(v, e, 0, 1); err != nil {
+	if err := readPart(v, e, 0, 1); err != nil {
 		return err
 	}
 	if f.isTransposed(e) {
@@ -161,24 +191,35 @@ func (f *ggufFile) ReadInto(dst []float32, t weights.Tensor) error {
 	} else {
 		v.Copy(dst, 0)
 	}
-	if f.plusOne && strings.HasSuffix(e.Name, "_norm.weight") {
-		for i := range dst {
-			dst[i]--
-		}
+	layout := f.layoutOf(e)
+	layout.reorder(floats.Values{Float32: dst})
+	if layout.value == nil {
+		return nil
+	}
+	for i, x := range dst {
+		dst[i] = layout.value(x)
+	}
+	if !isFinite(floats.Values{Float32: dst}) {
+		return fmt.Errorf("tensor %s: the file is corrupt: it has a weight that is out of range", e.Name)
 	}
 	return nil
 }
 
 func (f *ggufFile) ReadBits(dst []uint16, t weights.Tensor) error {
 	e := f.stored[t.Name]
-	return f.readPart(floats.Values{Half: kernel.Half{Bits: dst, Float16: e.Type == floats.F16}}, e, 0, 1)
+	v := floats.Values{Half: kernel.Half{Bits: dst, Float16: e.Type == floats.F16}}
+	err := readPart(v, e, 0, 1)
+	f.layoutOf(e).reorder(v)
+	return err
 }
 
 // quantizedType returns the type in which the parts of a row keep the blocks of the file, or "" if it has none.
 func (f *ggufFile) quantizedType(t Tensor) floats.Type {
 	e := f.stored[t.source()]
-	switch {
-	case !e.Type.Quantized() || len(e.Shape) != 2:
+	switch layout := f.layoutOf(e); {
+	case !e.Type.Quantized() || len(e.Shape) != 2 || layout.shape != nil:
+		return ""
+	case !e.Type.Holds(layout.size): // a block spans parts that are published apart
 		return ""
 	case f.isTransposed(e) || len(t.Axes) > 0: // a kernel, each of whose parts is a range of the file's rows
 		return e.Type.ByColumns(e.Shape[1])
@@ -188,36 +229,23 @@ func (f *ggufFile) quantizedType(t Tensor) floats.Type {
 
 // readBlocks fills the parts of a row, which have its quantizedType.
 func (f *ggufFile) readBlocks(t Tensor, parts []checkpoint.Tensor) error {
+	e := f.stored[t.source()]
 	for i, p := range parts {
-		if err := f.readPart(p.Values(), f.stored[t.source()], i, len(parts)); err != nil {
+		if err := readPart(p.Values(), e, i, len(parts)); err != nil {
 			return err
 		}
+		f.layoutOf(e).reorder(p.Values())
 	}
 	return nil
 }
 
-// readPart reads the i-th of some equal ranges of a tensor's rows without decoding them, and puts them in the published order.
-func (f *ggufFile) readPart(dst floats.Values, e gguf.Entry, i, parts int) error {
+// readPart reads the i-th of some equal ranges of a tensor's rows without decoding them.
+func readPart(dst floats.Values, e gguf.Entry, i, parts int) error {
 	if err := dst.Read(e.Part(i, parts)); err != nil {
 		return fmt.Errorf("tensor %s: %w", e.Name, err)
 	}
 	if !isFinite(dst) {
 		return fmt.Errorf("tensor %s: the file is corrupt: it has a weight that is not finite", e.Name)
-	}
-	if !f.isInterleaved(e) {
-		return nil
-	}
-	if len(e.Shape) == 1 && dst.Quantized() {
-		return fmt.Errorf("tensor %s: a bias can't be %s", e.Name, e.Type)
-	}
-	width := ndarray.Size(e.Shape[1:])
-	head := floats.Make(dst.Type(), f.headDim*width)
-	for at := 0; at < dst.Len(); at += head.Len() {
-		dst.Slice(at, at+head.Len()).CopyTo(head)
-		for row := range f.headDim {
-			to := at + uninterleaved(row, f.headDim)*width
-			head.Slice(row*width, (row+1)*width).CopyTo(dst.Slice(to, to+width))
-		}
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func ggufOf(t *testing.T, dir string) gguf.File {
 
 func TestAGGUFFileGivesTheOutputsOfTransformers(t *testing.T) {
 	t.Parallel()
-	for _, model := range []string{"llama", "qwen2", "gemma3", "gpt2", "granite", "granite-hybrid"} {
+	for _, model := range []string{"llama", "qwen2", "gemma3", "gpt2", "granite", "granite-hybrid", "qwen3_5"} {
 		t.Run(model, func(t *testing.T) {
 			published := filepath.Join("testdata", model)
 			dir, err := unpacked(t, ggufOf(t, published))
@@ -56,12 +56,19 @@ func widened(f gguf.File) gguf.File {
 	for key, v := range f.Metadata {
 		if strings.HasSuffix(key, "_length") && !strings.HasSuffix(key, "context_length") || strings.HasSuffix(key, "dimension_count") {
 			f.Metadata[key] = factor * v.(int)
+		} else if strings.HasSuffix(key, "state_size") || strings.HasSuffix(key, "inner_size") {
+			f.Metadata[key] = factor * v.(int)
 		}
 	}
 	f.Tensors = slices.DeleteFunc(f.Tensors, func(x gguf.Tensor) bool { return x.Name == divisorsName })
 	for i, x := range f.Tensors {
 		shape, random := slices.Clone(x.Shape), rand.New(rand.NewPCG(1, uint64(i)))
 		for axis := range shape {
+			// Some axes count tokens, positions, heads or the taps of a convolution.
+			counts := axis == 0 && slices.Contains([]string{"ssm_a", "bias", "ssm_alpha", "ssm_beta"}, lastName(x.Name)) && strings.Contains(x.Name, "ssm_")
+			if counts || axis == 1 && lastName(x.Name) == "ssm_conv1d" {
+				continue
+			}
 			if axis == len(shape)-1 || strings.HasPrefix(x.Name, "blk.") {
 				shape[axis] *= factor
 			}
@@ -69,7 +76,9 @@ func widened(f gguf.File) gguf.File {
 		data := make([]float32, ndarray.Size(shape))
 		for j := range data {
 			data[j] = float32(random.IntN(127) - 63)
-			if j%32 == 0 { // so that every type is exact
+			if lastName(x.Name) == "ssm_a" {
+				data[j] = -float32(j + 1)
+			} else if j%32 == 0 { // so that every type is exact
 				data[j] = 127
 			}
 		}
@@ -80,7 +89,7 @@ func widened(f gguf.File) gguf.File {
 
 func TestBlocksAreHeldAsTheyAreAndMeanTheSameWeights(t *testing.T) {
 	t.Parallel()
-	for _, model := range []string{"llama", "qwen3", "gemma3", "gpt2", "granite", "mistral"} {
+	for _, model := range []string{"llama", "qwen3", "gemma3", "gpt2", "granite", "mistral", "qwen3_5"} {
 		f := widened(ggufOf(t, changed(t, model, ConfigFile, `{"attention_bias": null}`)))
 		load := func(stored *gguf.Type) (*Model, []checkpoint.Tensor) {
 			f.Type = stored
@@ -99,7 +108,9 @@ func TestBlocksAreHeldAsTheyAreAndMeanTheSameWeights(t *testing.T) {
 			if !slices.Equal(x.Widened().Data, want[i].Data) || !slices.Equal(half[i].Widened().Data, want[i].Data) {
 				t.Errorf("%s: %s differs", model, x.Name)
 			}
-			if strings.HasSuffix(x.Name, "/kernel") && !x.Values().Quantized() {
+			// Blocks can't hold a convolution, or heads that change places within them.
+			wide := model == "qwen3_5" && (strings.Contains(x.Name, "convolution") || strings.Contains(x.Name, "attention_output"))
+			if strings.HasSuffix(x.Name, "/kernel") && !wide && !x.Values().Quantized() {
 				t.Errorf("%s: %s is %s", model, x.Name, x.Values().Type())
 			}
 		}
@@ -164,9 +175,9 @@ func TestWhatAGGUFFileCannotRunIsNamed(t *testing.T) {
 
 func TestAGGUFAdapterAddsWhatMergingAdds(t *testing.T) {
 	t.Parallel()
-	for _, model := range []string{"llama", "gpt2", "granite-hybrid"} {
+	for _, model := range []string{"llama", "gpt2", "granite-hybrid", "qwen3_5"} {
 		dir := filepath.Join("testdata", model)
-		run := adaptedRun(t, dir, nn.Lora{Rank: 2, Alpha: 3, Layers: []string{"query", "value", "feedforward_*"}})
+		run := adaptedRun(t, dir, nn.Lora{Rank: 2, Alpha: 3, Layers: []string{"query", "value", "attention_output", "feedforward_*"}})
 		adapter, errAdapter := run.GGUFAdapter()
 		g, err := run.GGUF()
 		must(t, cmp.Or(errAdapter, err))

@@ -21,7 +21,7 @@ func (r *Run) GGUFAdapter() (file gguf.File, err error) {
 	switch err := cmp.Or(errModel, errSpec); {
 	case err != nil:
 		return file, err
-	case m.gguf == nil || ggufImports[m.gguf.name].configure == nil: // adjust may reorder columns, which lora_a would have to follow
+	case m.gguf == nil:
 		return file, fmt.Errorf("the adapters of the type %s are not exported to GGUF", m.Type)
 	case m.gguf.err != nil:
 		return file, m.gguf.err
@@ -50,8 +50,8 @@ func (r *Run) GGUFAdapter() (file gguf.File, err error) {
 	return file, nil
 }
 
-// adapter converts lora_A and lora_B of a row. lora_B has the rows of the weight, so it is converted as that is. llama.cpp divides alpha by
-// the rank of each pair, which may be a multiple of the job's.
+// adapter converts lora_A and lora_B of a row. lora_B has the rows of the weight and lora_A its columns, so one of them is converted as
+// the weight is. llama.cpp divides alpha by the rank of each pair, which may be a multiple of the job's.
 func (a *architecture) adapter(t Tensor, down, up checkpoint.Tensor, rank int, prefix string) (all []gguf.Tensor, err error) {
 	if path.Base(t.Ours[0]) != "kernel" {
 		return nil, fmt.Errorf("llama.cpp has no adapter for %s", t.Name)
@@ -63,14 +63,17 @@ func (a *architecture) adapter(t Tensor, down, up checkpoint.Tensor, rank int, p
 	if len(t.Axes) == 0 { // the published weight is [in, out]
 		x, shape = transpose(nil, x, shape, linearAxes), reorder(shape, linearAxes)
 	}
-	ups, err := a.tensors([]safetensors.Lazy{{Name: t.Name, Shape: shape, Data: func() ([]float32, error) { return x, nil }}}, prefix)
-	for _, b := range ups {
-		if strings.HasPrefix(b.Name, divisorsName) {
-			continue
+	converted, other := checkpoint.Tensor{Name: ".lora_b", Shape: shape, Data: x}, checkpoint.Tensor{Name: ".lora_a", Shape: down.Shape, Data: down.Data}
+	if a.adjustsInputs != "" && strings.HasSuffix(t.module(), a.adjustsInputs) {
+		converted, other = other, converted
+	}
+	parts, err := a.tensors([]safetensors.Lazy{{Name: t.Name, Shape: converted.Shape, Data: func() ([]float32, error) { return converted.Data, nil }}}, prefix)
+	for _, p := range parts {
+		if p.Name != divisorsName {
+			all = append(all,
+				gguf.Tensor{Name: p.Name + other.Name, Shape: other.Shape, Data: func() ([]float32, error) { return other.Data, nil }},
+				gguf.Tensor{Name: p.Name + converted.Name, Shape: p.Shape, Data: p.Data})
 		}
-		all = append(all,
-			gguf.Tensor{Name: b.Name + ".lora_a", Shape: down.Shape, Data: func() ([]float32, error) { return down.Data, nil }},
-			gguf.Tensor{Name: b.Name + ".lora_b", Shape: b.Shape, Data: b.Data})
 	}
 	return all, err
 }

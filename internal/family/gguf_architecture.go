@@ -23,6 +23,8 @@ type architecture struct {
 	modules  map[string]string   // GGUF's names of the published modules, without the prefixes of the backbone and of a block; several divide its rows
 	adjust   func(*gguf.Tensor)  // converts a renamed tensor from the published layout; may be nil
 
+	adjustsInputs string // the module whose columns adjust reorders, and not its rows; may be empty
+
 	ollamaImports bool     // Ollama also reads the family from a model directory
 	warnings      []string // for an export to GGUF
 	err           error    // the settings that llama.cpp would not apply

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -36,13 +38,13 @@ func (n *network) qwen35Architecture(types []string, b nn.TransformerBlock, rota
 	})
 	a.require(slices.Equal(types, periodicTypes(linearAttention, len(types), period-1, period)), "layer_types that repeat")
 	a.require(net.keyDim == net.valueDim, "a linear_value_head_dim that equals linear_key_head_dim")
-	a.adjust = net.adjust
+	a.adjust, a.adjustsInputs = net.adjust, "linear_attn.out_proj"
 }
 
 // adjust converts a tensor to the layout of llama.cpp.
 func (net deltaNet) adjust(t *gguf.Tensor) {
 	values := net.heads * net.valueDim
-	switch name := strings.TrimSuffix(t.Name, ".weight"); name[strings.LastIndexByte(name, '.')+1:] {
+	switch lastName(t.Name) {
 	case "attn_norm", "post_attention_norm", "attn_q_norm", "attn_k_norm", "output_norm":
 		rewrite(t, func(dst, src []float32) {
 			for i, v := range src {
@@ -72,14 +74,65 @@ func (net deltaNet) adjust(t *gguf.Tensor) {
 // tileHeads reorders the value heads, of size elements each, with which each span of a tensor ends. In transformers, those that share a
 // key head are adjacent, whereas llama.cpp cycles through the key heads.
 func (net deltaNet) tileHeads(t *gguf.Tensor, span, size int) {
-	group := net.heads / net.keyHeads
 	rewrite(t, func(dst, src []float32) {
 		copy(dst, src)
 		for first := span - net.heads*size; first < len(src); first += span {
 			for head := range net.heads {
-				from := head%net.keyHeads*group + head/net.keyHeads
-				copy(dst[first+head*size:], src[first+from*size:][:size])
+				copy(dst[first+head*size:], src[first+net.untiled(head)*size:][:size])
 			}
 		}
 	})
+}
+
+// untiled returns the published place of a value head of llama.cpp.
+func (net deltaNet) untiled(head int) int {
+	return head%net.keyHeads*(net.heads/net.keyHeads) + head/net.keyHeads
+}
+
+// lastName returns the last part of a tensor's name, apart from .weight.
+func lastName(name string) string {
+	name = strings.TrimSuffix(name, ".weight")
+	return name[strings.LastIndexByte(name, '.')+1:]
+}
+
+// qwen35 is the inverse of qwen35Architecture.
+func (c *ggufConfig) qwen35() {
+	c.rotaryDecoder(qwen35Text)
+	gguf.Get[[]int32](c.Fields, "rope.dimension_sections", nil) // the three positions of a token differ only in images
+	net := deltaNet{keyHeads: c.size("ssm.group_count"), keyDim: c.size("ssm.state_size"), heads: c.size("ssm.time_step_rank"), kernelSize: c.size("ssm.conv_kernel")}
+	net.valueDim = net.keyDim
+	c.only("ssm.inner_size", net.heads*net.valueDim)
+	c.set(map[string]any{
+		"full_attention_interval": c.sizeOr("full_attention_interval", 4), "partial_rotary_factor": float64(c.size("rope.dimension_count")) / float64(c.headDim),
+		"linear_num_key_heads": net.keyHeads, "linear_key_head_dim": net.keyDim, "linear_num_value_heads": net.heads,
+		"linear_value_head_dim": net.valueDim, "linear_conv_kernel_dim": net.kernelSize,
+	})
+	c.file.layoutOf = net.layoutOf
+}
+
+// layoutOf is the inverse of adjust.
+func (net deltaNet) layoutOf(e gguf.Entry) (l ggufLayout) {
+	width := ndarray.Size(e.Shape[1:])
+	tiled := func(span, size int) {
+		if net.heads > net.keyHeads {
+			l.span, l.count, l.size, l.place = span, net.heads, size, net.untiled
+		}
+	}
+	switch lastName(e.Name) {
+	case "attn_norm", "post_attention_norm", "attn_q_norm", "attn_k_norm", "output_norm":
+		l.value = zeroCentered
+	case "ssm_a":
+		l.value = func(x float32) float32 { return float32(fmath.Log(float64(-x))) }
+		fallthrough
+	case "bias", "ssm_alpha", "ssm_beta":
+		tiled(net.heads*width, width)
+	case "ssm_conv1d":
+		l.shape = []int{e.Shape[0], 1, width}
+		fallthrough
+	case "attn_qkv", "attn_gate":
+		tiled(e.Shape[0]*width, net.valueDim*width)
+	case "ssm_out":
+		tiled(net.heads*net.valueDim, net.valueDim)
+	}
+	return l
 }

@@ -24,6 +24,9 @@ func wordPattern(digits string) string {
 	return `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|` + digits + `| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 }
 
+// withMarks makes the words of a pattern include combining marks.
+var withMarks = strings.NewReplacer(`\p{L}+`, `[\p{L}\p{M}]+`, `\s\p{L}`, `\s\p{L}\p{M}`)
+
 // schemes maps the steps of a tokenizer to the scheme that gives the same tokens. The exception is NFC, which llama.cpp does not apply.
 var schemes = map[string]Scheme{
 	`ByteLevel(use_regex), BPE`:                            {Pre: "gpt-2"},
@@ -34,7 +37,8 @@ var schemes = map[string]Scheme{
 	`NFC, ` + words(`\p{N}`) + `, ByteLevel, BPE`:           {Pre: "qwen2"},
 
 	// Qwen3.5, whose words include combining marks.
-	`NFC, ` + strings.NewReplacer(`\p{L}+`, `[\p{L}\p{M}]+`, `\s\p{L}`, `\s\p{L}\p{M}`).Replace(words(`\p{N}`)) + `, ByteLevel, BPE`: {Pre: "qwen35"},
+	`NFC, ` + withMarks.Replace(words(`\p{N}`)) + `, ByteLevel, BPE`: {Pre: "qwen35"},
+	withMarks.Replace(words(`\p{N}`)) + `, ByteLevel, BPE`:           {Pre: "qwen35"},
 
 	// Granite 4. The matches cover any text, so removing the rest isolates them.
 	strings.Replace(words(`\p{N}{1,3}`), "Isolated", "Removed invert", 1) + `, ByteLevel, BPE`: {Pre: "dbrx"},

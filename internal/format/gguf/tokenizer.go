@@ -24,6 +24,7 @@ var splittings = map[string]splitting{
 	"llama-bpe": {pattern: wordPattern(`\p{N}{1,3}`), whole: true},
 	"dbrx":      {pattern: wordPattern(`\p{N}{1,3}`)}, "smaug-bpe": {pattern: wordPattern(`\p{N}{1,3}`)},
 	"qwen2": {pattern: wordPattern(`\p{N}`)}, "deepseek-r1-qwen": {pattern: wordPattern(`\p{N}`)},
+	"qwen35": {pattern: withMarks.Replace(wordPattern(`\p{N}`))},
 }
 
 // Tokenizer is the tokenizer of a file.
