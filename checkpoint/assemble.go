@@ -77,17 +77,19 @@ func (a *assembled) open(fsys FS, dir string) error {
 	if err := frozen.readHeader(); err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}
-	a.merge(slices.Concat(frozen.tensors, trained.tensors))
+	a.merge(nil)
 	return nil
 }
 
-// merge sets the content: the tensors by name, and the later one of two with the same name.
-func (a *assembled) merge(all []*storedTensor) {
+// merge sets the content: the tensors by name, and the later one of two with the same name. It leaves out the frozen ones in omitted.
+func (a *assembled) merge(omitted []Tensor) {
+	all := slices.Concat(a.files[0].tensors, a.files[1].tensors)
 	slices.SortStableFunc(all, func(x, y *storedTensor) int { return strings.Compare(x.Name, y.Name) })
 	var entries []format.Entry
 	readers := []io.Reader{nil}
 	for i, t := range all {
-		if t.skip = i+1 < len(all) && all[i+1].Name == t.Name; !t.skip {
+		_, omit := Find(omitted, t.Name)
+		if t.skip = omit || i+1 < len(all) && all[i+1].Name == t.Name; !t.skip {
 			entries = append(entries, format.Entry{Name: t.Name, Shape: t.Shape, DType: floats.F32})
 			a.frozen[t.Name] = t.from == a.files[0]
 		}

@@ -109,13 +109,16 @@ func (s *Store) loadIntermediate(snap *Snapshot, path string, trained FileSum) e
 		return err
 	}
 	defer a.Close() // read-only
-	decoder, err := s.decoderFor(a)
+	decoder, quantized, err := s.decoderFor(a)
 	if err != nil {
 		return err
 	}
+	a.merge(quantized) // the index verifies their blocks, so they need not be decoded
 	if snap.Model, err = decoder.Read(a, a.size); err != nil {
 		return unreadable(path, modelFile, err)
 	}
+	snap.Model = append(snap.Model, quantized...)
+	slices.SortFunc(snap.Model, func(x, y Tensor) int { return strings.Compare(x.Name, y.Name) })
 	if got := Hash(a.trainedSum.Sum(nil)); got != trained.SHA256 {
 		return &Damage{Path: path, File: trainedFile, Reason: wrongDigest(got, trained.SHA256)}
 	}

@@ -13,20 +13,20 @@ import (
 // Only a shared base stores quantized tensors as their blocks. modelFile has their float32 values, from which blocks can't be recovered, so
 // a Store reads the blocks first and gives them to the decoder as known tensors. The decoder compares the two.
 
-// decoderFor returns the decoder for a modelFile. It knows the quantized tensors of the shared base, and no other quantized ones.
-func (s *Store) decoderFor(model io.Reader) (safetensors.Decoder, error) {
-	d := s.Decoder
+// decoderFor returns the decoder for a modelFile, and the quantized tensors of its shared base. The decoder knows those, and no other
+// quantized ones.
+func (s *Store) decoderFor(model io.Reader) (d safetensors.Decoder, quantized []Tensor, err error) {
+	d = s.Decoder
 	d.Known = slices.DeleteFunc(slices.Clone(d.Known), func(t Tensor) bool { return t.Values().Quantized() })
 	a, ok := model.(*assembled)
 	if !ok || a.base.Path == "" || !slices.ContainsFunc(a.files[0].tensors, func(t *storedTensor) bool { return t.DType.Quantized() }) {
-		return d, nil
+		return d, nil, nil
 	}
-	quantized, err := s.readQuantized(a.base)
-	if err != nil {
-		return d, unreadable(a.base.Path, baseFile, err)
+	if quantized, err = s.readQuantized(a.base); err != nil {
+		return d, nil, unreadable(a.base.Path, baseFile, err)
 	}
-	d.Known = append(quantized, d.Known...)
-	return d, nil
+	d.Known = slices.Concat(quantized, d.Known)
+	return d, quantized, nil
 }
 
 // readQuantized returns the quantized tensors of a base. They share the memory of equal ones that the store's decoder knows.

@@ -168,7 +168,7 @@ func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 			snap.BaseIndex = pieces.Index{}
 		}
 	}
-	decoder, err := s.decoderFor(r)
+	decoder, _, err := s.decoderFor(r)
 	if err != nil {
 		_ = r.Close() // read-only
 		return err
