@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -204,6 +205,15 @@ func TestAGGUFAdapterAddsWhatMergingAdds(t *testing.T) {
 					t.Fatalf("%s: %s[%d] is %v with the adapter, and %v when merged", model, w.Name, i, x, want[i])
 				}
 			}
+		}
+	}
+}
+
+func TestAJobKnowsTheSizeOfItsQuantizedBaseWithoutTheFile(t *testing.T) {
+	t.Parallel()
+	for origin, want := range map[string]float64{`{"gguf_type": "Q4_K"}`: 4.5 / 8, `{"gguf_type": "F16"}`: 0, `{}`: 0} {
+		if got := QuantizedWeightBytes(&job.Maths{Pretrained: &job.Pretrained{Origin: origin}}); got != want {
+			t.Errorf("%s: got %v bytes, want %v", origin, got, want)
 		}
 	}
 }

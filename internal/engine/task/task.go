@@ -64,7 +64,7 @@ func newTask(j *job.Job, train, test dataset.Dataset, evaluates bool) (_ *Task, 
 	}
 	if j.Pretrained != nil {
 		t.Job = family.FitHead(t.Job, t.Train.Info())
-		t.WeightBytes = family.WeightBytes(t.weightRules().From)
+		t.WeightBytes = cmp.Or(family.WeightBytes(t.weightRules().From), family.QuantizedWeightBytes(&j.Maths))
 	}
 	if err := t.splitValidation(); err != nil {
 		return nil, err
