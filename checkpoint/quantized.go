@@ -57,9 +57,14 @@ func (s *Store) readQuantized(base Entry) (all []Tensor, err error) {
 	return all, nil
 }
 
-// widenQuantized decodes the quantized tensors of a snapshot that has been verified, unless the store's decoder is Narrow.
+// widenQuantized decodes the quantized tensors of a snapshot that has been verified, unless the store's decoder is Narrow or
+// already knows them all.
 func (s *Store) widenQuantized(snap *Snapshot) *Snapshot {
-	if s.Decoder.Narrow || !slices.ContainsFunc(snap.Model, func(t Tensor) bool { return t.Values().Quantized() }) {
+	unknown := func(t Tensor) bool {
+		known, _ := Find(s.Decoder.Known, t.Name)
+		return t.Values().Quantized() && !t.Values().Same(known.Values())
+	}
+	if s.Decoder.Narrow || !slices.ContainsFunc(snap.Model, unknown) {
 		return snap
 	}
 	return snap.Widened()

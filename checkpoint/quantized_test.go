@@ -33,7 +33,7 @@ func TestQuantizedTensorsStayQuantizedAndChangeNoDigest(t *testing.T) {
 		for _, c := range []struct {
 			narrow, shares bool
 			known          []checkpoint.Tensor
-		}{{false, false, nil}, {true, false, nil}, {true, true, snap.Model}, {true, false, withQuantized(final(7), 2).Model}} {
+		}{{false, false, nil}, {true, false, nil}, {true, true, snap.Model}, {false, true, snap.Model}, {true, false, withQuantized(final(7), 2).Model}} {
 			store.Decoder.Narrow, store.Decoder.Known = c.narrow, c.known
 			got, err := store.Load(saved.Path)
 			if err != nil || checkpoint.Digest(got) != want {
@@ -42,7 +42,7 @@ func TestQuantizedTensorsStayQuantizedAndChangeNoDigest(t *testing.T) {
 			for _, name := range []string{"columns", "rows"} {
 				before, _ := checkpoint.Find(snap.Model, name)
 				after, _ := checkpoint.Find(got.Model, name)
-				if bytes.Equal(after.Blocks.Data, before.Blocks.Data) != c.narrow || after.Values().Same(before.Values()) != c.shares {
+				if bytes.Equal(after.Blocks.Data, before.Blocks.Data) != (c.narrow || c.shares) || after.Values().Same(before.Values()) != c.shares {
 					t.Errorf("%s is loaded as %s with Narrow %v, or does not share memory as expected", name, after.Values().Type(), c.narrow)
 				}
 			}
