@@ -172,7 +172,7 @@ func (c *testCluster) join(n, expect int) {
 	for range n {
 		id := len(c.nodes)
 		cfg := DefaultConfig(Fact{ID: fmt.Sprintf("node-%04d", id), Incarnation: c.rnd.Uint64(), Addr: fmt.Sprintf("10.7.%d.%d:7946", id/250, id%250), Trajectory: [32]byte{1}})
-		cfg.Expect = expect
+		cfg.Expect, cfg.StateWait = expect, 10*time.Second // a killed node never returns
 		c.nodes = append(c.nodes, &testNode{m: New(cfg, StateVersion{}, time.Unix(1e9, 0).Add(c.now)), id: id, alive: true})
 	}
 	c.living += n

@@ -222,6 +222,9 @@ func textOf(m *Model) string {
 func TestValuesAreThereBeforeTheyAreUsed(t *testing.T) {
 	longtest.Only(t)
 	for _, f := range append(testjobs.Layers(), testjobs.Whole()...) {
+		if strings.Contains(f.Name, "gated-delta-rule") { // it has no export
+			continue
+		}
 		j, err := job.Parse(f.Name, f.Text)
 		if err != nil {
 			t.Fatal(err)

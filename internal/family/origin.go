@@ -64,7 +64,7 @@ func ContextOf(m *job.Maths, text *dataset.Windows) int {
 // QuantizedWeightBytes estimates [WeightBytes] without the file, which a run that resumes or joins does not read. It is 0 unless the job's
 // base is quantized.
 func QuantizedWeightBytes(m *job.Maths) float64 {
-	const n = 256 // whole blocks of any type
+	const n = 256                                                    // whole blocks of any type
 	if o, err := OriginOf(m); err == nil && o.GGUFType.Quantized() { // loading reports the error
 		return float64(o.GGUFType.Bytes(n)) / n
 	}
