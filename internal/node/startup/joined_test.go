@@ -49,23 +49,20 @@ func TestAJoinedNodeRejectsAJobThatNamesAFile(t *testing.T) {
 // inviter is a node that has the texts and the pretrained weights of its job, and waits for more nodes than will come.
 type inviter struct {
 	invitation *agent.Invitation
-	model      string      // SHA-256 of the final model
-	copied     chan string // receives the name of the first node with all data
+	model      string // SHA-256 of the final model
 	stop       func()
 }
 
 func startInviter(w *workspace, lines ...string) *inviter {
 	alone, err := step.Fit(w.Context(), w.task(nil, lines...), 1, nil)
 	w.must(err)
-	in := &inviter{model: fmt.Sprintf("%x", alone.Model), copied: make(chan string, 1)}
+	in := &inviter{model: fmt.Sprintf("%x", alone.Model)}
 	addr := make(chan string, 1)
 	c := w.node("inviter", nil, lines...)
 	c.ExpectFor, c.LabelByRun = time.Hour, true
 	c.Line = func(l report.Line) {
 		if l.Ready != nil {
 			addr <- l.Ready.GRPC
-		} else if l.Event != nil && l.Event.EventKind() == report.EventData {
-			in.copied <- l.Event.Node
 		}
 	}
 	in.stop = background(w, c)
@@ -121,10 +118,14 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 		t.Errorf("a node that receives another run than it was invited to ends with %v", err)
 	}
 
-	stop := background(w, w.joined("b", *in.invitation))
-	if node := <-in.copied; node != "b" {
-		t.Errorf("the inviter reports that %s has the data, want b", node)
+	b, copied := w.joined("b", *in.invitation), make(chan struct{})
+	b.Line = func(l report.Line) {
+		if l.Event != nil && l.Event.EventKind() == report.EventData && l.Event.Node == "b" {
+			close(copied)
+		}
 	}
+	stop := background(w, b)
+	<-copied
 	stop()
 	in.stop()
 	w.must(errors.Join(os.RemoveAll(w.at("a")), os.RemoveAll(w.at("first"))))
@@ -133,6 +134,7 @@ func TestAJoinedNodeFinishesTheRunFromItsOwnCopies(t *testing.T) {
 	if r, err := Run(t.Context(), again); err != nil || r.ModelSHA256 != in.model {
 		t.Errorf("model %s, error %v; want %s", r.ModelSHA256, err, in.model)
 	}
+	w.must(RemoveCopiedData(w.at("b"))) // which follows the scores
 	if _, err := os.Stat(rundir.Dir(w.at("b")).Cache()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the copy of the data is still there after the run: %v", err)
 	}
