@@ -269,7 +269,7 @@ func TestARunOnHostsOutlivesTheFirstAndKeepsItsResult(t *testing.T) {
 	c.says("3 nodes")
 	s.powerOff(first)
 	c.says(first + " is left out until it answers")
-	check(t, c.Signal(syscall.SIGHUP))
+	check(t, c.Signal(syscall.SIGTERM))
 	c.exits(0, "The run stays on its machines")
 	check(t, s.brake.Release())
 	others := slices.DeleteFunc(slices.Clone(hostNames), func(name string) bool { return name == first })

@@ -21,6 +21,7 @@ mkdir bin
 printf '#!/bin/sh\nPATH=%q exec %s "$@"\n' "$PATH" "$KUBECTL" >bin/kubectl
 chmod +x bin/kubectl
 PATH=$work/bin:$PATH
+export DLNODE_DATA=$work/cache
 
 say() { printf '%s  %s\n' "$(date -u +%T)" "$*"; }
 fail() { say "FAILED: $*"; tail -n 30 log; exit 1; }
