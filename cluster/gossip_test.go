@@ -475,11 +475,15 @@ func TestTheFirstNodeWaits(t *testing.T) {
 	cfg := quick("a", later)
 	cfg.Wait = true
 	a := start(t, cfg)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	var failed *JoinError
-	if err := a.Joined(ctx); !errors.As(err, &failed) || len(failed.Tries) != 1 {
-		t.Errorf("got %v, want a JoinError with one try", err)
+	for tries := 0; tries == 0; { // until the first attempt has failed
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		err := a.Joined(ctx)
+		cancel()
+		failed, ok := errors.AsType[*JoinError](err)
+		if !ok || len(failed.Tries) > 1 {
+			t.Fatalf("got %v, want a JoinError with one try", err)
+		}
+		tries = len(failed.Tries)
 	}
 	cfg = quick("b")
 	cfg.Bind = later
