@@ -190,7 +190,7 @@ func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err
 		Discover: func() []string { return k.orders.Load().Seeds },
 		Met:      func(p agent.Peers) { k.update(func(s *State) { s.Memory = p.Memory }) },
 	}, k)
-	defer result.Close(ctx)
+	defer func() { result.Close(ctx) }() // also after an error
 	switch {
 	case err == nil && result.Finished:
 		k.update(func(s *State) { s.Phase = Scoring })

@@ -129,7 +129,7 @@ func TestAResultHoldsNoMemoryOfTraining(t *testing.T) {
 		}
 		n := newNode(o, newRecorder())
 		r, err := n.run(t.Context())
-		defer r.Close(t.Context())
+		t.Cleanup(func() { r.Close(t.Context()) })
 		check(t, err)
 		node, task := weak.Make(n), weak.Make(n.task)
 		runtime.GC()
