@@ -29,7 +29,7 @@ epochs: 1000
 
 const (
 	epochs = `document.querySelectorAll('.epochs tbody tr').length` // in the table of the page
-	server = `document.querySelector('.nodes [title="This node serves the page."] b')?.textContent`
+	server = `document.querySelector('.nodes [title^="This node serves the page."] b')?.textContent`
 )
 
 // A page whose node is killed fails over to another node. It keeps its curves, and has the failure on their axis.
