@@ -107,19 +107,19 @@ func (o Options) columnsOf(t *table.Table) (c *columns, err error) {
 	}
 	surveys := make([]survey, len(header))
 	candidates := make([]string, len(header)) // the names of those that may have entities
-	blanks := make([]string, len(header))
+	emptyColumns := make([]string, len(header))
 	for i, name := range header {
 		surveys[i] = o.survey(t, i, rows)
 		if s := surveys[i]; s.clear || s.census.likely() && s.census.outsides() > 0 {
 			candidates[i] = name
 		} else if s.blank {
-			blanks[i] = name
+			emptyColumns[i] = name
 		}
 	}
 	c = &columns{Table: t}
 	firstClear := slices.IndexFunc(surveys, func(s survey) bool { return s.clear && !s.census.chunks })
 	c.tags, err = o.choose(header, "tags or spans", o.Tags, findColumn(candidates, entityColumns), firstClear, slices.IndexFunc(candidates, isSet),
-		findColumn(blanks, entityColumns))
+		findColumn(emptyColumns, entityColumns))
 	if err != nil {
 		return nil, err
 	}
