@@ -18,7 +18,8 @@ var versions = [...]struct {
 	4: {decoder: 6}, // released as fb23775
 	5: {decoder: 7}, // released as 79550cb
 	6: {decoder: 8}, // released as 049ecf6
-	7: {decoder: 9},
+	7: {decoder: 9}, // released as 6110581
+	8: {decoder: 10},
 }
 
 const (
