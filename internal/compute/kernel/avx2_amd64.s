@@ -9942,6 +9942,2560 @@ GLOBL masks<>(SB), RODATA|NOPTR, $64
 DATA c7fc000007fc00000<>+0(SB)/8, $0x7fc000007fc00000
 GLOBL c7fc000007fc00000<>(SB), RODATA|NOPTR, $8
 
+// func unpackQ40Vec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ40Vec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VPSHUFB        vector0<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y2
+	VPERMD         Y0, Y2, Y0
+	VCVTPH2PS      X0, Y0
+	VMOVUPS        Y0, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y0, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VBROADCASTI128 2(CX), Y0
+	VINSERTF128    $0x01, 2(SI), Y0, Y0
+	VBROADCASTI128 2(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 2(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 2(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 2(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 2(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 2(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, (AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 384(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 64(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 448(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 128(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 512(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VPSUBB         vector3<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 192(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VPSUBB         vector3<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 576(AX)
+	ADDQ           $+18, CX
+	ADDQ           $+18, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA c8000000080000000<>+0(SB)/8, $0x8000000080000000
+GLOBL c8000000080000000<>(SB), RODATA|NOPTR, $8
+
+DATA vector0<>+0(SB)/4, $0x05040100
+DATA vector0<>+4(SB)/4, $0x0d0c0908
+DATA vector0<>+8(SB)/4, $0x05040100
+DATA vector0<>+12(SB)/4, $0x0d0c0908
+DATA vector0<>+16(SB)/4, $0x05040100
+DATA vector0<>+20(SB)/4, $0x0d0c0908
+DATA vector0<>+24(SB)/4, $0x05040100
+DATA vector0<>+28(SB)/4, $0x0d0c0908
+DATA vector0<>+32(SB)/4, $0x05040100
+DATA vector0<>+36(SB)/4, $0x0d0c0908
+DATA vector0<>+40(SB)/4, $0x05040100
+DATA vector0<>+44(SB)/4, $0x0d0c0908
+DATA vector0<>+48(SB)/4, $0x05040100
+DATA vector0<>+52(SB)/4, $0x0d0c0908
+DATA vector0<>+56(SB)/4, $0x05040100
+DATA vector0<>+60(SB)/4, $0x0d0c0908
+GLOBL vector0<>(SB), RODATA|NOPTR, $64
+
+DATA vector1<>+0(SB)/4, $0x00000000
+DATA vector1<>+4(SB)/4, $0x00000001
+DATA vector1<>+8(SB)/4, $0x00000004
+DATA vector1<>+12(SB)/4, $0x00000005
+DATA vector1<>+16(SB)/4, $0x00000008
+DATA vector1<>+20(SB)/4, $0x00000009
+DATA vector1<>+24(SB)/4, $0x0000000c
+DATA vector1<>+28(SB)/4, $0x0000000d
+DATA vector1<>+32(SB)/4, $0x00000010
+DATA vector1<>+36(SB)/4, $0x00000011
+DATA vector1<>+40(SB)/4, $0x00000014
+DATA vector1<>+44(SB)/4, $0x00000015
+DATA vector1<>+48(SB)/4, $0x00000018
+DATA vector1<>+52(SB)/4, $0x00000019
+DATA vector1<>+56(SB)/4, $0x0000001c
+DATA vector1<>+60(SB)/4, $0x0000001d
+GLOBL vector1<>(SB), RODATA|NOPTR, $64
+
+DATA vector2<>+0(SB)/4, $0x0f0f0f0f
+DATA vector2<>+4(SB)/4, $0x0f0f0f0f
+DATA vector2<>+8(SB)/4, $0x0f0f0f0f
+DATA vector2<>+12(SB)/4, $0x0f0f0f0f
+DATA vector2<>+16(SB)/4, $0x0f0f0f0f
+DATA vector2<>+20(SB)/4, $0x0f0f0f0f
+DATA vector2<>+24(SB)/4, $0x0f0f0f0f
+DATA vector2<>+28(SB)/4, $0x0f0f0f0f
+DATA vector2<>+32(SB)/4, $0x0f0f0f0f
+DATA vector2<>+36(SB)/4, $0x0f0f0f0f
+DATA vector2<>+40(SB)/4, $0x0f0f0f0f
+DATA vector2<>+44(SB)/4, $0x0f0f0f0f
+DATA vector2<>+48(SB)/4, $0x0f0f0f0f
+DATA vector2<>+52(SB)/4, $0x0f0f0f0f
+DATA vector2<>+56(SB)/4, $0x0f0f0f0f
+DATA vector2<>+60(SB)/4, $0x0f0f0f0f
+GLOBL vector2<>(SB), RODATA|NOPTR, $64
+
+DATA vector3<>+0(SB)/4, $0x08080808
+DATA vector3<>+4(SB)/4, $0x08080808
+DATA vector3<>+8(SB)/4, $0x08080808
+DATA vector3<>+12(SB)/4, $0x08080808
+DATA vector3<>+16(SB)/4, $0x08080808
+DATA vector3<>+20(SB)/4, $0x08080808
+DATA vector3<>+24(SB)/4, $0x08080808
+DATA vector3<>+28(SB)/4, $0x08080808
+DATA vector3<>+32(SB)/4, $0x08080808
+DATA vector3<>+36(SB)/4, $0x08080808
+DATA vector3<>+40(SB)/4, $0x08080808
+DATA vector3<>+44(SB)/4, $0x08080808
+DATA vector3<>+48(SB)/4, $0x08080808
+DATA vector3<>+52(SB)/4, $0x08080808
+DATA vector3<>+56(SB)/4, $0x08080808
+DATA vector3<>+60(SB)/4, $0x08080808
+GLOBL vector3<>(SB), RODATA|NOPTR, $64
+
+// func unpackQ41Vec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ41Vec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VPSHUFB        vector4<>+0(SB), Y0, Y1
+	VMOVUPS        vector1<>+0(SB), Y2
+	VPERMD         Y1, Y2, Y1
+	VCVTPH2PS      X1, Y1
+	VPSHUFB        vector0<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y2
+	VPERMD         Y0, Y2, Y0
+	VCVTPH2PS      X0, Y0
+	VMOVUPS        Y0, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y0, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VBROADCASTI128 4(CX), Y0
+	VINSERTF128    $0x01, 4(SI), Y0, Y0
+	VBROADCASTI128 4(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 4(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 4(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 4(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 4(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 4(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VMOVUPS        Y1, (AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 384(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VMOVUPS        Y1, 64(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 448(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VMOVUPS        Y1, 128(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 512(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VMOVUPS        Y1, 192(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 576(AX)
+	ADDQ           $+20, CX
+	ADDQ           $+20, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA vector4<>+0(SB)/4, $0x07060302
+DATA vector4<>+4(SB)/4, $0x0f0e0b0a
+DATA vector4<>+8(SB)/4, $0x07060302
+DATA vector4<>+12(SB)/4, $0x0f0e0b0a
+DATA vector4<>+16(SB)/4, $0x07060302
+DATA vector4<>+20(SB)/4, $0x0f0e0b0a
+DATA vector4<>+24(SB)/4, $0x07060302
+DATA vector4<>+28(SB)/4, $0x0f0e0b0a
+DATA vector4<>+32(SB)/4, $0x07060302
+DATA vector4<>+36(SB)/4, $0x0f0e0b0a
+DATA vector4<>+40(SB)/4, $0x07060302
+DATA vector4<>+44(SB)/4, $0x0f0e0b0a
+DATA vector4<>+48(SB)/4, $0x07060302
+DATA vector4<>+52(SB)/4, $0x0f0e0b0a
+DATA vector4<>+56(SB)/4, $0x07060302
+DATA vector4<>+60(SB)/4, $0x0f0e0b0a
+GLOBL vector4<>(SB), RODATA|NOPTR, $64
+
+// func unpackQ50Vec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ50Vec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VPSHUFB        vector0<>+0(SB), Y2, Y3
+	VMOVUPS        vector1<>+0(SB), Y4
+	VPERMD         Y3, Y4, Y3
+	VCVTPH2PS      X3, Y3
+	VMOVUPS        Y3, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y3, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VBROADCASTI128 6(CX), Y1
+	VINSERTF128    $0x01, 6(SI), Y1, Y1
+	VBROADCASTI128 6(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 6(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 6(CX)(DX*2), Y4
+	VINSERTF128    $0x01, 6(SI)(DX*2), Y4, Y4
+	VBROADCASTI128 6(CX)(BX*1), Y5
+	VINSERTF128    $0x01, 6(SI)(BX*1), Y5, Y5
+	VUNPCKLPS      Y3, Y1, Y6
+	VUNPCKLPS      Y5, Y4, Y7
+	VUNPCKLPD      Y7, Y6, Y8
+	VUNPCKHPD      Y7, Y6, Y6
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y5, Y4, Y3
+	VUNPCKLPD      Y3, Y1, Y4
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VBROADCASTSS   c000f0000000f0000<>+0(SB), Y5
+	VANDPS         Y2, Y5, Y5
+	VPSRLD         $0x10, Y5, Y5
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y7
+	VPMULLD        Y7, Y5, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, (AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VBROADCASTSS   c0000000f0000000f<>+0(SB), Y5
+	VANDPS         Y0, Y5, Y5
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y7
+	VPMULLD        Y7, Y5, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 384(AX)
+	VANDPS         vector2<>+0(SB), Y6, Y3
+	VBROADCASTSS   c00f0000000f00000<>+0(SB), Y5
+	VANDPS         Y2, Y5, Y5
+	VPSRLD         $0x14, Y5, Y5
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y7
+	VPMULLD        Y7, Y5, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 64(AX)
+	VPSRLD         $0x04, Y6, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VBROADCASTSS   c000000f0000000f0<>+0(SB), Y5
+	VANDPS         Y0, Y5, Y5
+	VPSRLD         $0x04, Y5, Y5
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y6
+	VPMULLD        Y6, Y5, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 448(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y3
+	VBROADCASTSS   c0f0000000f000000<>+0(SB), Y5
+	VANDPS         Y2, Y5, Y5
+	VPSRLD         $0x18, Y5, Y5
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y6
+	VPMULLD        Y6, Y5, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 128(AX)
+	VPSRLD         $0x04, Y4, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VBROADCASTSS   c00000f0000000f00<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VPSRLD         $0x08, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y5
+	VPMULLD        Y5, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 512(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VBROADCASTSS   cf0000000f0000000<>+0(SB), Y4
+	VANDPS         Y2, Y4, Y4
+	VPSRLD         $0x1c, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y2
+	VPMULLD        Y2, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector5<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 192(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VBROADCASTSS   c0000f0000000f000<>+0(SB), Y2
+	VANDPS         Y0, Y2, Y2
+	VPSRLD         $0x0c, Y2, Y2
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y0
+	VPMULLD        Y0, Y2, Y2
+	VANDPS         vector5<>+0(SB), Y2, Y2
+	VORPS          Y2, Y1, Y1
+	VPSUBB         vector5<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 576(AX)
+	ADDQ           $+22, CX
+	ADDQ           $+22, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA c000f0000000f0000<>+0(SB)/8, $0x000f0000000f0000
+GLOBL c000f0000000f0000<>(SB), RODATA|NOPTR, $8
+
+DATA c0204081002040810<>+0(SB)/8, $0x0204081002040810
+GLOBL c0204081002040810<>(SB), RODATA|NOPTR, $8
+
+DATA vector5<>+0(SB)/4, $0x10101010
+DATA vector5<>+4(SB)/4, $0x10101010
+DATA vector5<>+8(SB)/4, $0x10101010
+DATA vector5<>+12(SB)/4, $0x10101010
+DATA vector5<>+16(SB)/4, $0x10101010
+DATA vector5<>+20(SB)/4, $0x10101010
+DATA vector5<>+24(SB)/4, $0x10101010
+DATA vector5<>+28(SB)/4, $0x10101010
+DATA vector5<>+32(SB)/4, $0x10101010
+DATA vector5<>+36(SB)/4, $0x10101010
+DATA vector5<>+40(SB)/4, $0x10101010
+DATA vector5<>+44(SB)/4, $0x10101010
+DATA vector5<>+48(SB)/4, $0x10101010
+DATA vector5<>+52(SB)/4, $0x10101010
+DATA vector5<>+56(SB)/4, $0x10101010
+DATA vector5<>+60(SB)/4, $0x10101010
+GLOBL vector5<>(SB), RODATA|NOPTR, $64
+
+DATA c0000000f0000000f<>+0(SB)/8, $0x0000000f0000000f
+GLOBL c0000000f0000000f<>(SB), RODATA|NOPTR, $8
+
+DATA c00f0000000f00000<>+0(SB)/8, $0x00f0000000f00000
+GLOBL c00f0000000f00000<>(SB), RODATA|NOPTR, $8
+
+DATA c000000f0000000f0<>+0(SB)/8, $0x000000f0000000f0
+GLOBL c000000f0000000f0<>(SB), RODATA|NOPTR, $8
+
+DATA c0f0000000f000000<>+0(SB)/8, $0x0f0000000f000000
+GLOBL c0f0000000f000000<>(SB), RODATA|NOPTR, $8
+
+DATA c00000f0000000f00<>+0(SB)/8, $0x00000f0000000f00
+GLOBL c00000f0000000f00<>(SB), RODATA|NOPTR, $8
+
+DATA cf0000000f0000000<>+0(SB)/8, $0xf0000000f0000000
+GLOBL cf0000000f0000000<>(SB), RODATA|NOPTR, $8
+
+DATA c0000f0000000f000<>+0(SB)/8, $0x0000f0000000f000
+GLOBL c0000f0000000f000<>(SB), RODATA|NOPTR, $8
+
+// func unpackQ51Vec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ51Vec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VPSHUFB        vector4<>+0(SB), Y2, Y1
+	VMOVUPS        vector1<>+0(SB), Y3
+	VPERMD         Y1, Y3, Y1
+	VCVTPH2PS      X1, Y1
+	VPSHUFB        vector0<>+0(SB), Y2, Y2
+	VMOVUPS        vector1<>+0(SB), Y3
+	VPERMD         Y2, Y3, Y2
+	VCVTPH2PS      X2, Y2
+	VMOVUPS        Y2, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y2, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VBROADCASTI128 8(CX), Y1
+	VINSERTF128    $0x01, 8(SI), Y1, Y1
+	VBROADCASTI128 8(CX)(DX*1), Y2
+	VINSERTF128    $0x01, 8(SI)(DX*1), Y2, Y2
+	VBROADCASTI128 8(CX)(DX*2), Y3
+	VINSERTF128    $0x01, 8(SI)(DX*2), Y3, Y3
+	VBROADCASTI128 8(CX)(BX*1), Y4
+	VINSERTF128    $0x01, 8(SI)(BX*1), Y4, Y4
+	VUNPCKLPS      Y2, Y1, Y5
+	VUNPCKLPS      Y4, Y3, Y6
+	VUNPCKLPD      Y6, Y5, Y7
+	VUNPCKHPD      Y6, Y5, Y5
+	VUNPCKHPS      Y2, Y1, Y1
+	VUNPCKHPS      Y4, Y3, Y2
+	VUNPCKLPD      Y2, Y1, Y3
+	VUNPCKHPD      Y2, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y7, Y2
+	VBROADCASTSS   c0000000f0000000f<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y6
+	VPMULLD        Y6, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y2, Y2
+	VMOVUPS        Y2, (AX)
+	VPSRLD         $0x04, Y7, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VBROADCASTSS   c000f0000000f0000<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VPSRLD         $0x10, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y6
+	VPMULLD        Y6, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y2, Y2
+	VMOVUPS        Y2, 384(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y2
+	VBROADCASTSS   c000000f0000000f0<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VPSRLD         $0x04, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y6
+	VPMULLD        Y6, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y2, Y2
+	VMOVUPS        Y2, 64(AX)
+	VPSRLD         $0x04, Y5, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VBROADCASTSS   c00f0000000f00000<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VPSRLD         $0x14, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y5
+	VPMULLD        Y5, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y2, Y2
+	VMOVUPS        Y2, 448(AX)
+	VANDPS         vector2<>+0(SB), Y3, Y2
+	VBROADCASTSS   c00000f0000000f00<>+0(SB), Y4
+	VANDPS         Y0, Y4, Y4
+	VPSRLD         $0x08, Y4, Y4
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y5
+	VPMULLD        Y5, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y2, Y2
+	VMOVUPS        Y2, 128(AX)
+	VPSRLD         $0x04, Y3, Y2
+	VANDPS         vector2<>+0(SB), Y2, Y2
+	VBROADCASTSS   c0f0000000f000000<>+0(SB), Y3
+	VANDPS         Y0, Y3, Y3
+	VPSRLD         $0x18, Y3, Y3
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y4
+	VPMULLD        Y4, Y3, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VMOVUPS        Y2, 512(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y2
+	VBROADCASTSS   c0000f0000000f000<>+0(SB), Y3
+	VANDPS         Y0, Y3, Y3
+	VPSRLD         $0x0c, Y3, Y3
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y4
+	VPMULLD        Y4, Y3, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VMOVUPS        Y2, 192(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VBROADCASTSS   cf0000000f0000000<>+0(SB), Y2
+	VANDPS         Y0, Y2, Y2
+	VPSRLD         $0x1c, Y2, Y2
+	VBROADCASTSS   c0204081002040810<>+0(SB), Y0
+	VPMULLD        Y0, Y2, Y2
+	VANDPS         vector5<>+0(SB), Y2, Y2
+	VORPS          Y2, Y1, Y1
+	VMOVUPS        Y1, 576(AX)
+	ADDQ           $+24, CX
+	ADDQ           $+24, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+// func unpackQ80Vec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ80Vec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y0
+	VUNPCKLPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y0
+	VPSHUFB        vector0<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y1
+	VPERMD         Y0, Y1, Y0
+	VCVTPH2PS      X0, Y0
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y1
+	VMOVUPS        Y0, 256(AX)
+	VMOVUPS        Y1, 320(AX)
+	VMOVUPS        Y0, 640(AX)
+	VMOVUPS        Y1, 704(AX)
+	VBROADCASTI128 2(CX), Y0
+	VINSERTF128    $0x01, 2(SI), Y0, Y0
+	VBROADCASTI128 2(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 2(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 2(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 2(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 2(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 2(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VMOVUPS        Y6, (AX)
+	VMOVUPS        Y4, 64(AX)
+	VMOVUPS        Y2, 128(AX)
+	VMOVUPS        Y0, 192(AX)
+	VBROADCASTI128 18(CX), Y0
+	VINSERTF128    $0x01, 18(SI), Y0, Y0
+	VBROADCASTI128 18(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 18(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 18(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 18(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 18(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 18(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VMOVUPS        Y6, 384(AX)
+	VMOVUPS        Y4, 448(AX)
+	VMOVUPS        Y2, 512(AX)
+	VMOVUPS        Y0, 576(AX)
+	ADDQ           $+34, CX
+	ADDQ           $+34, SI
+	ADDQ           $+768, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+// func unpackQ4KVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ4KVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VPSHUFB        vector0<>+0(SB), Y6, Y1
+	VMOVUPS        vector1<>+0(SB), Y3
+	VPERMD         Y1, Y3, Y1
+	VCVTPH2PS      X1, Y1
+	VBROADCASTSS   c3380000033800000<>+0(SB), Y3
+	VMULPS         Y3, Y1, Y1
+	VPSHUFB        vector4<>+0(SB), Y6, Y3
+	VMOVUPS        vector1<>+0(SB), Y5
+	VPERMD         Y3, Y5, Y3
+	VCVTPH2PS      X3, Y3
+	VBROADCASTSS   cb3800000b3800000<>+0(SB), Y5
+	VMULPS         Y5, Y3, Y3
+	VANDPS         vector6<>+0(SB), Y4, Y5
+	VANDPS         vector6<>+0(SB), Y2, Y6
+	VPSHUFB        vector7<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector7<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 256(AX)
+	VMOVUPS        Y8, 320(AX)
+	VMOVUPS        Y7, 640(AX)
+	VMOVUPS        Y8, 704(AX)
+	VPSHUFB        vector8<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector8<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 1024(AX)
+	VMOVUPS        Y8, 1088(AX)
+	VMOVUPS        Y7, 1408(AX)
+	VMOVUPS        Y8, 1472(AX)
+	VPSHUFB        vector9<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector9<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 1792(AX)
+	VMOVUPS        Y8, 1856(AX)
+	VMOVUPS        Y7, 2176(AX)
+	VMOVUPS        Y8, 2240(AX)
+	VPSHUFB        vector10<>+0(SB), Y5, Y5
+	VCVTDQ2PS      Y5, Y5
+	VMULPS         Y1, Y5, Y5
+	VPSHUFB        vector10<>+0(SB), Y6, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y3, Y6, Y6
+	VMOVUPS        Y5, 2560(AX)
+	VMOVUPS        Y6, 2624(AX)
+	VMOVUPS        Y5, 2944(AX)
+	VMOVUPS        Y6, 3008(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y5
+	VPSRLD         $0x02, Y4, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y5, Y5
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VPSRLD         $0x02, Y2, Y2
+	VANDPS         vector11<>+0(SB), Y2, Y2
+	VORPS          Y2, Y0, Y0
+	VPSHUFB        vector7<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector7<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 3328(AX)
+	VMOVUPS        Y4, 3392(AX)
+	VMOVUPS        Y2, 3712(AX)
+	VMOVUPS        Y4, 3776(AX)
+	VPSHUFB        vector8<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector8<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 4096(AX)
+	VMOVUPS        Y4, 4160(AX)
+	VMOVUPS        Y2, 4480(AX)
+	VMOVUPS        Y4, 4544(AX)
+	VPSHUFB        vector9<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector9<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 4864(AX)
+	VMOVUPS        Y4, 4928(AX)
+	VMOVUPS        Y2, 5248(AX)
+	VMOVUPS        Y4, 5312(AX)
+	VPSHUFB        vector10<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector10<>+0(SB), Y0, Y0
+	VCVTDQ2PS      Y0, Y0
+	VMULPS         Y3, Y0, Y0
+	VMOVUPS        Y2, 5632(AX)
+	VMOVUPS        Y0, 5696(AX)
+	VMOVUPS        Y2, 6016(AX)
+	VMOVUPS        Y0, 6080(AX)
+	MOVQ           $0x00000002, R8
+
+runs:
+	VBROADCASTI128 16(CX), Y0
+	VINSERTF128    $0x01, 16(SI), Y0, Y0
+	VBROADCASTI128 16(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 16(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 16(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 16(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 16(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 16(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VMOVUPS        Y1, (AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 768(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VMOVUPS        Y1, 64(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 832(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VMOVUPS        Y1, 128(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 896(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VMOVUPS        Y1, 192(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 960(AX)
+	VBROADCASTI128 48(CX), Y0
+	VINSERTF128    $0x01, 48(SI), Y0, Y0
+	VBROADCASTI128 48(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 48(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 48(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 48(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 48(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 48(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VMOVUPS        Y1, 1536(AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 2304(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VMOVUPS        Y1, 1600(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 2368(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VMOVUPS        Y1, 1664(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 2432(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VMOVUPS        Y1, 1728(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 2496(AX)
+	VBROADCASTI128 80(CX), Y0
+	VINSERTF128    $0x01, 80(SI), Y0, Y0
+	VBROADCASTI128 80(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 80(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 80(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 80(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 80(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 80(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VMOVUPS        Y1, 3072(AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 3840(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VMOVUPS        Y1, 3136(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 3904(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VMOVUPS        Y1, 3200(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 3968(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VMOVUPS        Y1, 3264(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 4032(AX)
+	VBROADCASTI128 112(CX), Y0
+	VINSERTF128    $0x01, 112(SI), Y0, Y0
+	VBROADCASTI128 112(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 112(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 112(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 112(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 112(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 112(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y6, Y1
+	VMOVUPS        Y1, 4608(AX)
+	VPSRLD         $0x04, Y6, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 5376(AX)
+	VANDPS         vector2<>+0(SB), Y4, Y1
+	VMOVUPS        Y1, 4672(AX)
+	VPSRLD         $0x04, Y4, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 5440(AX)
+	VANDPS         vector2<>+0(SB), Y2, Y1
+	VMOVUPS        Y1, 4736(AX)
+	VPSRLD         $0x04, Y2, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 5504(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y1
+	VMOVUPS        Y1, 4800(AX)
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VMOVUPS        Y0, 5568(AX)
+	ADDQ           $+16, CX
+	ADDQ           $+16, SI
+	ADDQ           $+384, AX
+	DECQ           R8
+	JNZ            runs
+	ADDQ           $-32, CX
+	ADDQ           $-32, SI
+	ADDQ           $-768, AX
+	ADDQ           $+144, CX
+	ADDQ           $+144, SI
+	ADDQ           $+6144, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA c3380000033800000<>+0(SB)/8, $0x3380000033800000
+GLOBL c3380000033800000<>(SB), RODATA|NOPTR, $8
+
+DATA cb3800000b3800000<>+0(SB)/8, $0xb3800000b3800000
+GLOBL cb3800000b3800000<>(SB), RODATA|NOPTR, $8
+
+DATA vector6<>+0(SB)/4, $0x3f3f3f3f
+DATA vector6<>+4(SB)/4, $0x3f3f3f3f
+DATA vector6<>+8(SB)/4, $0x3f3f3f3f
+DATA vector6<>+12(SB)/4, $0x3f3f3f3f
+DATA vector6<>+16(SB)/4, $0x3f3f3f3f
+DATA vector6<>+20(SB)/4, $0x3f3f3f3f
+DATA vector6<>+24(SB)/4, $0x3f3f3f3f
+DATA vector6<>+28(SB)/4, $0x3f3f3f3f
+DATA vector6<>+32(SB)/4, $0x3f3f3f3f
+DATA vector6<>+36(SB)/4, $0x3f3f3f3f
+DATA vector6<>+40(SB)/4, $0x3f3f3f3f
+DATA vector6<>+44(SB)/4, $0x3f3f3f3f
+DATA vector6<>+48(SB)/4, $0x3f3f3f3f
+DATA vector6<>+52(SB)/4, $0x3f3f3f3f
+DATA vector6<>+56(SB)/4, $0x3f3f3f3f
+DATA vector6<>+60(SB)/4, $0x3f3f3f3f
+GLOBL vector6<>(SB), RODATA|NOPTR, $64
+
+DATA vector7<>+0(SB)/4, $0x00808080
+DATA vector7<>+4(SB)/4, $0x04808080
+DATA vector7<>+8(SB)/4, $0x08808080
+DATA vector7<>+12(SB)/4, $0x0c808080
+DATA vector7<>+16(SB)/4, $0x00808080
+DATA vector7<>+20(SB)/4, $0x04808080
+DATA vector7<>+24(SB)/4, $0x08808080
+DATA vector7<>+28(SB)/4, $0x0c808080
+DATA vector7<>+32(SB)/4, $0x00808080
+DATA vector7<>+36(SB)/4, $0x04808080
+DATA vector7<>+40(SB)/4, $0x08808080
+DATA vector7<>+44(SB)/4, $0x0c808080
+DATA vector7<>+48(SB)/4, $0x00808080
+DATA vector7<>+52(SB)/4, $0x04808080
+DATA vector7<>+56(SB)/4, $0x08808080
+DATA vector7<>+60(SB)/4, $0x0c808080
+GLOBL vector7<>(SB), RODATA|NOPTR, $64
+
+DATA vector8<>+0(SB)/4, $0x01808080
+DATA vector8<>+4(SB)/4, $0x05808080
+DATA vector8<>+8(SB)/4, $0x09808080
+DATA vector8<>+12(SB)/4, $0x0d808080
+DATA vector8<>+16(SB)/4, $0x01808080
+DATA vector8<>+20(SB)/4, $0x05808080
+DATA vector8<>+24(SB)/4, $0x09808080
+DATA vector8<>+28(SB)/4, $0x0d808080
+DATA vector8<>+32(SB)/4, $0x01808080
+DATA vector8<>+36(SB)/4, $0x05808080
+DATA vector8<>+40(SB)/4, $0x09808080
+DATA vector8<>+44(SB)/4, $0x0d808080
+DATA vector8<>+48(SB)/4, $0x01808080
+DATA vector8<>+52(SB)/4, $0x05808080
+DATA vector8<>+56(SB)/4, $0x09808080
+DATA vector8<>+60(SB)/4, $0x0d808080
+GLOBL vector8<>(SB), RODATA|NOPTR, $64
+
+DATA vector9<>+0(SB)/4, $0x02808080
+DATA vector9<>+4(SB)/4, $0x06808080
+DATA vector9<>+8(SB)/4, $0x0a808080
+DATA vector9<>+12(SB)/4, $0x0e808080
+DATA vector9<>+16(SB)/4, $0x02808080
+DATA vector9<>+20(SB)/4, $0x06808080
+DATA vector9<>+24(SB)/4, $0x0a808080
+DATA vector9<>+28(SB)/4, $0x0e808080
+DATA vector9<>+32(SB)/4, $0x02808080
+DATA vector9<>+36(SB)/4, $0x06808080
+DATA vector9<>+40(SB)/4, $0x0a808080
+DATA vector9<>+44(SB)/4, $0x0e808080
+DATA vector9<>+48(SB)/4, $0x02808080
+DATA vector9<>+52(SB)/4, $0x06808080
+DATA vector9<>+56(SB)/4, $0x0a808080
+DATA vector9<>+60(SB)/4, $0x0e808080
+GLOBL vector9<>(SB), RODATA|NOPTR, $64
+
+DATA vector10<>+0(SB)/4, $0x03808080
+DATA vector10<>+4(SB)/4, $0x07808080
+DATA vector10<>+8(SB)/4, $0x0b808080
+DATA vector10<>+12(SB)/4, $0x0f808080
+DATA vector10<>+16(SB)/4, $0x03808080
+DATA vector10<>+20(SB)/4, $0x07808080
+DATA vector10<>+24(SB)/4, $0x0b808080
+DATA vector10<>+28(SB)/4, $0x0f808080
+DATA vector10<>+32(SB)/4, $0x03808080
+DATA vector10<>+36(SB)/4, $0x07808080
+DATA vector10<>+40(SB)/4, $0x0b808080
+DATA vector10<>+44(SB)/4, $0x0f808080
+DATA vector10<>+48(SB)/4, $0x03808080
+DATA vector10<>+52(SB)/4, $0x07808080
+DATA vector10<>+56(SB)/4, $0x0b808080
+DATA vector10<>+60(SB)/4, $0x0f808080
+GLOBL vector10<>(SB), RODATA|NOPTR, $64
+
+DATA vector11<>+0(SB)/4, $0x30303030
+DATA vector11<>+4(SB)/4, $0x30303030
+DATA vector11<>+8(SB)/4, $0x30303030
+DATA vector11<>+12(SB)/4, $0x30303030
+DATA vector11<>+16(SB)/4, $0x30303030
+DATA vector11<>+20(SB)/4, $0x30303030
+DATA vector11<>+24(SB)/4, $0x30303030
+DATA vector11<>+28(SB)/4, $0x30303030
+DATA vector11<>+32(SB)/4, $0x30303030
+DATA vector11<>+36(SB)/4, $0x30303030
+DATA vector11<>+40(SB)/4, $0x30303030
+DATA vector11<>+44(SB)/4, $0x30303030
+DATA vector11<>+48(SB)/4, $0x30303030
+DATA vector11<>+52(SB)/4, $0x30303030
+DATA vector11<>+56(SB)/4, $0x30303030
+DATA vector11<>+60(SB)/4, $0x30303030
+GLOBL vector11<>(SB), RODATA|NOPTR, $64
+
+// func unpackQ5KVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ5KVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 (CX), Y0
+	VINSERTF128    $0x01, (SI), Y0, Y0
+	VBROADCASTI128 (CX)(DX*1), Y1
+	VINSERTF128    $0x01, (SI)(DX*1), Y1, Y1
+	VBROADCASTI128 (CX)(DX*2), Y2
+	VINSERTF128    $0x01, (SI)(DX*2), Y2, Y2
+	VBROADCASTI128 (CX)(BX*1), Y3
+	VINSERTF128    $0x01, (SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VPSHUFB        vector0<>+0(SB), Y6, Y1
+	VMOVUPS        vector1<>+0(SB), Y3
+	VPERMD         Y1, Y3, Y1
+	VCVTPH2PS      X1, Y1
+	VBROADCASTSS   c3380000033800000<>+0(SB), Y3
+	VMULPS         Y3, Y1, Y1
+	VPSHUFB        vector4<>+0(SB), Y6, Y3
+	VMOVUPS        vector1<>+0(SB), Y5
+	VPERMD         Y3, Y5, Y3
+	VCVTPH2PS      X3, Y3
+	VBROADCASTSS   cb3800000b3800000<>+0(SB), Y5
+	VMULPS         Y5, Y3, Y3
+	VANDPS         vector6<>+0(SB), Y4, Y5
+	VANDPS         vector6<>+0(SB), Y2, Y6
+	VPSHUFB        vector7<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector7<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 256(AX)
+	VMOVUPS        Y8, 320(AX)
+	VMOVUPS        Y7, 640(AX)
+	VMOVUPS        Y8, 704(AX)
+	VPSHUFB        vector8<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector8<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 1024(AX)
+	VMOVUPS        Y8, 1088(AX)
+	VMOVUPS        Y7, 1408(AX)
+	VMOVUPS        Y8, 1472(AX)
+	VPSHUFB        vector9<>+0(SB), Y5, Y7
+	VCVTDQ2PS      Y7, Y7
+	VMULPS         Y1, Y7, Y7
+	VPSHUFB        vector9<>+0(SB), Y6, Y8
+	VCVTDQ2PS      Y8, Y8
+	VMULPS         Y3, Y8, Y8
+	VMOVUPS        Y7, 1792(AX)
+	VMOVUPS        Y8, 1856(AX)
+	VMOVUPS        Y7, 2176(AX)
+	VMOVUPS        Y8, 2240(AX)
+	VPSHUFB        vector10<>+0(SB), Y5, Y5
+	VCVTDQ2PS      Y5, Y5
+	VMULPS         Y1, Y5, Y5
+	VPSHUFB        vector10<>+0(SB), Y6, Y6
+	VCVTDQ2PS      Y6, Y6
+	VMULPS         Y3, Y6, Y6
+	VMOVUPS        Y5, 2560(AX)
+	VMOVUPS        Y6, 2624(AX)
+	VMOVUPS        Y5, 2944(AX)
+	VMOVUPS        Y6, 3008(AX)
+	VANDPS         vector2<>+0(SB), Y0, Y5
+	VPSRLD         $0x02, Y4, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y5, Y5
+	VPSRLD         $0x04, Y0, Y0
+	VANDPS         vector2<>+0(SB), Y0, Y0
+	VPSRLD         $0x02, Y2, Y2
+	VANDPS         vector11<>+0(SB), Y2, Y2
+	VORPS          Y2, Y0, Y0
+	VPSHUFB        vector7<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector7<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 3328(AX)
+	VMOVUPS        Y4, 3392(AX)
+	VMOVUPS        Y2, 3712(AX)
+	VMOVUPS        Y4, 3776(AX)
+	VPSHUFB        vector8<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector8<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 4096(AX)
+	VMOVUPS        Y4, 4160(AX)
+	VMOVUPS        Y2, 4480(AX)
+	VMOVUPS        Y4, 4544(AX)
+	VPSHUFB        vector9<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector9<>+0(SB), Y0, Y4
+	VCVTDQ2PS      Y4, Y4
+	VMULPS         Y3, Y4, Y4
+	VMOVUPS        Y2, 4864(AX)
+	VMOVUPS        Y4, 4928(AX)
+	VMOVUPS        Y2, 5248(AX)
+	VMOVUPS        Y4, 5312(AX)
+	VPSHUFB        vector10<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y1, Y2, Y2
+	VPSHUFB        vector10<>+0(SB), Y0, Y0
+	VCVTDQ2PS      Y0, Y0
+	VMULPS         Y3, Y0, Y0
+	VMOVUPS        Y2, 5632(AX)
+	VMOVUPS        Y0, 5696(AX)
+	VMOVUPS        Y2, 6016(AX)
+	VMOVUPS        Y0, 6080(AX)
+	MOVQ           $0x00000002, R8
+
+runs:
+	VBROADCASTI128 16(CX), Y0
+	VINSERTF128    $0x01, 16(SI), Y0, Y0
+	VBROADCASTI128 16(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 16(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 16(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 16(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 16(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 16(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTI128 48(CX), Y1
+	VINSERTF128    $0x01, 48(SI), Y1, Y1
+	VBROADCASTI128 48(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 48(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 48(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 48(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 48(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 48(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x04, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, (AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x03, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 768(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x04, Y4, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 64(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x03, Y4, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 832(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x04, Y2, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 128(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x03, Y2, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 896(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VPSLLD         $0x04, Y0, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 192(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSLLD         $0x03, Y0, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y1, Y1
+	VMOVUPS        Y1, 960(AX)
+	VBROADCASTI128 80(CX), Y1
+	VINSERTF128    $0x01, 80(SI), Y1, Y1
+	VBROADCASTI128 80(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 80(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 80(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 80(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 80(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 80(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x02, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 1536(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 2304(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x02, Y4, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 1600(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y4, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 2368(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x02, Y2, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 1664(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSLLD         $0x01, Y2, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 2432(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VPSLLD         $0x02, Y0, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 1728(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSLLD         $0x01, Y0, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y1, Y1
+	VMOVUPS        Y1, 2496(AX)
+	VBROADCASTI128 112(CX), Y1
+	VINSERTF128    $0x01, 112(SI), Y1, Y1
+	VBROADCASTI128 112(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 112(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 112(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 112(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 112(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 112(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VANDPS         vector5<>+0(SB), Y6, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 3072(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 3840(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VANDPS         vector5<>+0(SB), Y4, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 3136(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y4, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 3904(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VANDPS         vector5<>+0(SB), Y2, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 3200(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x01, Y2, Y5
+	VANDPS         vector5<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 3968(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VANDPS         vector5<>+0(SB), Y0, Y5
+	VORPS          Y5, Y3, Y3
+	VMOVUPS        Y3, 3264(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSRLD         $0x01, Y0, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y1, Y1
+	VMOVUPS        Y1, 4032(AX)
+	VBROADCASTI128 144(CX), Y1
+	VINSERTF128    $0x01, 144(SI), Y1, Y1
+	VBROADCASTI128 144(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 144(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 144(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 144(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 144(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 144(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSRLD         $0x02, Y6, Y7
+	VANDPS         vector5<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VMOVUPS        Y3, 4608(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y6, Y6
+	VANDPS         vector5<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VMOVUPS        Y3, 5376(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSRLD         $0x02, Y4, Y6
+	VANDPS         vector5<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VMOVUPS        Y3, 4672(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y4, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VMOVUPS        Y3, 5440(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSRLD         $0x02, Y2, Y4
+	VANDPS         vector5<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VMOVUPS        Y3, 4736(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x03, Y2, Y2
+	VANDPS         vector5<>+0(SB), Y2, Y2
+	VORPS          Y2, Y3, Y3
+	VMOVUPS        Y3, 5504(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y2
+	VPSRLD         $0x02, Y0, Y3
+	VANDPS         vector5<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VMOVUPS        Y2, 4800(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSRLD         $0x03, Y0, Y0
+	VANDPS         vector5<>+0(SB), Y0, Y0
+	VORPS          Y0, Y1, Y1
+	VMOVUPS        Y1, 5568(AX)
+	ADDQ           $+16, CX
+	ADDQ           $+16, SI
+	ADDQ           $+384, AX
+	DECQ           R8
+	JNZ            runs
+	ADDQ           $-32, CX
+	ADDQ           $-32, SI
+	ADDQ           $-768, AX
+	ADDQ           $+176, CX
+	ADDQ           $+176, SI
+	ADDQ           $+6144, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+// func unpackQ6KVec256(dst *uint32, src *byte, blocks int, stride int)
+// Requires: AVX, AVX2, F16C
+TEXT ·unpackQ6KVec256(SB), $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ src+8(FP), CX
+	MOVQ stride+24(FP), DX
+	LEAQ (DX)(DX*2), BX
+	LEAQ (CX)(DX*4), SI
+	MOVQ blocks+16(FP), DI
+
+block:
+	VBROADCASTI128 194(CX), Y0
+	VINSERTF128    $0x01, 194(SI), Y0, Y0
+	VBROADCASTI128 194(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 194(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 194(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 194(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 194(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 194(SI)(BX*1), Y3, Y3
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKHPD      Y1, Y0, Y0
+	VPSHUFB        vector4<>+0(SB), Y0, Y0
+	VMOVUPS        vector1<>+0(SB), Y1
+	VPERMD         Y0, Y1, Y0
+	VCVTPH2PS      X0, Y0
+	VBROADCASTSS   c3380000033800000<>+0(SB), Y1
+	VMULPS         Y1, Y0, Y0
+	VBROADCASTI128 192(CX), Y1
+	VINSERTF128    $0x01, 192(SI), Y1, Y1
+	VBROADCASTI128 192(CX)(DX*1), Y2
+	VINSERTF128    $0x01, 192(SI)(DX*1), Y2, Y2
+	VBROADCASTI128 192(CX)(DX*2), Y3
+	VINSERTF128    $0x01, 192(SI)(DX*2), Y3, Y3
+	VBROADCASTI128 192(CX)(BX*1), Y4
+	VINSERTF128    $0x01, 192(SI)(BX*1), Y4, Y4
+	VUNPCKLPS      Y2, Y1, Y5
+	VUNPCKLPS      Y4, Y3, Y6
+	VUNPCKLPD      Y6, Y5, Y7
+	VUNPCKHPD      Y6, Y5, Y5
+	VUNPCKHPS      Y2, Y1, Y1
+	VUNPCKHPS      Y4, Y3, Y2
+	VUNPCKLPD      Y2, Y1, Y3
+	VUNPCKHPD      Y2, Y1, Y1
+	VPSHUFB        vector7<>+0(SB), Y7, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 256(AX)
+	VMOVUPS        Y4, 320(AX)
+	VPSHUFB        vector8<>+0(SB), Y7, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 640(AX)
+	VMOVUPS        Y4, 704(AX)
+	VPSHUFB        vector9<>+0(SB), Y7, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 1024(AX)
+	VMOVUPS        Y4, 1088(AX)
+	VPSHUFB        vector10<>+0(SB), Y7, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 1408(AX)
+	VMOVUPS        Y4, 1472(AX)
+	VPSHUFB        vector7<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 1792(AX)
+	VMOVUPS        Y4, 1856(AX)
+	VPSHUFB        vector8<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 2176(AX)
+	VMOVUPS        Y4, 2240(AX)
+	VPSHUFB        vector9<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 2560(AX)
+	VMOVUPS        Y4, 2624(AX)
+	VPSHUFB        vector10<>+0(SB), Y5, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 2944(AX)
+	VMOVUPS        Y4, 3008(AX)
+	VPSHUFB        vector7<>+0(SB), Y3, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 3328(AX)
+	VMOVUPS        Y4, 3392(AX)
+	VPSHUFB        vector8<>+0(SB), Y3, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 3712(AX)
+	VMOVUPS        Y4, 3776(AX)
+	VPSHUFB        vector9<>+0(SB), Y3, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y4
+	VMOVUPS        Y2, 4096(AX)
+	VMOVUPS        Y4, 4160(AX)
+	VPSHUFB        vector10<>+0(SB), Y3, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y3
+	VMOVUPS        Y2, 4480(AX)
+	VMOVUPS        Y3, 4544(AX)
+	VPSHUFB        vector7<>+0(SB), Y1, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y3
+	VMOVUPS        Y2, 4864(AX)
+	VMOVUPS        Y3, 4928(AX)
+	VPSHUFB        vector8<>+0(SB), Y1, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y3
+	VMOVUPS        Y2, 5248(AX)
+	VMOVUPS        Y3, 5312(AX)
+	VPSHUFB        vector9<>+0(SB), Y1, Y2
+	VCVTDQ2PS      Y2, Y2
+	VMULPS         Y0, Y2, Y2
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y3
+	VMOVUPS        Y2, 5632(AX)
+	VMOVUPS        Y3, 5696(AX)
+	VPSHUFB        vector10<>+0(SB), Y1, Y1
+	VCVTDQ2PS      Y1, Y1
+	VMULPS         Y0, Y1, Y1
+	VBROADCASTSS   c8000000080000000<>+0(SB), Y0
+	VMOVUPS        Y1, 6016(AX)
+	VMOVUPS        Y0, 6080(AX)
+	MOVQ           $0x00000002, R8
+
+runs:
+	VBROADCASTI128 128(CX), Y0
+	VINSERTF128    $0x01, 128(SI), Y0, Y0
+	VBROADCASTI128 128(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 128(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 128(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 128(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 128(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 128(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTI128 (CX), Y1
+	VINSERTF128    $0x01, (SI), Y1, Y1
+	VBROADCASTI128 (CX)(DX*1), Y3
+	VINSERTF128    $0x01, (SI)(DX*1), Y3, Y3
+	VBROADCASTI128 (CX)(DX*2), Y5
+	VINSERTF128    $0x01, (SI)(DX*2), Y5, Y5
+	VBROADCASTI128 (CX)(BX*1), Y7
+	VINSERTF128    $0x01, (SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x04, Y6, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, (AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y6, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1536(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x04, Y4, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 64(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y4, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1600(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x04, Y2, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 128(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y2, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 1664(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VPSLLD         $0x04, Y0, Y5
+	VANDPS         vector11<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 192(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VANDPS         vector11<>+0(SB), Y0, Y3
+	VORPS          Y3, Y1, Y1
+	VPSUBB         vector12<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 1728(AX)
+	VBROADCASTI128 32(CX), Y1
+	VINSERTF128    $0x01, 32(SI), Y1, Y1
+	VBROADCASTI128 32(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 32(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 32(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 32(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 32(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 32(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x02, Y6, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 768(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y6, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2304(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x02, Y4, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 832(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y4, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2368(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x02, Y2, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 896(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y2, Y2
+	VANDPS         vector11<>+0(SB), Y2, Y2
+	VORPS          Y2, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 2432(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y2
+	VPSLLD         $0x02, Y0, Y3
+	VANDPS         vector11<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VPSUBB         vector12<>+0(SB), Y2, Y2
+	VMOVUPS        Y2, 960(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSRLD         $0x02, Y0, Y0
+	VANDPS         vector11<>+0(SB), Y0, Y0
+	VORPS          Y0, Y1, Y1
+	VPSUBB         vector12<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 2496(AX)
+	VBROADCASTI128 160(CX), Y0
+	VINSERTF128    $0x01, 160(SI), Y0, Y0
+	VBROADCASTI128 160(CX)(DX*1), Y1
+	VINSERTF128    $0x01, 160(SI)(DX*1), Y1, Y1
+	VBROADCASTI128 160(CX)(DX*2), Y2
+	VINSERTF128    $0x01, 160(SI)(DX*2), Y2, Y2
+	VBROADCASTI128 160(CX)(BX*1), Y3
+	VINSERTF128    $0x01, 160(SI)(BX*1), Y3, Y3
+	VUNPCKLPS      Y1, Y0, Y4
+	VUNPCKLPS      Y3, Y2, Y5
+	VUNPCKLPD      Y5, Y4, Y6
+	VUNPCKHPD      Y5, Y4, Y4
+	VUNPCKHPS      Y1, Y0, Y0
+	VUNPCKHPS      Y3, Y2, Y1
+	VUNPCKLPD      Y1, Y0, Y2
+	VUNPCKHPD      Y1, Y0, Y0
+	VBROADCASTI128 64(CX), Y1
+	VINSERTF128    $0x01, 64(SI), Y1, Y1
+	VBROADCASTI128 64(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 64(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 64(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 64(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 64(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 64(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x04, Y6, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3072(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y6, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4608(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x04, Y4, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3136(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y4, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4672(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x04, Y2, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3200(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VANDPS         vector11<>+0(SB), Y2, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 4736(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y3
+	VPSLLD         $0x04, Y0, Y5
+	VANDPS         vector11<>+0(SB), Y5, Y5
+	VORPS          Y5, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3264(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VANDPS         vector11<>+0(SB), Y0, Y3
+	VORPS          Y3, Y1, Y1
+	VPSUBB         vector12<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 4800(AX)
+	VBROADCASTI128 96(CX), Y1
+	VINSERTF128    $0x01, 96(SI), Y1, Y1
+	VBROADCASTI128 96(CX)(DX*1), Y3
+	VINSERTF128    $0x01, 96(SI)(DX*1), Y3, Y3
+	VBROADCASTI128 96(CX)(DX*2), Y5
+	VINSERTF128    $0x01, 96(SI)(DX*2), Y5, Y5
+	VBROADCASTI128 96(CX)(BX*1), Y7
+	VINSERTF128    $0x01, 96(SI)(BX*1), Y7, Y7
+	VUNPCKLPS      Y3, Y1, Y8
+	VUNPCKLPS      Y7, Y5, Y9
+	VUNPCKLPD      Y9, Y8, Y10
+	VUNPCKHPD      Y9, Y8, Y8
+	VUNPCKHPS      Y3, Y1, Y1
+	VUNPCKHPS      Y7, Y5, Y3
+	VUNPCKLPD      Y3, Y1, Y5
+	VUNPCKHPD      Y3, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y10, Y3
+	VPSLLD         $0x02, Y6, Y7
+	VANDPS         vector11<>+0(SB), Y7, Y7
+	VORPS          Y7, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3840(AX)
+	VPSRLD         $0x04, Y10, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y6, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5376(AX)
+	VANDPS         vector2<>+0(SB), Y8, Y3
+	VPSLLD         $0x02, Y4, Y6
+	VANDPS         vector11<>+0(SB), Y6, Y6
+	VORPS          Y6, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3904(AX)
+	VPSRLD         $0x04, Y8, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y4, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5440(AX)
+	VANDPS         vector2<>+0(SB), Y5, Y3
+	VPSLLD         $0x02, Y2, Y4
+	VANDPS         vector11<>+0(SB), Y4, Y4
+	VORPS          Y4, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 3968(AX)
+	VPSRLD         $0x04, Y5, Y3
+	VANDPS         vector2<>+0(SB), Y3, Y3
+	VPSRLD         $0x02, Y2, Y2
+	VANDPS         vector11<>+0(SB), Y2, Y2
+	VORPS          Y2, Y3, Y3
+	VPSUBB         vector12<>+0(SB), Y3, Y3
+	VMOVUPS        Y3, 5504(AX)
+	VANDPS         vector2<>+0(SB), Y1, Y2
+	VPSLLD         $0x02, Y0, Y3
+	VANDPS         vector11<>+0(SB), Y3, Y3
+	VORPS          Y3, Y2, Y2
+	VPSUBB         vector12<>+0(SB), Y2, Y2
+	VMOVUPS        Y2, 4032(AX)
+	VPSRLD         $0x04, Y1, Y1
+	VANDPS         vector2<>+0(SB), Y1, Y1
+	VPSRLD         $0x02, Y0, Y0
+	VANDPS         vector11<>+0(SB), Y0, Y0
+	VORPS          Y0, Y1, Y1
+	VPSUBB         vector12<>+0(SB), Y1, Y1
+	VMOVUPS        Y1, 5568(AX)
+	ADDQ           $+16, CX
+	ADDQ           $+16, SI
+	ADDQ           $+384, AX
+	DECQ           R8
+	JNZ            runs
+	ADDQ           $-32, CX
+	ADDQ           $-32, SI
+	ADDQ           $-768, AX
+	ADDQ           $+210, CX
+	ADDQ           $+210, SI
+	ADDQ           $+6144, AX
+	DECQ           DI
+	JNZ            block
+	VZEROUPPER
+	RET
+
+DATA vector12<>+0(SB)/4, $0x20202020
+DATA vector12<>+4(SB)/4, $0x20202020
+DATA vector12<>+8(SB)/4, $0x20202020
+DATA vector12<>+12(SB)/4, $0x20202020
+DATA vector12<>+16(SB)/4, $0x20202020
+DATA vector12<>+20(SB)/4, $0x20202020
+DATA vector12<>+24(SB)/4, $0x20202020
+DATA vector12<>+28(SB)/4, $0x20202020
+DATA vector12<>+32(SB)/4, $0x20202020
+DATA vector12<>+36(SB)/4, $0x20202020
+DATA vector12<>+40(SB)/4, $0x20202020
+DATA vector12<>+44(SB)/4, $0x20202020
+DATA vector12<>+48(SB)/4, $0x20202020
+DATA vector12<>+52(SB)/4, $0x20202020
+DATA vector12<>+56(SB)/4, $0x20202020
+DATA vector12<>+60(SB)/4, $0x20202020
+GLOBL vector12<>(SB), RODATA|NOPTR, $64
+
+// func stripAsColumnsVec256(dst *float32, strip *uint32, runs int, stride int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·stripAsColumnsVec256(SB), $0-32
+	MOVQ    dst+0(FP), AX
+	MOVQ    stride+24(FP), CX
+	SHLQ    $0x02, CX
+	VMOVUPS vector7<>+0(SB), Y0
+	VMOVUPS vector8<>+0(SB), Y1
+	VMOVUPS vector9<>+0(SB), Y2
+	VMOVUPS vector10<>+0(SB), Y3
+	MOVQ    strip+8(FP), DX
+	MOVQ    runs+16(FP), BX
+
+run:
+	VBROADCASTSS c3380000033800000<>+0(SB), Y4
+	VMOVUPS      320(DX), Y5
+	VMULPS       256(DX), Y4, Y4
+	VBROADCASTSS c3380000033800000<>+0(SB), Y6
+	VMOVUPS      352(DX), Y7
+	VMULPS       288(DX), Y6, Y6
+	MOVQ         DX, SI
+	LEAQ         256(DX), DI
+
+word:
+	VMOVUPS     (SI), Y8
+	VPSHUFB     Y0, Y8, Y9
+	VCVTDQ2PS   Y9, Y9
+	VFMADD213PS Y5, Y4, Y9
+	VMOVUPS     32(SI), Y10
+	VPSHUFB     Y0, Y10, Y11
+	VCVTDQ2PS   Y11, Y11
+	VFMADD213PS Y7, Y6, Y11
+	VMOVUPS     Y9, (AX)
+	VMOVUPS     Y11, 32(AX)
+	ADDQ        CX, AX
+	VPSHUFB     Y1, Y8, Y9
+	VCVTDQ2PS   Y9, Y9
+	VFMADD213PS Y5, Y4, Y9
+	VPSHUFB     Y1, Y10, Y11
+	VCVTDQ2PS   Y11, Y11
+	VFMADD213PS Y7, Y6, Y11
+	VMOVUPS     Y9, (AX)
+	VMOVUPS     Y11, 32(AX)
+	ADDQ        CX, AX
+	VPSHUFB     Y2, Y8, Y9
+	VCVTDQ2PS   Y9, Y9
+	VFMADD213PS Y5, Y4, Y9
+	VPSHUFB     Y2, Y10, Y11
+	VCVTDQ2PS   Y11, Y11
+	VFMADD213PS Y7, Y6, Y11
+	VMOVUPS     Y9, (AX)
+	VMOVUPS     Y11, 32(AX)
+	ADDQ        CX, AX
+	VPSHUFB     Y3, Y8, Y8
+	VCVTDQ2PS   Y8, Y8
+	VFMADD213PS Y5, Y4, Y8
+	VPSHUFB     Y3, Y10, Y9
+	VCVTDQ2PS   Y9, Y9
+	VFMADD213PS Y7, Y6, Y9
+	VMOVUPS     Y8, (AX)
+	VMOVUPS     Y9, 32(AX)
+	ADDQ        CX, AX
+	ADDQ        $0x00000040, SI
+	CMPQ        SI, DI
+	JNE         word
+	ADDQ        $0x00000180, DX
+	DECQ        BX
+	JNZ         run
+	VZEROUPPER
+	RET
+
+// func stripAsRowsVec256(dst *float32, strip *uint32, runs int, stride int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·stripAsRowsVec256(SB), $160-32
+	LEAQ 31(SP), AX
+	ANDQ $-32, AX
+	MOVQ dst+0(FP), CX
+	MOVQ stride+24(FP), DX
+	SHLQ $0x02, DX
+	MOVQ strip+8(FP), BX
+	MOVQ runs+16(FP), SI
+
+run:
+	VMOVUPS      (BX), Y0
+	VMOVUPS      64(BX), Y1
+	VMOVUPS      128(BX), Y2
+	VMOVUPS      192(BX), Y3
+	VUNPCKLPS    Y1, Y0, Y4
+	VUNPCKLPS    Y3, Y2, Y5
+	VUNPCKLPD    Y5, Y4, Y6
+	VUNPCKHPD    Y5, Y4, Y4
+	VUNPCKHPS    Y1, Y0, Y0
+	VUNPCKHPS    Y3, Y2, Y1
+	VUNPCKLPD    Y1, Y0, Y2
+	VUNPCKHPD    Y1, Y0, Y0
+	VMOVUPS      Y6, (AX)
+	VMOVUPS      Y4, 32(AX)
+	VMOVUPS      Y2, 64(AX)
+	VMOVUPS      Y0, 96(AX)
+	MOVQ         CX, DI
+	VBROADCASTSS 256(BX), Y0
+	VBROADCASTSS 320(BX), Y1
+	VPMOVSXBD    (AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    8(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 260(BX), Y0
+	VBROADCASTSS 324(BX), Y1
+	VPMOVSXBD    32(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    40(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 264(BX), Y0
+	VBROADCASTSS 328(BX), Y1
+	VPMOVSXBD    64(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    72(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 268(BX), Y0
+	VBROADCASTSS 332(BX), Y1
+	VPMOVSXBD    96(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    104(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 272(BX), Y0
+	VBROADCASTSS 336(BX), Y1
+	VPMOVSXBD    16(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    24(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 276(BX), Y0
+	VBROADCASTSS 340(BX), Y1
+	VPMOVSXBD    48(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    56(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 280(BX), Y0
+	VBROADCASTSS 344(BX), Y1
+	VPMOVSXBD    80(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    88(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	VBROADCASTSS 284(BX), Y0
+	VBROADCASTSS 348(BX), Y1
+	VPMOVSXBD    112(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, (DI)
+	VPMOVSXBD    120(AX), Y2
+	VCVTDQ2PS    Y2, Y2
+	VFMADD213PS  Y1, Y0, Y2
+	VMOVUPS      Y2, 32(DI)
+	ADDQ         DX, DI
+	ADDQ         $0x40, CX
+	ADDQ         $0x00000180, BX
+	DECQ         SI
+	JNZ          run
+	VZEROUPPER
+	RET
+
+// func multiplyStripVec256(sums *float32, a *float32, strip *uint32, rows int, runs int, ahead uintptr, pace int)
+// Requires: AVX, AVX2, FMA3, MMX+
+TEXT ·multiplyStripVec256(SB), $0-56
+	MOVQ    rows+24(FP), AX
+	CMPQ    AX, $0x00000004
+	JE      rows4
+	CMPQ    AX, $0x00000003
+	JE      rows3
+	CMPQ    AX, $0x00000002
+	JE      rows2
+	MOVQ    sums+0(FP), AX
+	MOVQ    a+8(FP), CX
+	MOVQ    ahead+40(FP), DX
+	MOVQ    pace+48(FP), BX
+	VMOVUPS (AX), Y0
+	VMOVUPS 32(AX), Y1
+	VMOVUPS vector7<>+0(SB), Y2
+	VMOVUPS vector8<>+0(SB), Y3
+	VMOVUPS vector9<>+0(SB), Y4
+	VMOVUPS vector10<>+0(SB), Y5
+	MOVQ    strip+16(FP), SI
+	MOVQ    runs+32(FP), DI
+
+rows1run:
+	VBROADCASTSS c3380000033800000<>+0(SB), Y6
+	VMOVUPS      320(SI), Y7
+	VMULPS       256(SI), Y6, Y6
+	VBROADCASTSS c3380000033800000<>+0(SB), Y8
+	VMOVUPS      352(SI), Y9
+	VMULPS       288(SI), Y8, Y8
+	MOVQ         SI, R8
+	LEAQ         256(SI), R9
+
+rows1word:
+	VMOVUPS      (R8), Y10
+	VPSHUFB      Y2, Y10, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  Y7, Y6, Y11
+	VMOVUPS      32(R8), Y12
+	VPSHUFB      Y2, Y12, Y13
+	VCVTDQ2PS    Y13, Y13
+	VFMADD213PS  Y9, Y8, Y13
+	VBROADCASTSS (CX), Y14
+	VFMADD231PS  Y11, Y14, Y0
+	VFMADD231PS  Y13, Y14, Y1
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VPSHUFB      Y3, Y10, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  Y7, Y6, Y11
+	VPSHUFB      Y3, Y12, Y13
+	VCVTDQ2PS    Y13, Y13
+	VFMADD213PS  Y9, Y8, Y13
+	VBROADCASTSS 4(CX), Y14
+	VFMADD231PS  Y11, Y14, Y0
+	VFMADD231PS  Y13, Y14, Y1
+	VPSHUFB      Y4, Y10, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  Y7, Y6, Y11
+	VPSHUFB      Y4, Y12, Y13
+	VCVTDQ2PS    Y13, Y13
+	VFMADD213PS  Y9, Y8, Y13
+	VBROADCASTSS 8(CX), Y14
+	VFMADD231PS  Y11, Y14, Y0
+	VFMADD231PS  Y13, Y14, Y1
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VPSHUFB      Y5, Y10, Y10
+	VCVTDQ2PS    Y10, Y10
+	VFMADD213PS  Y7, Y6, Y10
+	VPSHUFB      Y5, Y12, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  Y9, Y8, Y11
+	VBROADCASTSS 12(CX), Y12
+	VFMADD231PS  Y10, Y12, Y0
+	VFMADD231PS  Y11, Y12, Y1
+	ADDQ         $0x10, CX
+	ADDQ         $0x00000040, R8
+	CMPQ         R8, R9
+	JNE          rows1word
+	ADDQ         $0x00000000, CX
+	ADDQ         $0x00000180, SI
+	DECQ         DI
+	JNZ          rows1run
+	VMOVUPS      Y0, (AX)
+	VMOVUPS      Y1, 32(AX)
+	VZEROUPPER
+	RET
+
+rows2:
+	MOVQ    sums+0(FP), AX
+	MOVQ    a+8(FP), CX
+	MOVQ    ahead+40(FP), DX
+	MOVQ    pace+48(FP), BX
+	VMOVUPS (AX), Y0
+	VMOVUPS 32(AX), Y1
+	VMOVUPS 64(AX), Y2
+	VMOVUPS 96(AX), Y3
+	MOVQ    strip+16(FP), SI
+	MOVQ    runs+32(FP), DI
+
+rows2run:
+	VBROADCASTSS c3380000033800000<>+0(SB), Y4
+	VMULPS       256(SI), Y4, Y4
+	VBROADCASTSS c3380000033800000<>+0(SB), Y5
+	VMULPS       288(SI), Y5, Y5
+	MOVQ         SI, R8
+	LEAQ         256(SI), R9
+
+rows2word:
+	VMOVUPS      (R8), Y6
+	VPSHUFB      vector7<>+0(SB), Y6, Y6
+	VCVTDQ2PS    Y6, Y6
+	VFMADD213PS  320(SI), Y4, Y6
+	VMOVUPS      32(R8), Y7
+	VPSHUFB      vector7<>+0(SB), Y7, Y7
+	VCVTDQ2PS    Y7, Y7
+	VFMADD213PS  352(SI), Y5, Y7
+	VBROADCASTSS (CX), Y8
+	VFMADD231PS  Y6, Y8, Y0
+	VFMADD231PS  Y7, Y8, Y1
+	VBROADCASTSS 64(CX), Y8
+	VFMADD231PS  Y6, Y8, Y2
+	VFMADD231PS  Y7, Y8, Y3
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y6
+	VPSHUFB      vector8<>+0(SB), Y6, Y6
+	VCVTDQ2PS    Y6, Y6
+	VFMADD213PS  320(SI), Y4, Y6
+	VMOVUPS      32(R8), Y7
+	VPSHUFB      vector8<>+0(SB), Y7, Y7
+	VCVTDQ2PS    Y7, Y7
+	VFMADD213PS  352(SI), Y5, Y7
+	VBROADCASTSS 4(CX), Y8
+	VFMADD231PS  Y6, Y8, Y0
+	VFMADD231PS  Y7, Y8, Y1
+	VBROADCASTSS 68(CX), Y8
+	VFMADD231PS  Y6, Y8, Y2
+	VFMADD231PS  Y7, Y8, Y3
+	VMOVUPS      (R8), Y6
+	VPSHUFB      vector9<>+0(SB), Y6, Y6
+	VCVTDQ2PS    Y6, Y6
+	VFMADD213PS  320(SI), Y4, Y6
+	VMOVUPS      32(R8), Y7
+	VPSHUFB      vector9<>+0(SB), Y7, Y7
+	VCVTDQ2PS    Y7, Y7
+	VFMADD213PS  352(SI), Y5, Y7
+	VBROADCASTSS 8(CX), Y8
+	VFMADD231PS  Y6, Y8, Y0
+	VFMADD231PS  Y7, Y8, Y1
+	VBROADCASTSS 72(CX), Y8
+	VFMADD231PS  Y6, Y8, Y2
+	VFMADD231PS  Y7, Y8, Y3
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y6
+	VPSHUFB      vector10<>+0(SB), Y6, Y6
+	VCVTDQ2PS    Y6, Y6
+	VFMADD213PS  320(SI), Y4, Y6
+	VMOVUPS      32(R8), Y7
+	VPSHUFB      vector10<>+0(SB), Y7, Y7
+	VCVTDQ2PS    Y7, Y7
+	VFMADD213PS  352(SI), Y5, Y7
+	VBROADCASTSS 12(CX), Y8
+	VFMADD231PS  Y6, Y8, Y0
+	VFMADD231PS  Y7, Y8, Y1
+	VBROADCASTSS 76(CX), Y8
+	VFMADD231PS  Y6, Y8, Y2
+	VFMADD231PS  Y7, Y8, Y3
+	ADDQ         $0x10, CX
+	ADDQ         $0x00000040, R8
+	CMPQ         R8, R9
+	JNE          rows2word
+	ADDQ         $0x00000040, CX
+	ADDQ         $0x00000180, SI
+	DECQ         DI
+	JNZ          rows2run
+	VMOVUPS      Y0, (AX)
+	VMOVUPS      Y1, 32(AX)
+	VMOVUPS      Y2, 64(AX)
+	VMOVUPS      Y3, 96(AX)
+	VZEROUPPER
+	RET
+
+rows3:
+	MOVQ    sums+0(FP), AX
+	MOVQ    a+8(FP), CX
+	MOVQ    ahead+40(FP), DX
+	MOVQ    pace+48(FP), BX
+	VMOVUPS (AX), Y0
+	VMOVUPS 32(AX), Y1
+	VMOVUPS 64(AX), Y2
+	VMOVUPS 96(AX), Y3
+	VMOVUPS 128(AX), Y4
+	VMOVUPS 160(AX), Y5
+	MOVQ    strip+16(FP), SI
+	MOVQ    runs+32(FP), DI
+
+rows3run:
+	VBROADCASTSS c3380000033800000<>+0(SB), Y6
+	VMULPS       256(SI), Y6, Y6
+	VBROADCASTSS c3380000033800000<>+0(SB), Y7
+	VMULPS       288(SI), Y7, Y7
+	MOVQ         SI, R8
+	LEAQ         256(SI), R9
+
+rows3word:
+	VMOVUPS      (R8), Y8
+	VPSHUFB      vector7<>+0(SB), Y8, Y8
+	VCVTDQ2PS    Y8, Y8
+	VFMADD213PS  320(SI), Y6, Y8
+	VMOVUPS      32(R8), Y9
+	VPSHUFB      vector7<>+0(SB), Y9, Y9
+	VCVTDQ2PS    Y9, Y9
+	VFMADD213PS  352(SI), Y7, Y9
+	VBROADCASTSS (CX), Y10
+	VFMADD231PS  Y8, Y10, Y0
+	VFMADD231PS  Y9, Y10, Y1
+	VBROADCASTSS 64(CX), Y10
+	VFMADD231PS  Y8, Y10, Y2
+	VFMADD231PS  Y9, Y10, Y3
+	VBROADCASTSS 128(CX), Y10
+	VFMADD231PS  Y8, Y10, Y4
+	VFMADD231PS  Y9, Y10, Y5
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y8
+	VPSHUFB      vector8<>+0(SB), Y8, Y8
+	VCVTDQ2PS    Y8, Y8
+	VFMADD213PS  320(SI), Y6, Y8
+	VMOVUPS      32(R8), Y9
+	VPSHUFB      vector8<>+0(SB), Y9, Y9
+	VCVTDQ2PS    Y9, Y9
+	VFMADD213PS  352(SI), Y7, Y9
+	VBROADCASTSS 4(CX), Y10
+	VFMADD231PS  Y8, Y10, Y0
+	VFMADD231PS  Y9, Y10, Y1
+	VBROADCASTSS 68(CX), Y10
+	VFMADD231PS  Y8, Y10, Y2
+	VFMADD231PS  Y9, Y10, Y3
+	VBROADCASTSS 132(CX), Y10
+	VFMADD231PS  Y8, Y10, Y4
+	VFMADD231PS  Y9, Y10, Y5
+	VMOVUPS      (R8), Y8
+	VPSHUFB      vector9<>+0(SB), Y8, Y8
+	VCVTDQ2PS    Y8, Y8
+	VFMADD213PS  320(SI), Y6, Y8
+	VMOVUPS      32(R8), Y9
+	VPSHUFB      vector9<>+0(SB), Y9, Y9
+	VCVTDQ2PS    Y9, Y9
+	VFMADD213PS  352(SI), Y7, Y9
+	VBROADCASTSS 8(CX), Y10
+	VFMADD231PS  Y8, Y10, Y0
+	VFMADD231PS  Y9, Y10, Y1
+	VBROADCASTSS 72(CX), Y10
+	VFMADD231PS  Y8, Y10, Y2
+	VFMADD231PS  Y9, Y10, Y3
+	VBROADCASTSS 136(CX), Y10
+	VFMADD231PS  Y8, Y10, Y4
+	VFMADD231PS  Y9, Y10, Y5
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y8
+	VPSHUFB      vector10<>+0(SB), Y8, Y8
+	VCVTDQ2PS    Y8, Y8
+	VFMADD213PS  320(SI), Y6, Y8
+	VMOVUPS      32(R8), Y9
+	VPSHUFB      vector10<>+0(SB), Y9, Y9
+	VCVTDQ2PS    Y9, Y9
+	VFMADD213PS  352(SI), Y7, Y9
+	VBROADCASTSS 12(CX), Y10
+	VFMADD231PS  Y8, Y10, Y0
+	VFMADD231PS  Y9, Y10, Y1
+	VBROADCASTSS 76(CX), Y10
+	VFMADD231PS  Y8, Y10, Y2
+	VFMADD231PS  Y9, Y10, Y3
+	VBROADCASTSS 140(CX), Y10
+	VFMADD231PS  Y8, Y10, Y4
+	VFMADD231PS  Y9, Y10, Y5
+	ADDQ         $0x10, CX
+	ADDQ         $0x00000040, R8
+	CMPQ         R8, R9
+	JNE          rows3word
+	ADDQ         $0x00000080, CX
+	ADDQ         $0x00000180, SI
+	DECQ         DI
+	JNZ          rows3run
+	VMOVUPS      Y0, (AX)
+	VMOVUPS      Y1, 32(AX)
+	VMOVUPS      Y2, 64(AX)
+	VMOVUPS      Y3, 96(AX)
+	VMOVUPS      Y4, 128(AX)
+	VMOVUPS      Y5, 160(AX)
+	VZEROUPPER
+	RET
+
+rows4:
+	MOVQ    sums+0(FP), AX
+	MOVQ    a+8(FP), CX
+	MOVQ    ahead+40(FP), DX
+	MOVQ    pace+48(FP), BX
+	VMOVUPS (AX), Y0
+	VMOVUPS 32(AX), Y1
+	VMOVUPS 64(AX), Y2
+	VMOVUPS 96(AX), Y3
+	VMOVUPS 128(AX), Y4
+	VMOVUPS 160(AX), Y5
+	VMOVUPS 192(AX), Y6
+	VMOVUPS 224(AX), Y7
+	MOVQ    strip+16(FP), SI
+	MOVQ    runs+32(FP), DI
+
+rows4run:
+	VBROADCASTSS c3380000033800000<>+0(SB), Y8
+	VMULPS       256(SI), Y8, Y8
+	VBROADCASTSS c3380000033800000<>+0(SB), Y9
+	VMULPS       288(SI), Y9, Y9
+	MOVQ         SI, R8
+	LEAQ         256(SI), R9
+
+rows4word:
+	VMOVUPS      (R8), Y10
+	VPSHUFB      vector7<>+0(SB), Y10, Y10
+	VCVTDQ2PS    Y10, Y10
+	VFMADD213PS  320(SI), Y8, Y10
+	VMOVUPS      32(R8), Y11
+	VPSHUFB      vector7<>+0(SB), Y11, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  352(SI), Y9, Y11
+	VBROADCASTSS (CX), Y12
+	VFMADD231PS  Y10, Y12, Y0
+	VFMADD231PS  Y11, Y12, Y1
+	VBROADCASTSS 64(CX), Y12
+	VFMADD231PS  Y10, Y12, Y2
+	VFMADD231PS  Y11, Y12, Y3
+	VBROADCASTSS 128(CX), Y12
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS 192(CX), Y12
+	VFMADD231PS  Y10, Y12, Y6
+	VFMADD231PS  Y11, Y12, Y7
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y10
+	VPSHUFB      vector8<>+0(SB), Y10, Y10
+	VCVTDQ2PS    Y10, Y10
+	VFMADD213PS  320(SI), Y8, Y10
+	VMOVUPS      32(R8), Y11
+	VPSHUFB      vector8<>+0(SB), Y11, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  352(SI), Y9, Y11
+	VBROADCASTSS 4(CX), Y12
+	VFMADD231PS  Y10, Y12, Y0
+	VFMADD231PS  Y11, Y12, Y1
+	VBROADCASTSS 68(CX), Y12
+	VFMADD231PS  Y10, Y12, Y2
+	VFMADD231PS  Y11, Y12, Y3
+	VBROADCASTSS 132(CX), Y12
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS 196(CX), Y12
+	VFMADD231PS  Y10, Y12, Y6
+	VFMADD231PS  Y11, Y12, Y7
+	VMOVUPS      (R8), Y10
+	VPSHUFB      vector9<>+0(SB), Y10, Y10
+	VCVTDQ2PS    Y10, Y10
+	VFMADD213PS  320(SI), Y8, Y10
+	VMOVUPS      32(R8), Y11
+	VPSHUFB      vector9<>+0(SB), Y11, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  352(SI), Y9, Y11
+	VBROADCASTSS 8(CX), Y12
+	VFMADD231PS  Y10, Y12, Y0
+	VFMADD231PS  Y11, Y12, Y1
+	VBROADCASTSS 72(CX), Y12
+	VFMADD231PS  Y10, Y12, Y2
+	VFMADD231PS  Y11, Y12, Y3
+	VBROADCASTSS 136(CX), Y12
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS 200(CX), Y12
+	VFMADD231PS  Y10, Y12, Y6
+	VFMADD231PS  Y11, Y12, Y7
+	PREFETCHT1   (DX)
+	ADDQ         BX, DX
+	VMOVUPS      (R8), Y10
+	VPSHUFB      vector10<>+0(SB), Y10, Y10
+	VCVTDQ2PS    Y10, Y10
+	VFMADD213PS  320(SI), Y8, Y10
+	VMOVUPS      32(R8), Y11
+	VPSHUFB      vector10<>+0(SB), Y11, Y11
+	VCVTDQ2PS    Y11, Y11
+	VFMADD213PS  352(SI), Y9, Y11
+	VBROADCASTSS 12(CX), Y12
+	VFMADD231PS  Y10, Y12, Y0
+	VFMADD231PS  Y11, Y12, Y1
+	VBROADCASTSS 76(CX), Y12
+	VFMADD231PS  Y10, Y12, Y2
+	VFMADD231PS  Y11, Y12, Y3
+	VBROADCASTSS 140(CX), Y12
+	VFMADD231PS  Y10, Y12, Y4
+	VFMADD231PS  Y11, Y12, Y5
+	VBROADCASTSS 204(CX), Y12
+	VFMADD231PS  Y10, Y12, Y6
+	VFMADD231PS  Y11, Y12, Y7
+	ADDQ         $0x10, CX
+	ADDQ         $0x00000040, R8
+	CMPQ         R8, R9
+	JNE          rows4word
+	ADDQ         $0x000000c0, CX
+	ADDQ         $0x00000180, SI
+	DECQ         DI
+	JNZ          rows4run
+	VMOVUPS      Y0, (AX)
+	VMOVUPS      Y1, 32(AX)
+	VMOVUPS      Y2, 64(AX)
+	VMOVUPS      Y3, 96(AX)
+	VMOVUPS      Y4, 128(AX)
+	VMOVUPS      Y5, 160(AX)
+	VMOVUPS      Y6, 192(AX)
+	VMOVUPS      Y7, 224(AX)
+	VZEROUPPER
+	RET
+
 // func winogradInputVec256(dst []float32, src []float32, n int, count int, dstStep int, srcStep int, dstNext int, srcNext int)
 // Requires: AVX, FMA3
 TEXT ·winogradInputVec256(SB), $0-96
@@ -16869,9 +19423,6 @@ underloop:
 	MOVL         AX, ret+24(FP)
 	VZEROUPPER
 	RET
-
-DATA c8000000080000000<>+0(SB)/8, $0x8000000080000000
-GLOBL c8000000080000000<>(SB), RODATA|NOPTR, $8
 
 // func adamVec256(p []float32, g []float32, m []float32, v []float32, c adamConst)
 // Requires: AVX, AVX2, MMX+
@@ -30018,13 +32569,13 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	SHLQ         $0x02, DX
 	VBROADCASTSS c3f8000003f800000<>+0(SB), Y0
 	VMOVUPS      (CX), Y1
-	VMOVUPS      288(CX), Y2
-	VMOVUPS      576(CX), Y3
-	VMOVUPS      864(CX), Y4
-	VMOVUPS      1152(CX), Y5
-	VMOVUPS      1440(CX), Y6
-	VMOVUPS      1728(CX), Y7
-	VMOVUPS      2016(CX), Y8
+	VMOVUPS      320(CX), Y2
+	VMOVUPS      640(CX), Y3
+	VMOVUPS      960(CX), Y4
+	VMOVUPS      1280(CX), Y5
+	VMOVUPS      1600(CX), Y6
+	VMOVUPS      1920(CX), Y7
+	VMOVUPS      2240(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30050,21 +32601,21 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
 	VMOVUPS      Y7, (CX)
-	VMOVUPS      Y3, 288(CX)
-	VMOVUPS      Y6, 576(CX)
-	VMOVUPS      Y4, 864(CX)
-	VMOVUPS      Y8, 1152(CX)
-	VMOVUPS      Y2, 1440(CX)
-	VMOVUPS      Y9, 1728(CX)
-	VMOVUPS      Y1, 2016(CX)
-	VMOVUPS      2304(CX), Y1
-	VMOVUPS      2592(CX), Y2
-	VMOVUPS      2880(CX), Y3
-	VMOVUPS      3168(CX), Y4
-	VMOVUPS      3456(CX), Y5
-	VMOVUPS      3744(CX), Y6
-	VMOVUPS      4032(CX), Y7
-	VMOVUPS      4320(CX), Y8
+	VMOVUPS      Y3, 320(CX)
+	VMOVUPS      Y6, 640(CX)
+	VMOVUPS      Y4, 960(CX)
+	VMOVUPS      Y8, 1280(CX)
+	VMOVUPS      Y2, 1600(CX)
+	VMOVUPS      Y9, 1920(CX)
+	VMOVUPS      Y1, 2240(CX)
+	VMOVUPS      2560(CX), Y1
+	VMOVUPS      2880(CX), Y2
+	VMOVUPS      3200(CX), Y3
+	VMOVUPS      3520(CX), Y4
+	VMOVUPS      3840(CX), Y5
+	VMOVUPS      4160(CX), Y6
+	VMOVUPS      4480(CX), Y7
+	VMOVUPS      4800(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30089,22 +32640,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 2304(CX)
-	VMOVUPS      Y3, 2592(CX)
-	VMOVUPS      Y6, 2880(CX)
-	VMOVUPS      Y4, 3168(CX)
-	VMOVUPS      Y8, 3456(CX)
-	VMOVUPS      Y2, 3744(CX)
-	VMOVUPS      Y9, 4032(CX)
-	VMOVUPS      Y1, 4320(CX)
-	VMOVUPS      4608(CX), Y1
-	VMOVUPS      4896(CX), Y2
-	VMOVUPS      5184(CX), Y3
-	VMOVUPS      5472(CX), Y4
-	VMOVUPS      5760(CX), Y5
-	VMOVUPS      6048(CX), Y6
-	VMOVUPS      6336(CX), Y7
-	VMOVUPS      6624(CX), Y8
+	VMOVUPS      Y7, 2560(CX)
+	VMOVUPS      Y3, 2880(CX)
+	VMOVUPS      Y6, 3200(CX)
+	VMOVUPS      Y4, 3520(CX)
+	VMOVUPS      Y8, 3840(CX)
+	VMOVUPS      Y2, 4160(CX)
+	VMOVUPS      Y9, 4480(CX)
+	VMOVUPS      Y1, 4800(CX)
+	VMOVUPS      5120(CX), Y1
+	VMOVUPS      5440(CX), Y2
+	VMOVUPS      5760(CX), Y3
+	VMOVUPS      6080(CX), Y4
+	VMOVUPS      6400(CX), Y5
+	VMOVUPS      6720(CX), Y6
+	VMOVUPS      7040(CX), Y7
+	VMOVUPS      7360(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30129,22 +32680,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 4608(CX)
-	VMOVUPS      Y3, 4896(CX)
-	VMOVUPS      Y6, 5184(CX)
-	VMOVUPS      Y4, 5472(CX)
-	VMOVUPS      Y8, 5760(CX)
-	VMOVUPS      Y2, 6048(CX)
-	VMOVUPS      Y9, 6336(CX)
-	VMOVUPS      Y1, 6624(CX)
-	VMOVUPS      6912(CX), Y1
-	VMOVUPS      7200(CX), Y2
-	VMOVUPS      7488(CX), Y3
-	VMOVUPS      7776(CX), Y4
-	VMOVUPS      8064(CX), Y5
-	VMOVUPS      8352(CX), Y6
-	VMOVUPS      8640(CX), Y7
-	VMOVUPS      8928(CX), Y8
+	VMOVUPS      Y7, 5120(CX)
+	VMOVUPS      Y3, 5440(CX)
+	VMOVUPS      Y6, 5760(CX)
+	VMOVUPS      Y4, 6080(CX)
+	VMOVUPS      Y8, 6400(CX)
+	VMOVUPS      Y2, 6720(CX)
+	VMOVUPS      Y9, 7040(CX)
+	VMOVUPS      Y1, 7360(CX)
+	VMOVUPS      7680(CX), Y1
+	VMOVUPS      8000(CX), Y2
+	VMOVUPS      8320(CX), Y3
+	VMOVUPS      8640(CX), Y4
+	VMOVUPS      8960(CX), Y5
+	VMOVUPS      9280(CX), Y6
+	VMOVUPS      9600(CX), Y7
+	VMOVUPS      9920(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30169,22 +32720,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 6912(CX)
-	VMOVUPS      Y3, 7200(CX)
-	VMOVUPS      Y6, 7488(CX)
-	VMOVUPS      Y4, 7776(CX)
-	VMOVUPS      Y8, 8064(CX)
-	VMOVUPS      Y2, 8352(CX)
-	VMOVUPS      Y9, 8640(CX)
-	VMOVUPS      Y1, 8928(CX)
-	VMOVUPS      9216(CX), Y1
-	VMOVUPS      9504(CX), Y2
-	VMOVUPS      9792(CX), Y3
-	VMOVUPS      10080(CX), Y4
-	VMOVUPS      10368(CX), Y5
-	VMOVUPS      10656(CX), Y6
-	VMOVUPS      10944(CX), Y7
-	VMOVUPS      11232(CX), Y8
+	VMOVUPS      Y7, 7680(CX)
+	VMOVUPS      Y3, 8000(CX)
+	VMOVUPS      Y6, 8320(CX)
+	VMOVUPS      Y4, 8640(CX)
+	VMOVUPS      Y8, 8960(CX)
+	VMOVUPS      Y2, 9280(CX)
+	VMOVUPS      Y9, 9600(CX)
+	VMOVUPS      Y1, 9920(CX)
+	VMOVUPS      10240(CX), Y1
+	VMOVUPS      10560(CX), Y2
+	VMOVUPS      10880(CX), Y3
+	VMOVUPS      11200(CX), Y4
+	VMOVUPS      11520(CX), Y5
+	VMOVUPS      11840(CX), Y6
+	VMOVUPS      12160(CX), Y7
+	VMOVUPS      12480(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30209,22 +32760,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 9216(CX)
-	VMOVUPS      Y3, 9504(CX)
-	VMOVUPS      Y6, 9792(CX)
-	VMOVUPS      Y4, 10080(CX)
-	VMOVUPS      Y8, 10368(CX)
-	VMOVUPS      Y2, 10656(CX)
-	VMOVUPS      Y9, 10944(CX)
-	VMOVUPS      Y1, 11232(CX)
-	VMOVUPS      11520(CX), Y1
-	VMOVUPS      11808(CX), Y2
-	VMOVUPS      12096(CX), Y3
-	VMOVUPS      12384(CX), Y4
-	VMOVUPS      12672(CX), Y5
-	VMOVUPS      12960(CX), Y6
-	VMOVUPS      13248(CX), Y7
-	VMOVUPS      13536(CX), Y8
+	VMOVUPS      Y7, 10240(CX)
+	VMOVUPS      Y3, 10560(CX)
+	VMOVUPS      Y6, 10880(CX)
+	VMOVUPS      Y4, 11200(CX)
+	VMOVUPS      Y8, 11520(CX)
+	VMOVUPS      Y2, 11840(CX)
+	VMOVUPS      Y9, 12160(CX)
+	VMOVUPS      Y1, 12480(CX)
+	VMOVUPS      12800(CX), Y1
+	VMOVUPS      13120(CX), Y2
+	VMOVUPS      13440(CX), Y3
+	VMOVUPS      13760(CX), Y4
+	VMOVUPS      14080(CX), Y5
+	VMOVUPS      14400(CX), Y6
+	VMOVUPS      14720(CX), Y7
+	VMOVUPS      15040(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30249,22 +32800,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 11520(CX)
-	VMOVUPS      Y3, 11808(CX)
-	VMOVUPS      Y6, 12096(CX)
-	VMOVUPS      Y4, 12384(CX)
-	VMOVUPS      Y8, 12672(CX)
-	VMOVUPS      Y2, 12960(CX)
-	VMOVUPS      Y9, 13248(CX)
-	VMOVUPS      Y1, 13536(CX)
-	VMOVUPS      13824(CX), Y1
-	VMOVUPS      14112(CX), Y2
-	VMOVUPS      14400(CX), Y3
-	VMOVUPS      14688(CX), Y4
-	VMOVUPS      14976(CX), Y5
-	VMOVUPS      15264(CX), Y6
-	VMOVUPS      15552(CX), Y7
-	VMOVUPS      15840(CX), Y8
+	VMOVUPS      Y7, 12800(CX)
+	VMOVUPS      Y3, 13120(CX)
+	VMOVUPS      Y6, 13440(CX)
+	VMOVUPS      Y4, 13760(CX)
+	VMOVUPS      Y8, 14080(CX)
+	VMOVUPS      Y2, 14400(CX)
+	VMOVUPS      Y9, 14720(CX)
+	VMOVUPS      Y1, 15040(CX)
+	VMOVUPS      15360(CX), Y1
+	VMOVUPS      15680(CX), Y2
+	VMOVUPS      16000(CX), Y3
+	VMOVUPS      16320(CX), Y4
+	VMOVUPS      16640(CX), Y5
+	VMOVUPS      16960(CX), Y6
+	VMOVUPS      17280(CX), Y7
+	VMOVUPS      17600(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30289,22 +32840,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 13824(CX)
-	VMOVUPS      Y3, 14112(CX)
-	VMOVUPS      Y6, 14400(CX)
-	VMOVUPS      Y4, 14688(CX)
-	VMOVUPS      Y8, 14976(CX)
-	VMOVUPS      Y2, 15264(CX)
-	VMOVUPS      Y9, 15552(CX)
-	VMOVUPS      Y1, 15840(CX)
-	VMOVUPS      16128(CX), Y1
-	VMOVUPS      16416(CX), Y2
-	VMOVUPS      16704(CX), Y3
-	VMOVUPS      16992(CX), Y4
-	VMOVUPS      17280(CX), Y5
-	VMOVUPS      17568(CX), Y6
-	VMOVUPS      17856(CX), Y7
-	VMOVUPS      18144(CX), Y8
+	VMOVUPS      Y7, 15360(CX)
+	VMOVUPS      Y3, 15680(CX)
+	VMOVUPS      Y6, 16000(CX)
+	VMOVUPS      Y4, 16320(CX)
+	VMOVUPS      Y8, 16640(CX)
+	VMOVUPS      Y2, 16960(CX)
+	VMOVUPS      Y9, 17280(CX)
+	VMOVUPS      Y1, 17600(CX)
+	VMOVUPS      17920(CX), Y1
+	VMOVUPS      18240(CX), Y2
+	VMOVUPS      18560(CX), Y3
+	VMOVUPS      18880(CX), Y4
+	VMOVUPS      19200(CX), Y5
+	VMOVUPS      19520(CX), Y6
+	VMOVUPS      19840(CX), Y7
+	VMOVUPS      20160(CX), Y8
 	VADDPS       Y2, Y1, Y9
 	VFNMADD231PS Y2, Y0, Y1
 	VADDPS       Y4, Y3, Y2
@@ -30329,25 +32880,25 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y4, Y0, Y9
 	VADDPS       Y5, Y1, Y4
 	VFNMADD231PS Y5, Y0, Y1
-	VMOVUPS      Y7, 16128(CX)
-	VMOVUPS      Y3, 16416(CX)
-	VMOVUPS      Y6, 16704(CX)
-	VMOVUPS      Y4, 16992(CX)
-	VMOVUPS      Y8, 17280(CX)
-	VMOVUPS      Y2, 17568(CX)
-	VMOVUPS      Y9, 17856(CX)
-	VMOVUPS      Y1, 18144(CX)
+	VMOVUPS      Y7, 17920(CX)
+	VMOVUPS      Y3, 18240(CX)
+	VMOVUPS      Y6, 18560(CX)
+	VMOVUPS      Y4, 18880(CX)
+	VMOVUPS      Y8, 19200(CX)
+	VMOVUPS      Y2, 19520(CX)
+	VMOVUPS      Y9, 19840(CX)
+	VMOVUPS      Y1, 20160(CX)
 	VXORPD       Y1, Y1, Y1
 	VXORPD       Y2, Y2, Y2
 	VXORPD       Y3, Y3, Y3
 	VMOVUPS      (CX), Y4
-	VMOVUPS      2592(CX), Y5
-	VMOVUPS      5184(CX), Y6
-	VMOVUPS      7776(CX), Y7
-	VMOVUPS      10368(CX), Y8
-	VMOVUPS      12960(CX), Y9
-	VMOVUPS      15552(CX), Y10
-	VMOVUPS      18144(CX), Y11
+	VMOVUPS      2880(CX), Y5
+	VMOVUPS      5760(CX), Y6
+	VMOVUPS      8640(CX), Y7
+	VMOVUPS      11520(CX), Y8
+	VMOVUPS      14400(CX), Y9
+	VMOVUPS      17280(CX), Y10
+	VMOVUPS      20160(CX), Y11
 	VADDPS       Y5, Y4, Y12
 	VFNMADD231PS Y5, Y0, Y4
 	VADDPS       Y7, Y6, Y5
@@ -30373,349 +32924,13 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VADDPS       Y8, Y4, Y7
 	VFNMADD231PS Y8, Y0, Y4
 	VMOVUPS      Y10, (CX)
-	VMOVUPS      Y6, 2592(CX)
-	VMOVUPS      Y9, 5184(CX)
-	VMOVUPS      Y7, 7776(CX)
-	VMOVUPS      Y11, 10368(CX)
-	VMOVUPS      Y5, 12960(CX)
-	VMOVUPS      Y12, 15552(CX)
-	VMOVUPS      Y4, 18144(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      288(CX), Y4
-	VMOVUPS      2304(CX), Y5
-	VMOVUPS      5472(CX), Y6
-	VMOVUPS      7488(CX), Y7
-	VMOVUPS      10656(CX), Y8
-	VMOVUPS      12672(CX), Y9
-	VMOVUPS      15840(CX), Y10
-	VMOVUPS      17856(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 288(CX)
-	VMOVUPS      Y6, 2304(CX)
-	VMOVUPS      Y9, 5472(CX)
-	VMOVUPS      Y7, 7488(CX)
-	VMOVUPS      Y11, 10656(CX)
-	VMOVUPS      Y5, 12672(CX)
-	VMOVUPS      Y12, 15840(CX)
-	VMOVUPS      Y4, 17856(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      576(CX), Y4
-	VMOVUPS      3168(CX), Y5
-	VMOVUPS      4608(CX), Y6
-	VMOVUPS      7200(CX), Y7
-	VMOVUPS      10944(CX), Y8
-	VMOVUPS      13536(CX), Y9
-	VMOVUPS      14976(CX), Y10
-	VMOVUPS      17568(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 576(CX)
-	VMOVUPS      Y6, 3168(CX)
-	VMOVUPS      Y9, 4608(CX)
-	VMOVUPS      Y7, 7200(CX)
-	VMOVUPS      Y11, 10944(CX)
-	VMOVUPS      Y5, 13536(CX)
-	VMOVUPS      Y12, 14976(CX)
-	VMOVUPS      Y4, 17568(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      864(CX), Y4
-	VMOVUPS      2880(CX), Y5
-	VMOVUPS      4896(CX), Y6
-	VMOVUPS      6912(CX), Y7
-	VMOVUPS      11232(CX), Y8
-	VMOVUPS      13248(CX), Y9
-	VMOVUPS      15264(CX), Y10
-	VMOVUPS      17280(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 864(CX)
 	VMOVUPS      Y6, 2880(CX)
-	VMOVUPS      Y9, 4896(CX)
-	VMOVUPS      Y7, 6912(CX)
-	VMOVUPS      Y11, 11232(CX)
-	VMOVUPS      Y5, 13248(CX)
-	VMOVUPS      Y12, 15264(CX)
-	VMOVUPS      Y4, 17280(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      1152(CX), Y4
-	VMOVUPS      3744(CX), Y5
-	VMOVUPS      6336(CX), Y6
-	VMOVUPS      8928(CX), Y7
-	VMOVUPS      9216(CX), Y8
-	VMOVUPS      11808(CX), Y9
-	VMOVUPS      14400(CX), Y10
-	VMOVUPS      16992(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 1152(CX)
-	VMOVUPS      Y6, 3744(CX)
-	VMOVUPS      Y9, 6336(CX)
-	VMOVUPS      Y7, 8928(CX)
-	VMOVUPS      Y11, 9216(CX)
-	VMOVUPS      Y5, 11808(CX)
-	VMOVUPS      Y12, 14400(CX)
-	VMOVUPS      Y4, 16992(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      1440(CX), Y4
-	VMOVUPS      3456(CX), Y5
-	VMOVUPS      6624(CX), Y6
-	VMOVUPS      8640(CX), Y7
-	VMOVUPS      9504(CX), Y8
-	VMOVUPS      11520(CX), Y9
-	VMOVUPS      14688(CX), Y10
-	VMOVUPS      16704(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 1440(CX)
-	VMOVUPS      Y6, 3456(CX)
-	VMOVUPS      Y9, 6624(CX)
-	VMOVUPS      Y7, 8640(CX)
-	VMOVUPS      Y11, 9504(CX)
-	VMOVUPS      Y5, 11520(CX)
-	VMOVUPS      Y12, 14688(CX)
-	VMOVUPS      Y4, 16704(CX)
-	VMULPS       Y10, Y10, Y10
-	VFMADD231PS  Y6, Y6, Y10
-	VADDPS       Y10, Y1, Y1
-	VPMAXUD      Y10, Y3, Y3
-	VMULPS       Y9, Y9, Y9
-	VFMADD231PS  Y7, Y7, Y9
-	VADDPS       Y9, Y2, Y2
-	VPMAXUD      Y9, Y3, Y3
-	VMULPS       Y11, Y11, Y11
-	VFMADD231PS  Y5, Y5, Y11
-	VADDPS       Y11, Y1, Y1
-	VPMAXUD      Y11, Y3, Y3
-	VMULPS       Y12, Y12, Y12
-	VFMADD231PS  Y4, Y4, Y12
-	VADDPS       Y12, Y2, Y2
-	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      1728(CX), Y4
-	VMOVUPS      4320(CX), Y5
-	VMOVUPS      5760(CX), Y6
-	VMOVUPS      8352(CX), Y7
-	VMOVUPS      9792(CX), Y8
-	VMOVUPS      12384(CX), Y9
-	VMOVUPS      13824(CX), Y10
-	VMOVUPS      16416(CX), Y11
-	VADDPS       Y5, Y4, Y12
-	VFNMADD231PS Y5, Y0, Y4
-	VADDPS       Y7, Y6, Y5
-	VFNMADD231PS Y7, Y0, Y6
-	VADDPS       Y9, Y8, Y7
-	VFNMADD231PS Y9, Y0, Y8
-	VADDPS       Y11, Y10, Y9
-	VFNMADD231PS Y11, Y0, Y10
-	VADDPS       Y5, Y12, Y11
-	VFNMADD231PS Y5, Y0, Y12
-	VADDPS       Y6, Y4, Y5
-	VFNMADD231PS Y6, Y0, Y4
-	VADDPS       Y9, Y7, Y6
-	VFNMADD231PS Y9, Y0, Y7
-	VADDPS       Y10, Y8, Y9
-	VFNMADD231PS Y10, Y0, Y8
-	VADDPS       Y6, Y11, Y10
-	VFNMADD231PS Y6, Y0, Y11
-	VADDPS       Y9, Y5, Y6
-	VFNMADD231PS Y9, Y0, Y5
-	VADDPS       Y7, Y12, Y9
-	VFNMADD231PS Y7, Y0, Y12
-	VADDPS       Y8, Y4, Y7
-	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 1728(CX)
-	VMOVUPS      Y6, 4320(CX)
 	VMOVUPS      Y9, 5760(CX)
-	VMOVUPS      Y7, 8352(CX)
-	VMOVUPS      Y11, 9792(CX)
-	VMOVUPS      Y5, 12384(CX)
-	VMOVUPS      Y12, 13824(CX)
-	VMOVUPS      Y4, 16416(CX)
+	VMOVUPS      Y7, 8640(CX)
+	VMOVUPS      Y11, 11520(CX)
+	VMOVUPS      Y5, 14400(CX)
+	VMOVUPS      Y12, 17280(CX)
+	VMOVUPS      Y4, 20160(CX)
 	VMULPS       Y10, Y10, Y10
 	VFMADD231PS  Y6, Y6, Y10
 	VADDPS       Y10, Y1, Y1
@@ -30732,14 +32947,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFMADD231PS  Y4, Y4, Y12
 	VADDPS       Y12, Y2, Y2
 	VPMAXUD      Y12, Y3, Y3
-	VMOVUPS      2016(CX), Y4
-	VMOVUPS      4032(CX), Y5
-	VMOVUPS      6048(CX), Y6
-	VMOVUPS      8064(CX), Y7
-	VMOVUPS      10080(CX), Y8
-	VMOVUPS      12096(CX), Y9
-	VMOVUPS      14112(CX), Y10
-	VMOVUPS      16128(CX), Y11
+	VMOVUPS      320(CX), Y4
+	VMOVUPS      2560(CX), Y5
+	VMOVUPS      6080(CX), Y6
+	VMOVUPS      8320(CX), Y7
+	VMOVUPS      11840(CX), Y8
+	VMOVUPS      14080(CX), Y9
+	VMOVUPS      17600(CX), Y10
+	VMOVUPS      19840(CX), Y11
 	VADDPS       Y5, Y4, Y12
 	VFNMADD231PS Y5, Y0, Y4
 	VADDPS       Y7, Y6, Y5
@@ -30764,14 +32979,350 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VFNMADD231PS Y7, Y0, Y12
 	VADDPS       Y8, Y4, Y7
 	VFNMADD231PS Y8, Y0, Y4
-	VMOVUPS      Y10, 2016(CX)
-	VMOVUPS      Y6, 4032(CX)
-	VMOVUPS      Y9, 6048(CX)
-	VMOVUPS      Y7, 8064(CX)
-	VMOVUPS      Y11, 10080(CX)
-	VMOVUPS      Y5, 12096(CX)
-	VMOVUPS      Y12, 14112(CX)
-	VMOVUPS      Y4, 16128(CX)
+	VMOVUPS      Y10, 320(CX)
+	VMOVUPS      Y6, 2560(CX)
+	VMOVUPS      Y9, 6080(CX)
+	VMOVUPS      Y7, 8320(CX)
+	VMOVUPS      Y11, 11840(CX)
+	VMOVUPS      Y5, 14080(CX)
+	VMOVUPS      Y12, 17600(CX)
+	VMOVUPS      Y4, 19840(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      640(CX), Y4
+	VMOVUPS      3520(CX), Y5
+	VMOVUPS      5120(CX), Y6
+	VMOVUPS      8000(CX), Y7
+	VMOVUPS      12160(CX), Y8
+	VMOVUPS      15040(CX), Y9
+	VMOVUPS      16640(CX), Y10
+	VMOVUPS      19520(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 640(CX)
+	VMOVUPS      Y6, 3520(CX)
+	VMOVUPS      Y9, 5120(CX)
+	VMOVUPS      Y7, 8000(CX)
+	VMOVUPS      Y11, 12160(CX)
+	VMOVUPS      Y5, 15040(CX)
+	VMOVUPS      Y12, 16640(CX)
+	VMOVUPS      Y4, 19520(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      960(CX), Y4
+	VMOVUPS      3200(CX), Y5
+	VMOVUPS      5440(CX), Y6
+	VMOVUPS      7680(CX), Y7
+	VMOVUPS      12480(CX), Y8
+	VMOVUPS      14720(CX), Y9
+	VMOVUPS      16960(CX), Y10
+	VMOVUPS      19200(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 960(CX)
+	VMOVUPS      Y6, 3200(CX)
+	VMOVUPS      Y9, 5440(CX)
+	VMOVUPS      Y7, 7680(CX)
+	VMOVUPS      Y11, 12480(CX)
+	VMOVUPS      Y5, 14720(CX)
+	VMOVUPS      Y12, 16960(CX)
+	VMOVUPS      Y4, 19200(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      1280(CX), Y4
+	VMOVUPS      4160(CX), Y5
+	VMOVUPS      7040(CX), Y6
+	VMOVUPS      9920(CX), Y7
+	VMOVUPS      10240(CX), Y8
+	VMOVUPS      13120(CX), Y9
+	VMOVUPS      16000(CX), Y10
+	VMOVUPS      18880(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 1280(CX)
+	VMOVUPS      Y6, 4160(CX)
+	VMOVUPS      Y9, 7040(CX)
+	VMOVUPS      Y7, 9920(CX)
+	VMOVUPS      Y11, 10240(CX)
+	VMOVUPS      Y5, 13120(CX)
+	VMOVUPS      Y12, 16000(CX)
+	VMOVUPS      Y4, 18880(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      1600(CX), Y4
+	VMOVUPS      3840(CX), Y5
+	VMOVUPS      7360(CX), Y6
+	VMOVUPS      9600(CX), Y7
+	VMOVUPS      10560(CX), Y8
+	VMOVUPS      12800(CX), Y9
+	VMOVUPS      16320(CX), Y10
+	VMOVUPS      18560(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 1600(CX)
+	VMOVUPS      Y6, 3840(CX)
+	VMOVUPS      Y9, 7360(CX)
+	VMOVUPS      Y7, 9600(CX)
+	VMOVUPS      Y11, 10560(CX)
+	VMOVUPS      Y5, 12800(CX)
+	VMOVUPS      Y12, 16320(CX)
+	VMOVUPS      Y4, 18560(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      1920(CX), Y4
+	VMOVUPS      4800(CX), Y5
+	VMOVUPS      6400(CX), Y6
+	VMOVUPS      9280(CX), Y7
+	VMOVUPS      10880(CX), Y8
+	VMOVUPS      13760(CX), Y9
+	VMOVUPS      15360(CX), Y10
+	VMOVUPS      18240(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 1920(CX)
+	VMOVUPS      Y6, 4800(CX)
+	VMOVUPS      Y9, 6400(CX)
+	VMOVUPS      Y7, 9280(CX)
+	VMOVUPS      Y11, 10880(CX)
+	VMOVUPS      Y5, 13760(CX)
+	VMOVUPS      Y12, 15360(CX)
+	VMOVUPS      Y4, 18240(CX)
+	VMULPS       Y10, Y10, Y10
+	VFMADD231PS  Y6, Y6, Y10
+	VADDPS       Y10, Y1, Y1
+	VPMAXUD      Y10, Y3, Y3
+	VMULPS       Y9, Y9, Y9
+	VFMADD231PS  Y7, Y7, Y9
+	VADDPS       Y9, Y2, Y2
+	VPMAXUD      Y9, Y3, Y3
+	VMULPS       Y11, Y11, Y11
+	VFMADD231PS  Y5, Y5, Y11
+	VADDPS       Y11, Y1, Y1
+	VPMAXUD      Y11, Y3, Y3
+	VMULPS       Y12, Y12, Y12
+	VFMADD231PS  Y4, Y4, Y12
+	VADDPS       Y12, Y2, Y2
+	VPMAXUD      Y12, Y3, Y3
+	VMOVUPS      2240(CX), Y4
+	VMOVUPS      4480(CX), Y5
+	VMOVUPS      6720(CX), Y6
+	VMOVUPS      8960(CX), Y7
+	VMOVUPS      11200(CX), Y8
+	VMOVUPS      13440(CX), Y9
+	VMOVUPS      15680(CX), Y10
+	VMOVUPS      17920(CX), Y11
+	VADDPS       Y5, Y4, Y12
+	VFNMADD231PS Y5, Y0, Y4
+	VADDPS       Y7, Y6, Y5
+	VFNMADD231PS Y7, Y0, Y6
+	VADDPS       Y9, Y8, Y7
+	VFNMADD231PS Y9, Y0, Y8
+	VADDPS       Y11, Y10, Y9
+	VFNMADD231PS Y11, Y0, Y10
+	VADDPS       Y5, Y12, Y11
+	VFNMADD231PS Y5, Y0, Y12
+	VADDPS       Y6, Y4, Y5
+	VFNMADD231PS Y6, Y0, Y4
+	VADDPS       Y9, Y7, Y6
+	VFNMADD231PS Y9, Y0, Y7
+	VADDPS       Y10, Y8, Y9
+	VFNMADD231PS Y10, Y0, Y8
+	VADDPS       Y6, Y11, Y10
+	VFNMADD231PS Y6, Y0, Y11
+	VADDPS       Y9, Y5, Y6
+	VFNMADD231PS Y9, Y0, Y5
+	VADDPS       Y7, Y12, Y9
+	VFNMADD231PS Y7, Y0, Y12
+	VADDPS       Y8, Y4, Y7
+	VFNMADD231PS Y8, Y0, Y4
+	VMOVUPS      Y10, 2240(CX)
+	VMOVUPS      Y6, 4480(CX)
+	VMOVUPS      Y9, 6720(CX)
+	VMOVUPS      Y7, 8960(CX)
+	VMOVUPS      Y11, 11200(CX)
+	VMOVUPS      Y5, 13440(CX)
+	VMOVUPS      Y12, 15680(CX)
+	VMOVUPS      Y4, 17920(CX)
 	VMULPS       Y10, Y10, Y10
 	VFMADD231PS  Y6, Y6, Y10
 	VADDPS       Y10, Y1, Y1
@@ -30807,209 +33358,9 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VBROADCASTSS c7800100078001000<>+0(SB), Y3
 	VMOVUPS      (CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      2592(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      5184(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      7776(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      10368(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      12960(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      15552(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      18144(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      288(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      2304(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      5472(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      7488(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      10656(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      12672(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      15840(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      17856(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      576(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      3168(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      4608(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      7200(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      10944(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      13536(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      14976(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      17568(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      864(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
 	VMOVUPS      2880(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      4896(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      6912(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      11232(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      13248(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      15264(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      17280(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      1152(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      3744(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      6336(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      8928(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      9216(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      11808(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      14400(CX), Y8
-	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      16992(CX), Y9
-	VFMADD213PS  Y0, Y4, Y9
-	VPSLLD       $0x10, Y8, Y8
-	VPADDD       Y8, Y6, Y6
-	VPSUBD       Y6, Y3, Y3
-	VPSLLD       $0x10, Y9, Y9
-	VPADDD       Y9, Y7, Y7
-	VPSUBD       Y7, Y3, Y3
-	VPSLLD       $0x08, Y7, Y7
-	VPADDD       Y7, Y6, Y6
-	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
-	VMOVUPS      Y6, (AX)
-	ADDQ         DX, AX
-	VMOVUPS      1440(CX), Y6
-	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      3456(CX), Y7
-	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      6624(CX), Y8
+	VMOVUPS      5760(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
 	VMOVUPS      8640(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
@@ -31022,16 +33373,16 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
-	VMOVUPS      9504(CX), Y6
+	VMOVUPS      11520(CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      11520(CX), Y7
+	VMOVUPS      14400(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      14688(CX), Y8
+	VMOVUPS      17280(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      16704(CX), Y9
+	VMOVUPS      20160(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
 	VPSLLD       $0x10, Y8, Y8
 	VPADDD       Y8, Y6, Y6
@@ -31042,16 +33393,16 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
-	VMOVUPS      1728(CX), Y6
+	VMOVUPS      320(CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      4320(CX), Y7
+	VMOVUPS      2560(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      5760(CX), Y8
+	VMOVUPS      6080(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      8352(CX), Y9
+	VMOVUPS      8320(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
 	VPSLLD       $0x10, Y8, Y8
 	VPADDD       Y8, Y6, Y6
@@ -31062,16 +33413,16 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
-	VMOVUPS      9792(CX), Y6
+	VMOVUPS      11840(CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      12384(CX), Y7
+	VMOVUPS      14080(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      13824(CX), Y8
+	VMOVUPS      17600(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      16416(CX), Y9
+	VMOVUPS      19840(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
 	VPSLLD       $0x10, Y8, Y8
 	VPADDD       Y8, Y6, Y6
@@ -31082,16 +33433,16 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
-	VMOVUPS      2016(CX), Y6
+	VMOVUPS      640(CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      4032(CX), Y7
+	VMOVUPS      3520(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      6048(CX), Y8
+	VMOVUPS      5120(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      8064(CX), Y9
+	VMOVUPS      8000(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
 	VPSLLD       $0x10, Y8, Y8
 	VPADDD       Y8, Y6, Y6
@@ -31102,16 +33453,16 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
-	VMOVUPS      10080(CX), Y6
+	VMOVUPS      12160(CX), Y6
 	VFMADD213PS  Y0, Y4, Y6
-	VMOVUPS      12096(CX), Y7
+	VMOVUPS      15040(CX), Y7
 	VFMADD213PS  Y0, Y4, Y7
-	VMOVUPS      14112(CX), Y8
+	VMOVUPS      16640(CX), Y8
 	VFMADD213PS  Y0, Y4, Y8
-	VMOVUPS      16128(CX), Y9
+	VMOVUPS      19520(CX), Y9
 	VFMADD213PS  Y0, Y4, Y9
 	VPSLLD       $0x10, Y8, Y8
 	VPADDD       Y8, Y6, Y6
@@ -31122,7 +33473,207 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	VPSLLD       $0x08, Y7, Y7
 	VPADDD       Y7, Y6, Y6
 	VPADDD       Y1, Y6, Y6
-	VPXOR        Y2, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      960(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      3200(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      5440(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      7680(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      12480(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      14720(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      16960(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      19200(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      1280(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      4160(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      7040(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      9920(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      10240(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      13120(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      16000(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      18880(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      1600(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      3840(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      7360(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      9600(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      10560(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      12800(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      16320(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      18560(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      1920(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      4800(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      6400(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      9280(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      10880(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      13760(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      15360(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      18240(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      2240(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      4480(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      6720(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      8960(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
+	VMOVUPS      Y6, (AX)
+	ADDQ         DX, AX
+	VMOVUPS      11200(CX), Y6
+	VFMADD213PS  Y0, Y4, Y6
+	VMOVUPS      13440(CX), Y7
+	VFMADD213PS  Y0, Y4, Y7
+	VMOVUPS      15680(CX), Y8
+	VFMADD213PS  Y0, Y4, Y8
+	VMOVUPS      17920(CX), Y9
+	VFMADD213PS  Y0, Y4, Y9
+	VPSLLD       $0x10, Y8, Y8
+	VPADDD       Y8, Y6, Y6
+	VPSUBD       Y6, Y3, Y3
+	VPSLLD       $0x10, Y9, Y9
+	VPADDD       Y9, Y7, Y7
+	VPSUBD       Y7, Y3, Y3
+	VPSLLD       $0x08, Y7, Y7
+	VPADDD       Y7, Y6, Y6
+	VPADDD       Y1, Y6, Y6
+	VXORPS       Y2, Y6, Y6
 	VMOVUPS      Y6, (AX)
 	ADDQ         DX, AX
 	VMOVUPS      Y5, (AX)
@@ -31309,2096 +33860,3 @@ underloop:
 	JNZ  row
 	VZEROUPPER
 	RET
-
-DATA fifthBits<>+0(SB)/4, $0x00000001
-DATA fifthBits<>+4(SB)/4, $0x00000002
-DATA fifthBits<>+8(SB)/4, $0x00000004
-DATA fifthBits<>+12(SB)/4, $0x00000008
-DATA fifthBits<>+16(SB)/4, $0x00000010
-DATA fifthBits<>+20(SB)/4, $0x00000020
-DATA fifthBits<>+24(SB)/4, $0x00000040
-DATA fifthBits<>+28(SB)/4, $0x00000080
-DATA fifthBits<>+32(SB)/4, $0x00000100
-DATA fifthBits<>+36(SB)/4, $0x00000200
-DATA fifthBits<>+40(SB)/4, $0x00000400
-DATA fifthBits<>+44(SB)/4, $0x00000800
-DATA fifthBits<>+48(SB)/4, $0x00001000
-DATA fifthBits<>+52(SB)/4, $0x00002000
-DATA fifthBits<>+56(SB)/4, $0x00004000
-DATA fifthBits<>+60(SB)/4, $0x00008000
-DATA fifthBits<>+64(SB)/4, $0x00010000
-DATA fifthBits<>+68(SB)/4, $0x00020000
-DATA fifthBits<>+72(SB)/4, $0x00040000
-DATA fifthBits<>+76(SB)/4, $0x00080000
-DATA fifthBits<>+80(SB)/4, $0x00100000
-DATA fifthBits<>+84(SB)/4, $0x00200000
-DATA fifthBits<>+88(SB)/4, $0x00400000
-DATA fifthBits<>+92(SB)/4, $0x00800000
-DATA fifthBits<>+96(SB)/4, $0x01000000
-DATA fifthBits<>+100(SB)/4, $0x02000000
-DATA fifthBits<>+104(SB)/4, $0x04000000
-DATA fifthBits<>+108(SB)/4, $0x08000000
-DATA fifthBits<>+112(SB)/4, $0x10000000
-DATA fifthBits<>+116(SB)/4, $0x20000000
-DATA fifthBits<>+120(SB)/4, $0x40000000
-DATA fifthBits<>+124(SB)/4, $0x80000000
-GLOBL fifthBits<>(SB), RODATA|NOPTR, $128
-
-// func decodeQ40Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ40Vec256(SB), $0-48
-	MOVQ         dst+0(FP), AX
-	MOVQ         dstStride+32(FP), CX
-	SHLQ         $0x02, CX
-	MOVQ         src+8(FP), DX
-	MOVQ         srcStride+40(FP), BX
-	MOVQ         blocks+24(FP), SI
-	MOVQ         group+16(FP), DI
-	VBROADCASTSS c0000000800000008<>+0(SB), Y0
-	CMPQ         DI, $0x00
-	JNE          after0
-
-group0:
-	VBROADCASTSS (DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x00, Y1, Y1
-	VPMOVZXBD    2(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, (AX)
-	VPMOVZXBD    10(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 32(AX)
-	VPMOVZXBD    2(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 64(AX)
-	VPMOVZXBD    10(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	VZEROUPPER
-	RET
-
-DATA c0000000800000008<>+0(SB)/8, $0x0000000800000008
-GLOBL c0000000800000008<>(SB), RODATA|NOPTR, $8
-
-// func decodeQ41Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ41Vec256(SB), $0-48
-	MOVQ dst+0(FP), AX
-	MOVQ dstStride+32(FP), CX
-	SHLQ $0x02, CX
-	MOVQ src+8(FP), DX
-	MOVQ srcStride+40(FP), BX
-	MOVQ blocks+24(FP), SI
-	MOVQ group+16(FP), DI
-	CMPQ DI, $0x00
-	JNE  after0
-
-group0:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS (DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VPMOVZXBD    4(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, (AX)
-	VPMOVZXBD    12(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 32(AX)
-	VPMOVZXBD    4(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 64(AX)
-	VPMOVZXBD    12(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	VZEROUPPER
-	RET
-
-// func decodeQ50Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ50Vec256(SB), $0-48
-	MOVQ         dst+0(FP), AX
-	MOVQ         dstStride+32(FP), CX
-	SHLQ         $0x02, CX
-	MOVQ         src+8(FP), DX
-	MOVQ         srcStride+40(FP), BX
-	MOVQ         blocks+24(FP), SI
-	MOVQ         group+16(FP), DI
-	VBROADCASTSS c0000001000000010<>+0(SB), Y0
-	CMPQ         DI, $0x00
-	JNE          after0
-
-group0:
-	VBROADCASTSS (DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x00, Y1, Y1
-	VBROADCASTSS 2(DX), Y3
-	VMOVDQU      fifthBits<>+0(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    6(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, (AX)
-	VBROADCASTSS 2(DX), Y3
-	VMOVDQU      fifthBits<>+32(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    14(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 32(AX)
-	VBROADCASTSS 2(DX), Y3
-	VMOVDQU      fifthBits<>+64(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    6(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 64(AX)
-	VBROADCASTSS 2(DX), Y3
-	VMOVDQU      fifthBits<>+96(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    14(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VPSUBD       Y0, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	VZEROUPPER
-	RET
-
-DATA c0000001000000010<>+0(SB)/8, $0x0000001000000010
-GLOBL c0000001000000010<>(SB), RODATA|NOPTR, $8
-
-// func decodeQ51Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ51Vec256(SB), $0-48
-	MOVQ dst+0(FP), AX
-	MOVQ dstStride+32(FP), CX
-	SHLQ $0x02, CX
-	MOVQ src+8(FP), DX
-	MOVQ srcStride+40(FP), BX
-	MOVQ blocks+24(FP), SI
-	MOVQ group+16(FP), DI
-	CMPQ DI, $0x00
-	JNE  after0
-
-group0:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS (DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 4(DX), Y3
-	VMOVDQU      fifthBits<>+0(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    8(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, (AX)
-	VBROADCASTSS 4(DX), Y3
-	VMOVDQU      fifthBits<>+32(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    16(DX), Y2
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 32(AX)
-	VBROADCASTSS 4(DX), Y3
-	VMOVDQU      fifthBits<>+64(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    8(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 64(AX)
-	VBROADCASTSS 4(DX), Y3
-	VMOVDQU      fifthBits<>+96(SB), Y2
-	VPAND        Y2, Y3, Y3
-	VPCMPEQD     Y2, Y3, Y3
-	VPMOVZXBD    16(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VADDPS       Y1, Y2, Y2
-	VMOVUPS      Y2, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	VZEROUPPER
-	RET
-
-// func decodeQ80Vec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ80Vec256(SB), $0-48
-	MOVQ dst+0(FP), AX
-	MOVQ dstStride+32(FP), CX
-	SHLQ $0x02, CX
-	MOVQ src+8(FP), DX
-	MOVQ srcStride+40(FP), BX
-	MOVQ blocks+24(FP), SI
-	MOVQ group+16(FP), DI
-	CMPQ DI, $0x00
-	JNE  after0
-
-group0:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VPMOVZXBD    2(DX), Y1
-	VPSLLD       $0x18, Y1, Y1
-	VPSRAD       $0x18, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    10(DX), Y1
-	VPSLLD       $0x18, Y1, Y1
-	VPSRAD       $0x18, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    18(DX), Y1
-	VPSLLD       $0x18, Y1, Y1
-	VPSRAD       $0x18, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    26(DX), Y1
-	VPSLLD       $0x18, Y1, Y1
-	VPSRAD       $0x18, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	VZEROUPPER
-	RET
-
-// func decodeQ4KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ4KVec256(SB), $0-48
-	MOVQ dst+0(FP), AX
-	MOVQ dstStride+32(FP), CX
-	SHLQ $0x02, CX
-	MOVQ src+8(FP), DX
-	MOVQ srcStride+40(FP), BX
-	MOVQ blocks+24(FP), SI
-	MOVQ group+16(FP), DI
-	CMPQ DI, $0x00
-	JNE  after0
-
-group0:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x1a, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    16(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    24(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    32(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    40(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	CMPQ DI, $0x01
-	JNE  after1
-
-group1:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x12, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x12, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    16(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    24(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    32(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    40(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group1
-
-after1:
-	CMPQ DI, $0x02
-	JNE  after2
-
-group2:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x0a, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x0a, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    48(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    56(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    64(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    72(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group2
-
-after2:
-	CMPQ DI, $0x03
-	JNE  after3
-
-group3:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x02, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x02, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    48(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    56(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    64(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    72(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group3
-
-after3:
-	CMPQ DI, $0x04
-	JNE  after4
-
-group4:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    80(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    88(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    96(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    104(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group4
-
-after4:
-	CMPQ DI, $0x05
-	JNE  after5
-
-group5:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x14, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x10, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x10, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    80(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    88(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    96(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    104(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group5
-
-after5:
-	CMPQ DI, $0x06
-	JNE  after6
-
-group6:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x0c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x08, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x08, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x08, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    112(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    120(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    128(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    136(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group6
-
-after6:
-	CMPQ DI, $0x07
-	JNE  after7
-
-group7:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x04, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x00, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x00, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x00, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    112(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    120(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    128(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    136(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group7
-
-after7:
-	VZEROUPPER
-	RET
-
-// func decodeQ5KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ5KVec256(SB), $0-48
-	MOVQ dst+0(FP), AX
-	MOVQ dstStride+32(FP), CX
-	SHLQ $0x02, CX
-	MOVQ src+8(FP), DX
-	MOVQ srcStride+40(FP), BX
-	MOVQ blocks+24(FP), SI
-	MOVQ group+16(FP), DI
-	CMPQ DI, $0x00
-	JNE  after0
-
-group0:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x1a, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    48(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    56(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    64(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    72(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1f, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	CMPQ DI, $0x01
-	JNE  after1
-
-group1:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x12, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x12, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    48(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1e, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    56(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1e, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    64(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1e, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    72(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1e, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group1
-
-after1:
-	CMPQ DI, $0x02
-	JNE  after2
-
-group2:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x0a, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x0a, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    80(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1d, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    88(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1d, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    96(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1d, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    104(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1d, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group2
-
-after2:
-	CMPQ DI, $0x03
-	JNE  after3
-
-group3:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 4(DX), Y1
-	VPSLLD       $0x02, Y1, Y1
-	VPSRLD       $0x1a, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 8(DX), Y2
-	VPSLLD       $0x02, Y2, Y2
-	VPSRLD       $0x1a, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    80(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1c, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    88(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1c, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    96(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1c, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    104(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1c, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group3
-
-after3:
-	CMPQ DI, $0x04
-	JNE  after4
-
-group4:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    112(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1b, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    120(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1b, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    128(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1b, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    136(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1b, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group4
-
-after4:
-	CMPQ DI, $0x05
-	JNE  after5
-
-group5:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x14, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x10, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x10, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    112(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x1a, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    120(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x1a, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    128(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x1a, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    136(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x1a, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group5
-
-after5:
-	CMPQ DI, $0x06
-	JNE  after6
-
-group6:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x0c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x08, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x08, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x08, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    144(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x19, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    152(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x19, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    160(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x19, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    168(DX), Y0
-	VPSLLD       $0x1c, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x19, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group6
-
-after6:
-	CMPQ DI, $0x07
-	JNE  after7
-
-group7:
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x00, Y0, Y0
-	VBROADCASTSS 12(DX), Y1
-	VPSLLD       $0x04, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VBROADCASTSS 4(DX), Y2
-	VPSLLD       $0x00, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y0, Y1, Y1
-	VBROADCASTSS (DX), Y0
-	VCVTPH2PS    X0, Y0
-	VPSHUFD      $0x55, Y0, Y0
-	VBROADCASTSS 12(DX), Y2
-	VPSLLD       $0x00, Y2, Y2
-	VPSRLD       $0x1c, Y2, Y2
-	VBROADCASTSS 8(DX), Y3
-	VPSLLD       $0x00, Y3, Y3
-	VPSRLD       $0x1e, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y0, Y2, Y2
-	VPMOVZXBD    144(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    16(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, (AX)
-	VPMOVZXBD    152(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    24(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 32(AX)
-	VPMOVZXBD    160(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    32(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 64(AX)
-	VPMOVZXBD    168(DX), Y0
-	VPSLLD       $0x18, Y0, Y0
-	VPSRLD       $0x1c, Y0, Y0
-	VPMOVZXBD    40(DX), Y3
-	VPSLLD       $0x18, Y3, Y3
-	VPSRLD       $0x1f, Y3, Y3
-	VPSLLD       $0x04, Y3, Y3
-	VPOR         Y3, Y0, Y0
-	VCVTDQ2PS    Y0, Y0
-	VMULPS       Y1, Y0, Y0
-	VSUBPS       Y2, Y0, Y0
-	VMOVUPS      Y0, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group7
-
-after7:
-	VZEROUPPER
-	RET
-
-// func decodeQ6KVec256(dst *float32, src *byte, group int, blocks int, dstStride int, srcStride int)
-// Requires: AVX, AVX2, F16C
-TEXT ·decodeQ6KVec256(SB), $0-48
-	MOVQ         dst+0(FP), AX
-	MOVQ         dstStride+32(FP), CX
-	SHLQ         $0x02, CX
-	MOVQ         src+8(FP), DX
-	MOVQ         srcStride+40(FP), BX
-	MOVQ         blocks+24(FP), SI
-	MOVQ         group+16(FP), DI
-	VBROADCASTSS c0000002000000020<>+0(SB), Y0
-	CMPQ         DI, $0x00
-	JNE          after0
-
-group0:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 192(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 192(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    (DX), Y1
-	VPMOVZXBD    128(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    8(DX), Y1
-	VPMOVZXBD    136(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    16(DX), Y1
-	VPMOVZXBD    144(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    24(DX), Y1
-	VPMOVZXBD    152(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group0
-
-after0:
-	CMPQ DI, $0x01
-	JNE  after1
-
-group1:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 194(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 194(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    32(DX), Y1
-	VPMOVZXBD    128(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    40(DX), Y1
-	VPMOVZXBD    136(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    48(DX), Y1
-	VPMOVZXBD    144(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    56(DX), Y1
-	VPMOVZXBD    152(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group1
-
-after1:
-	CMPQ DI, $0x02
-	JNE  after2
-
-group2:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 196(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 196(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    (DX), Y1
-	VPMOVZXBD    128(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    8(DX), Y1
-	VPMOVZXBD    136(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    16(DX), Y1
-	VPMOVZXBD    144(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    24(DX), Y1
-	VPMOVZXBD    152(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group2
-
-after2:
-	CMPQ DI, $0x03
-	JNE  after3
-
-group3:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 198(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 198(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    32(DX), Y1
-	VPMOVZXBD    128(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    40(DX), Y1
-	VPMOVZXBD    136(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    48(DX), Y1
-	VPMOVZXBD    144(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    56(DX), Y1
-	VPMOVZXBD    152(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group3
-
-after3:
-	CMPQ DI, $0x04
-	JNE  after4
-
-group4:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 200(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 200(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    64(DX), Y1
-	VPMOVZXBD    160(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    72(DX), Y1
-	VPMOVZXBD    168(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    80(DX), Y1
-	VPMOVZXBD    176(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    88(DX), Y1
-	VPMOVZXBD    184(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1e, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group4
-
-after4:
-	CMPQ DI, $0x05
-	JNE  after5
-
-group5:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 202(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 202(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    96(DX), Y1
-	VPMOVZXBD    160(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    104(DX), Y1
-	VPMOVZXBD    168(DX), Y4
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    112(DX), Y1
-	VPMOVZXBD    176(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    120(DX), Y1
-	VPMOVZXBD    184(DX), Y2
-	VPSLLD       $0x1c, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1c, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group5
-
-after5:
-	CMPQ DI, $0x06
-	JNE  after6
-
-group6:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 204(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 204(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    64(DX), Y1
-	VPMOVZXBD    160(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    72(DX), Y1
-	VPMOVZXBD    168(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    80(DX), Y1
-	VPMOVZXBD    176(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    88(DX), Y1
-	VPMOVZXBD    184(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x1a, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group6
-
-after6:
-	CMPQ DI, $0x07
-	JNE  after7
-
-group7:
-	VBROADCASTSS 206(DX), Y1
-	VCVTPH2PS    X1, Y1
-	VPSHUFD      $0x55, Y1, Y1
-	VBROADCASTSS 206(DX), Y2
-	VPSLLD       $0x18, Y2, Y2
-	VPSRAD       $0x18, Y2, Y2
-	VCVTDQ2PS    Y2, Y2
-	VMULPS       Y1, Y2, Y2
-	VBROADCASTSS 206(DX), Y3
-	VPSLLD       $0x10, Y3, Y3
-	VPSRAD       $0x18, Y3, Y3
-	VCVTDQ2PS    Y3, Y3
-	VMULPS       Y1, Y3, Y3
-	VPMOVZXBD    96(DX), Y1
-	VPMOVZXBD    160(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, (AX)
-	VPMOVZXBD    104(DX), Y1
-	VPMOVZXBD    168(DX), Y4
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y4, Y4
-	VPSRLD       $0x1e, Y4, Y4
-	VPSLLD       $0x04, Y4, Y4
-	VPOR         Y4, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y2, Y1, Y1
-	VMOVUPS      Y1, 32(AX)
-	VPMOVZXBD    112(DX), Y1
-	VPMOVZXBD    176(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 64(AX)
-	VPMOVZXBD    120(DX), Y1
-	VPMOVZXBD    184(DX), Y2
-	VPSLLD       $0x18, Y1, Y1
-	VPSRLD       $0x1c, Y1, Y1
-	VPSLLD       $0x18, Y2, Y2
-	VPSRLD       $0x1e, Y2, Y2
-	VPSLLD       $0x04, Y2, Y2
-	VPOR         Y2, Y1, Y1
-	VPSUBD       Y0, Y1, Y1
-	VCVTDQ2PS    Y1, Y1
-	VMULPS       Y3, Y1, Y1
-	VMOVUPS      Y1, 96(AX)
-	ADDQ         CX, AX
-	ADDQ         BX, DX
-	DECQ         SI
-	JNZ          group7
-
-after7:
-	VZEROUPPER
-	RET
-
-DATA c0000002000000020<>+0(SB)/8, $0x0000002000000020
-GLOBL c0000002000000020<>(SB), RODATA|NOPTR, $8

@@ -7,6 +7,17 @@ package kernel
 // avx512Functions has the assembly for functions of the table, by their names.
 var avx512Functions = map[string]any{
 	"product":            productAVX512,
+	"unpackQ40":          unpackQ40AVX512,
+	"unpackQ41":          unpackQ41AVX512,
+	"unpackQ50":          unpackQ50AVX512,
+	"unpackQ51":          unpackQ51AVX512,
+	"unpackQ80":          unpackQ80AVX512,
+	"unpackQ4K":          unpackQ4KAVX512,
+	"unpackQ5K":          unpackQ5KAVX512,
+	"unpackQ6K":          unpackQ6KAVX512,
+	"stripAsColumns":     stripAsColumnsAVX512,
+	"stripAsRows":        stripAsRowsAVX512,
+	"multiplyStrip":      multiplyStripAVX512,
 	"winogradInput":      winogradInputAVX512,
 	"winogradInputGrad":  winogradInputGradAVX512,
 	"winogradOutput":     winogradOutputAVX512,
@@ -108,9 +119,21 @@ var avx512Functions = map[string]any{
 	"pack32":             pack32AVX512,
 	"unpack32":           unpack32AVX512,
 	"foldCRC":            foldCRCAVX512,
+	"quantizeInt8Wide":   quantizeInt8WideAVX512,
 }
 
 func productAVX512(w *panel)
+func unpackQ40AVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ41AVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ50AVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ51AVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ80AVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ4KAVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ5KAVX512(dst *uint32, src *byte, blocks, stride int)
+func unpackQ6KAVX512(dst *uint32, src *byte, blocks, stride int)
+func stripAsColumnsAVX512(dst *float32, strip *uint32, runs, stride int)
+func stripAsRowsAVX512(dst *float32, strip *uint32, runs, stride int)
+func multiplyStripAVX512(sums, a *float32, strip *uint32, rows, runs int, ahead uintptr, pace int)
 func winogradInputAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 func winogradInputGradAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 func winogradOutputAVX512(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
@@ -212,3 +235,4 @@ func unpackAdd64AVX512(acc []float64, src []byte) (done, read int)
 func pack32AVX512(dst []byte, x []float32) int
 func unpack32AVX512(dst []float32, src []byte) (done, read int)
 func foldCRCAVX512(state *[foldLen]byte, p []byte)
+func quantizeInt8WideAVX512(dst []uint32, x []float32, width int, flip uint32)

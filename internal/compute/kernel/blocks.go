@@ -10,25 +10,25 @@ type BlockFormat struct {
 
 	scales  []int // the offsets of its float16 numbers
 	generic func(dst *[groupLen]float32, block []byte, group int)
-	vector  *function[decodeFunc]
+	unpack  *function[unpackFunc] // see blocks_tile.go
 }
 
-// groupLen is the number of elements that are decoded at a time. A block has one group, or eight.
+// groupLen is the number of elements that the portable code decodes at a time. A block has one group, or eight.
 const groupLen = 32
 
-// decodeFunc decodes the same group of several blocks. dstStride counts elements, and srcStride bytes.
-type decodeFunc = func(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
+// unpackFunc unpacks consecutive blocks of the rows of half a strip. stride is the number of bytes between the rows.
+type unpackFunc = func(dst *uint32, src *byte, blocks, stride int)
 
 // BlockFormats lists all formats.
 var BlockFormats = []*BlockFormat{
-	{"Q4_0", 32, 18, []int{0}, decodeQ40, define[decodeFunc]("decodeQ40", nil)},
-	{"Q4_1", 32, 20, []int{0, 2}, decodeQ41, define[decodeFunc]("decodeQ41", nil)},
-	{"Q5_0", 32, 22, []int{0}, decodeQ50, define[decodeFunc]("decodeQ50", nil)},
-	{"Q5_1", 32, 24, []int{0, 2}, decodeQ51, define[decodeFunc]("decodeQ51", nil)},
-	{"Q8_0", 32, 34, []int{0}, decodeQ80, define[decodeFunc]("decodeQ80", nil)},
-	{"Q4_K", 256, 144, []int{0, 2}, decodeQ4K, define[decodeFunc]("decodeQ4K", nil)},
-	{"Q5_K", 256, 176, []int{0, 2}, decodeQ5K, define[decodeFunc]("decodeQ5K", nil)},
-	{"Q6_K", 256, 210, []int{208}, decodeQ6K, define[decodeFunc]("decodeQ6K", nil)},
+	{"Q4_0", 32, 18, []int{0}, decodeQ40, define[unpackFunc]("unpackQ40", nil)},
+	{"Q4_1", 32, 20, []int{0, 2}, decodeQ41, define[unpackFunc]("unpackQ41", nil)},
+	{"Q5_0", 32, 22, []int{0}, decodeQ50, define[unpackFunc]("unpackQ50", nil)},
+	{"Q5_1", 32, 24, []int{0, 2}, decodeQ51, define[unpackFunc]("unpackQ51", nil)},
+	{"Q8_0", 32, 34, []int{0}, decodeQ80, define[unpackFunc]("unpackQ80", nil)},
+	{"Q4_K", 256, 144, []int{0, 2}, decodeQ4K, define[unpackFunc]("unpackQ4K", nil)},
+	{"Q5_K", 256, 176, []int{0, 2}, decodeQ5K, define[unpackFunc]("unpackQ5K", nil)},
+	{"Q6_K", 256, 210, []int{208}, decodeQ6K, define[unpackFunc]("unpackQ6K", nil)},
 }
 
 // Blocks is a vector of quantized elements.
@@ -63,60 +63,26 @@ func (b Blocks) Finite() bool {
 }
 
 // Decode sets dst to the elements from at on. With Rows, that is fast only for multiples of 32 rows.
-func (b Blocks) Decode(dst []float32, at int) {
-	if b.Rows == 0 {
-		b.decodeRun(dst, at)
-		return
+func (b Blocks) Decode(dst []float32, at int) { new(blockBuffers).copy(dst, b, at) }
+
+// copy is [Blocks.Decode]. It decodes whole rows together, and parts of a row on their own.
+func (u *blockBuffers) copy(dst []float32, b Blocks, at int) {
+	cols := tileLen
+	if b.Rows > 0 {
+		cols = b.Len() / b.Rows
 	}
-	const few = 64 // columns, which stay in the L1 cache
-	var tile [few * groupLen]float32
-	cols := b.Len() / b.Rows
 	for len(dst) > 0 {
 		i, j := at/cols, at%cols
 		rows, n := 1, min(cols-j, len(dst))
 		if n == cols {
-			rows = min(len(dst)/cols, groupLen-i%groupLen)
+			rows = len(dst) / cols
 		}
-		for k := 0; k < n; k += few {
-			width := min(few, n-k)
-			b.decodeRows(tile[:], groupLen, (j+k)*b.Rows+i, b.Rows, width, rows)
-			transposeSteps(dst[k:], tile[:], width, rows, cols, groupLen)
+		if b.Rows > 0 {
+			u.decode(Steps{dst, cols}, b, b.Rows, patch{j, j + n, i, i + rows}, true)
+		} else {
+			u.decode(Steps{dst, cols}, b, cols, patch{i, i + rows, j, j + n}, false)
 		}
 		dst, at = dst[rows*n:], at+rows*n
-	}
-}
-
-// decodeRun decodes consecutive elements in the stored order.
-func (b Blocks) decodeRun(dst []float32, at int) {
-	const most = 4096 // elements at a time
-	for size := b.Format.Len; len(dst) > 0; {
-		rows, n := 1, min(size-at%size, len(dst))
-		if n == size {
-			rows = min(len(dst), most) / size
-		}
-		b.decodeRows(dst, size, at, size, rows, n)
-		dst, at = dst[rows*n:], at+rows*n
-	}
-}
-
-// decodeRows is like Half.widenRows, in the stored order. stride is a multiple of the length of a block.
-func (b Blocks) decodeRows(dst []float32, dstStride, at, stride, rows, n int) {
-	f := b.Format
-	apart := stride / f.Len * f.Bytes
-	for j := 0; j < n && rows > 0; {
-		block, group, skip := (at+j)/f.Len, (at+j)%f.Len/groupLen, (at+j)%groupLen
-		count := min(groupLen-skip, n-j)
-		to, from := dst[j:][:(rows-1)*dstStride+count], b.Data[block*f.Bytes:][:(rows-1)*apart+f.Bytes]
-		j += count
-		if count == groupLen && f.vector.run != nil {
-			f.vector.run(&to[0], &from[0], group, rows, dstStride, apart)
-			continue
-		}
-		whole := new([groupLen]float32)
-		for i := range rows {
-			f.generic(whole, from[i*apart:], group)
-			copy(to[i*dstStride:][:count], whole[skip:])
-		}
 	}
 }
 

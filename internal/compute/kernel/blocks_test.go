@@ -4,10 +4,13 @@ import (
 	"crypto/sha256"
 	"crypto/sha3"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/pages"
 )
 
 // randomBlocks returns n elements with finite scales, as testdata/blocks.py does.
@@ -109,28 +112,118 @@ func TestAQuantizedFactorChangesNoBit(t *testing.T) {
 	})
 }
 
-// BenchmarkBlocks multiplies by a kernel of Q4_K as a feedforward layer of LoRA does, and by its int8 copy.
-func BenchmarkBlocks(b *testing.B) {
-	const rows, inputs, units = 320, 2048, 8192
-	stored := Factor{Values: Values{Blocks: randomBlocks(BlockFormats[5], inputs*units)}, Stride: inputs}
-	x, y := slices.Repeat([]float32{1, -2, 3, 0.5}, rows*units/4), make([]float32, rows*units)
-	var s Scratch
-	for _, pass := range []string{"forward", "backward"} {
-		p := Product{M: rows, N: inputs, K: units, B: stored, C: y, Int8: true}
-		if pass == "forward" {
-			p.N, p.K, p.B.Transposed = units, inputs, true
+// quantizedProduct returns a product with the given blocks, and the same product with their decoded values. The bits of kind choose
+// the options, as in randomProduct.
+func quantizedProduct(t *testing.T, src *source, f *BlockFormat, m, n, k, kind int) (narrow, wide Product) {
+	wide, _ = randomProduct(t, src, m, n, k, kind)
+	b := randomBlocks(f, k*n)
+	_, wide.B.Stride = wide.B.stored(k, n)
+	wide.B.Float32 = decoded(b)
+	narrow = wide
+	narrow.B.Values = Values{Blocks: b}
+	return narrow, wide
+}
+
+func TestAFewRowsOfAQuantizedProductChangeNoBit(t *testing.T) {
+	const transposedB = 2
+	each(t, func(t *testing.T) {
+		src, s := source(63), new(Scratch)
+		for m := 1; m <= 2*active.rowsDecoding+1; m++ {
+			f := BlockFormats[m%len(BlockFormats)]
+			narrow, wide := quantizedProduct(t, &src, f, m, 33+src.below(32), tileLen+f.Len, m%4*4|transposedB)
+			wide.A.Float32[src.below(len(wide.A.Float32))] = -float32(math.NaN())
+			sameBits(t, fmt.Sprintf("%s m=%d", f.Name, m), multiplied(t, s, narrow), multiplied(t, s, wide))
 		}
-		p.A, p.Stride = Factor{Values: Values{Float32: x}, Stride: p.K}, p.N
-		for _, weights := range []string{"blocks", "copy"} {
-			if weights == "copy" {
-				p.Quantized = s.Quantize(p.B, p.K, p.N)
+	})
+}
+
+// Threads cut the columns of c at multiples of 32, and so within the blocks that run along the rows of b.
+func TestThreadsMayCutBlocks(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src, alone, shared := source(64), new(Scratch), sharing(5)
+		for _, f := range []*BlockFormat{BlockFormats[0], BlockFormats[5]} {
+			narrow, wide := quantizedProduct(t, &src, f, 3, 3*tileLen, 70, 0)
+			for _, wide.Int8 = range []bool{false, true} {
+				narrow.Int8 = wide.Int8
+				sameBits(t, fmt.Sprintf("%s int8=%v", f.Name, wide.Int8), multiplied(t, shared, narrow), multiplied(t, alone, wide))
 			}
-			b.Run(pass+"/"+weights, func(b *testing.B) {
-				for b.Loop() {
-					s.Multiply(&p)
+		}
+	})
+}
+
+// BenchmarkBlocks has the products of a feed-forward layer of SmolLM2-1.7B on one thread, with weights that don't fit in the caches:
+// inference for several numbers of rows, and both passes of training with int8, from the blocks and from their int8 copy.
+func BenchmarkBlocks(b *testing.B) {
+	const inputs, units, layers = 2048, 8192, 8
+	src, s := source(1), new(Scratch)
+	x, y := src.normal(320*units), make([]float32, 320*units)
+	for _, f := range BlockFormats {
+		var stored [layers]Factor
+		for i := range stored {
+			stored[i] = Factor{Values: Values{Blocks: Blocks{Format: f}}, Stride: inputs}
+		}
+		run := func(name string, m int, forward, int8, copied bool) {
+			eachAssembly(b, fmt.Sprintf("%s/%s/m=%d", f.Name, name, m), func(b *testing.B) {
+				var products [layers]Product
+				for i := range products {
+					if stored[i].Blocks.Data == nil {
+						stored[i].Blocks.Data = pages.Make[byte](inputs * units / f.Len * f.Bytes)
+						repeat(stored[i].Blocks.Data, randomBlocks(f, 64*inputs).Data)
+					}
+					p := Product{M: m, N: inputs, K: units, B: stored[i], C: y, Int8: int8}
+					if forward {
+						p.N, p.K, p.B.Transposed = units, inputs, true
+					}
+					p.A, p.Stride = Factor{Values: Values{Float32: x}, Stride: p.K}, p.N
+					if copied {
+						p.Quantized = s.Quantize(p.B, p.K, p.N)
+					}
+					products[i] = p
 				}
-				b.ReportMetric(2*rows*inputs*units*float64(b.N)/b.Elapsed().Seconds()/1e9, "Gop/s")
+				for i := 0; b.Loop(); i++ {
+					s.Multiply(&products[i%layers])
+				}
+				perSecond := float64(b.N) / b.Elapsed().Seconds() / 1e9
+				b.ReportMetric(2*float64(m)*inputs*units*perSecond, "Gop/s")
+				b.ReportMetric(float64(len(stored[0].Blocks.Data))*perSecond, "GB/s")
 			})
 		}
+		for _, m := range []int{1, 4, 16, 17, 256} {
+			run("inference", m, true, false, false)
+		}
+		for _, m := range []int{140, 320} {
+			run("forward", m, true, true, false)
+			run("forward-copy", m, true, true, true)
+			run("backward", m, false, true, false)
+			run("backward-copy", m, false, true, true)
+		}
+	}
+}
+
+// eachAssembly runs a benchmark in each variant but the portable one.
+func eachAssembly(b *testing.B, name string, run func(b *testing.B)) {
+	defer func(was string) { must(b, Use(was)) }(Name())
+	for _, v := range variants[:len(variants)-1] {
+		must(b, Use(v.name))
+		b.Run(name+"/"+v.name, run)
+	}
+}
+
+// repeat fills dst with copies of part.
+func repeat(dst, part []byte) {
+	for chunk := range slices.Chunk(dst, len(part)) {
+		copy(chunk, part)
+	}
+}
+
+// BenchmarkMemory reads a vector that doesn't fit in the caches, which bounds a product of one row.
+func BenchmarkMemory(b *testing.B) {
+	x := pages.Float32s(64 << 20)
+	for i := range x {
+		x[i] = 1
+	}
+	b.SetBytes(4 * int64(len(x)))
+	for b.Loop() {
+		MaxExponent(x)
 	}
 }

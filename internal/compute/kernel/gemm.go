@@ -7,11 +7,12 @@ import "fmt"
 type Scratch struct {
 	packed        []float32 // a column of b as wide as a tile, kBlock rows high
 	packedA       []float32 // a block of a
-	wide          []float32 // a part of a 16-bit b
+	wide          []float32 // a part of a narrow b
 	thin          []float32 // the small matrix of a low-rank product
 	splitRooms    []float32 // see splitAttention
 	splitTiles    []float32
 	int8          int8Buffers
+	blocks        blockBuffers
 	turn          *turnBuffers
 	image         []float32 // of a convolution, with its border
 	parts         []float32 // of the windows of several samples

@@ -171,8 +171,8 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 	lo, hi = lo*maxCols, min(hi*maxCols, p.N)
 	t := &s.int8.tile
 	t.blocks, t.sums = p.blocks, grow(&s.int8.sums, maxTileRows*maxCols)
-	for j0 := lo; j0 < hi; j0 += int8Columns {
-		j1 := min(j0+int8Columns, hi)
+	for j0, j1 := lo, lo; j0 < hi; j0 = j1 {
+		j1 = p.columnsEnd(j0, hi)
 		b, next, end := p.columns(s, j0, j1, hi)
 		for i0 := p.rows.i0; i0 < p.rows.i1; i0 += stripRows {
 			a, i1 := p.packed[(i0-p.rows.i0)*size:], min(i0+stripRows, p.rows.i1)
@@ -198,6 +198,15 @@ func (p int8Part) multiply(s *Scratch, lo, hi int) {
 	*t = int8Tile{} // drop the references to the caller's memory
 }
 
+// columnsEnd returns the end of the columns from j on that are packed together, at most hi. Blocks that run along the rows of b are packed
+// in whole tiles.
+func (p *int8Part) columnsEnd(j, hi int) int {
+	if p.ready == nil && p.B.Blocks.Format != nil && !p.B.Transposed {
+		return min(j-j%tileLen+tileLen, hi)
+	}
+	return min(j+int8Columns, hi)
+}
+
 // columns returns the strips of b from column j0 to j1, and arranges that the following ones are prefetched. If b is quantized, the
 // tiles do that, up to the address end. Otherwise next does, up to column hi.
 func (p *int8Part) columns(s *Scratch, j0, j1, hi int) (b []uint32, next lookahead, end uintptr) {
@@ -207,12 +216,11 @@ func (p *int8Part) columns(s *Scratch, j0, j1, hi int) (b []uint32, next lookahe
 		t.ahead = addressOf(b, (j1-j0)*size)
 		return b, lookahead{}, addressOf(b, 2*(j1-j0)*size)
 	}
-	b = grow(&s.int8.b, size*int8Columns)
+	b = grow(&s.int8.b, size*wholeStrips(j1-j0))
 	packing := int8Packing{p.code, b, p.B, patch{p.rows.j0, p.rows.j1, j0, j1}, p.code.cols, false}
-	_, blocks, groups := packing.grid()
-	packing.pieces(s, 0, blocks*groups)
+	packing.pack(s, 0, packing.items())
 	t.ahead = addressOf(b, 0)
-	return b, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, min(j1+int8Columns, hi)}), t.ahead
+	return b, p.B.lookahead(patch{p.rows.j0, p.rows.j1, j1, p.columnsEnd(j1, hi)}), t.ahead
 }
 
 // zeroRow is never written. A product without a bias starts from it.

@@ -27,8 +27,8 @@ const (
 )
 
 // stagedStride is the distance between the elements of a block while it is quantized. With a power of two, loads would wait for
-// unrelated stores.
-const stagedStride = 72
+// unrelated stores. It is a multiple of a cache line.
+const stagedStride = 80
 
 // signedBytes makes the bytes of a word signed, if they are their value plus 128.
 const signedBytes = 0x80808080
@@ -53,21 +53,27 @@ func (k *int8Packing) grid() (group, blocks, groups int) {
 	return group, (k.p.i1 - k.p.i0 + Int8Block - 1) / Int8Block, (k.p.j1 - k.p.j0 + group - 1) / group
 }
 
-// run packs all pieces, with the help of idle threads.
-func (k int8Packing) run(s *Scratch) {
-	const passes = 3 // that take as long as quantizing
+// items returns the number of items that can be packed independently: pieces, or tiles of quantized blocks.
+func (k *int8Packing) items() int {
+	if k.f.Blocks.Format != nil {
+		_, _, tiles := k.blockTiles()
+		return tiles
+	}
 	_, blocks, groups := k.grid()
-	Share(s, s.Dynamic(passes*PassCost((k.p.i1-k.p.i0)*(k.p.j1-k.p.j0))), blocks*groups, k, int8Packing.pieces)
+	return blocks * groups
 }
 
-// pieces packs pieces lo to hi.
-func (k int8Packing) pieces(s *Scratch, lo, hi int) {
-	flip, quantize, p, width := uint32(signedBytes), quantizeInt8Kernel.run, k.p, k.width
-	if k.unsigned {
-		flip = 0
-	}
-	if k.code.variants == nil { // the other codes are checked against it
-		quantize = quantizeInt8Generic
+// run packs all items, with the help of idle threads.
+func (k int8Packing) run(s *Scratch) {
+	const passes = 3 // that take as long as quantizing
+	Share(s, s.Dynamic(passes*PassCost((k.p.i1-k.p.i0)*(k.p.j1-k.p.j0))), k.items(), k, int8Packing.pack)
+}
+
+// pack packs items lo to hi.
+func (k int8Packing) pack(s *Scratch, lo, hi int) {
+	if k.f.Blocks.Format != nil {
+		k.packTiles(s, lo, hi)
+		return
 	}
 	group, blocks, groups := k.grid()
 	for i := lo; i < hi; i++ {
@@ -75,17 +81,36 @@ func (k int8Packing) pieces(s *Scratch, lo, hi int) {
 		if k.f.Transposed {
 			block, first = i%blocks, i/blocks*group
 		}
-		q, j := p.i0+block*Int8Block, p.j0+first
-		x := s.stage(&k.f, patch{q, min(q+Int8Block, p.i1), j, min(j+group, p.j1)})
-		lanes := min(group, p.j1-j)
-		for lane := first; lane < first+lanes; lane += 8 {
-			at := (lane/width*blocks+block)*stripWords*width + lane%width
-			quantize(k.dst[at:at+sumRow*width+8], x[lane-first:], width, flip)
+		q, j := k.p.i0+block*Int8Block, k.p.j0+first
+		piece := patch{q, min(q+Int8Block, k.p.i1), j, min(j+group, k.p.j1)}
+		k.quantize(s.stage(&k.f, piece), piece)
+	}
+}
+
+// quantize writes a piece, which is staged in x, to its strips.
+func (k *int8Packing) quantize(x []float32, piece patch) {
+	flip, width := uint32(signedBytes), k.width
+	if k.unsigned {
+		flip = 0
+	}
+	blocks, block := (k.p.i1-k.p.i0+Int8Block-1)/Int8Block, (piece.i0-k.p.i0)/Int8Block
+	strip, lane := (piece.j0-k.p.j0)/width, (piece.j0-k.p.j0)%width
+	for done, n := 0, piece.j1-piece.j0; done < n; {
+		quantize, lanes := quantizeInt8Kernel.run, 8
+		if k.code.variants == nil { // the other codes are checked against it
+			quantize = quantizeInt8Generic
+		} else if quantizeInt8WideKernel.run != nil && min(n-done, width-lane) >= 16 {
+			quantize, lanes = quantizeInt8WideKernel.run, 16
+		}
+		at := (strip*blocks+block)*stripWords*width + lane
+		quantize(k.dst[at:at+sumRow*width+lanes], x[done:], width, flip)
+		if done, lane = done+lanes, lane+lanes; lane == width {
+			strip, lane = strip+1, 0
 		}
 	}
 }
 
-// stage returns up to 64 by 64 elements of a factor as float32, with zeros below them and up to the next multiple of eight columns.
+// stage returns up to 64 by 64 elements of a factor without blocks as float32, with zeros below them and up to the next multiple of eight columns.
 func (s *Scratch) stage(f *Factor, p patch) []float32 {
 	x := grow(&s.int8.staged, Int8Block*stagedStride)
 	k := p.i1 - p.i0
@@ -98,7 +123,7 @@ func (s *Scratch) stage(f *Factor, p patch) []float32 {
 	case narrow && f.Transposed:
 		transposeSteps(x, s.widened(f, p).x, n, k, stagedStride, k)
 	case narrow:
-		f.widenRows(x, stagedStride, at, f.Stride, k, n)
+		f.Half.widenRows(x, stagedStride, at, f.Stride, k, n)
 	case f.Transposed:
 		transposeSteps(x, f.Float32[at:], n, k, stagedStride, f.Stride)
 	default:
@@ -107,7 +132,11 @@ func (s *Scratch) stage(f *Factor, p patch) []float32 {
 	return x
 }
 
-var quantizeInt8Kernel = define("quantizeInt8", quantizeInt8Generic)
+var (
+	quantizeInt8Kernel = define("quantizeInt8", quantizeInt8Generic)
+	// quantizeInt8WideKernel writes 16 lanes.
+	quantizeInt8WideKernel = define[func(dst []uint32, x []float32, width int, flip uint32)]("quantizeInt8Wide", nil)
+)
 
 // quantizeInt8Generic writes eight lanes of a block of a strip. It may overwrite those of x. The words of a NaN's block are undefined.
 func quantizeInt8Generic(dst []uint32, x []float32, width int, flip uint32) {

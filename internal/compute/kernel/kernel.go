@@ -58,11 +58,12 @@ import (
 type variant struct {
 	name string
 
-	rows, cols int  // the largest tile
-	rowsOne    int  // height of the largest tile of half that width
-	rowsFour   int  // up to which height a tile may have twice that width
-	packs      bool // its product can write panel.pack
-	copiesFor  int  // least number of columns of c for which a transposed a is copied at any stride; see chooseA
+	rows, cols   int  // the largest tile
+	rowsOne      int  // height of the largest tile of half that width
+	rowsFour     int  // up to which height a tile may have twice that width
+	rowsDecoding int  // height of the largest tile that decodes blocks in registers; 0 if there is none
+	packs        bool // its product can write panel.pack
+	copiesFor    int  // least number of columns of c for which a transposed a is copied at any stride; see chooseA
 }
 
 // variants lists the variants that this CPU can run, the fastest first. The portable one

@@ -21,20 +21,20 @@ func (v Values) Copy(dst []float32, at int) {
 	}
 }
 
+// Copy is [Values.Copy] without allocations.
+func (s *Scratch) Copy(dst []float32, v Values, at int) {
+	if v.Blocks.Format != nil {
+		s.blocks.copy(dst, v.Blocks, at)
+	} else {
+		v.Copy(dst, at)
+	}
+}
+
 // Len returns the number of elements.
 func (v Values) Len() int { return len(v.Float32) + len(v.Half.Bits) + v.Blocks.Len() }
 
 // Narrow reports whether the elements are stored in fewer bits than float32 has.
 func (v Values) Narrow() bool { return v.Half.Bits != nil || v.Blocks.Format != nil }
-
-// widenRows is Half.widenRows for any narrow values.
-func (v *Values) widenRows(dst []float32, dstStride, at, stride, rows, n int) {
-	if v.Blocks.Format != nil {
-		v.Blocks.decodeRows(dst, dstStride, at, stride, rows, n)
-	} else {
-		v.Half.widenRows(dst, dstStride, at, stride, rows, n)
-	}
-}
 
 // Factor is a row-major matrix, or the transpose of one.
 type Factor struct {
@@ -106,6 +106,14 @@ func (f *Factor) stored(i, j int) (row, col int) {
 	return i, j
 }
 
+// storedPatch converts a part of the factor to that of the stored matrix, or back.
+func (f *Factor) storedPatch(p patch) patch {
+	if f.Transposed {
+		return patch{p.j0, p.j1, p.i0, p.i1}
+	}
+	return p
+}
+
 // at returns the index of element (i, j).
 func (f *Factor) at(i, j int) int {
 	i, j = f.stored(i, j)
@@ -122,57 +130,75 @@ func (f *Factor) matrix() matrix {
 func (s *Scratch) widened(f *Factor, p patch) matrix {
 	rows, cols := f.stored(p.i1-p.i0, p.j1-p.j0)
 	x := grow(&s.wide, rows*cols)
-	f.widenRows(x, cols, f.at(p.i0, p.j0), f.Stride, rows, cols)
+	if f.Blocks.Format != nil {
+		s.blocks.decode(Steps{x, p.j1 - p.j0}, f.Blocks, f.Stride, f.storedPatch(p), f.Transposed)
+		return matrix{x, p.j1 - p.j0, 1}
+	}
+	f.Half.widenRows(x, cols, f.at(p.i0, p.j0), f.Stride, rows, cols)
 	rs, cs := f.stored(cols, 1)
 	return matrix{x, rs, cs}
 }
 
-// narrowProduct widens b part by part, while the products with the part before prefetch it.
+// narrowProduct computes a product whose b has narrow values.
 func (s *Scratch) narrowProduct(p Product) {
 	const widenCost = 16 // multiply-adds per element
 	sharePatches(s, ProductCost(p.M+widenCost, p.N, p.K), p.M, p.N, p, func(p Product, s *Scratch, at patch) {
-		if rows := at.i1 - at.i0; rows == 1 && p.B.Transposed {
+		switch rows, half := at.i1-at.i0, p.B.Half.Bits != nil; {
+		case p.decodesInRegisters(rows):
+			s.fewRowsByBlocks(&p, at)
+		case half && p.B.Transposed && rows == 1:
 			s.finishRow(&p, at, at.j0)
-			return
-		} else if rows <= fewRows && !p.B.Transposed && p.B.Half.Bits != nil {
+		case half && !p.B.Transposed && rows <= fewRows:
 			s.halfRows(&p, at)
-			return
+		default:
+			s.widening(&p, at)
 		}
-		v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
-		tall, deep := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, groupLen)
-		w.crs, w.runs = p.Stride, 1
-		for i, high := at.i0, even(rows, BlockRows, tall); i < at.i1; i += high {
-			high = min(high, at.i1-i)
-			s.height = share(high, tall)
-			s.readers = s.height.tiles
-			for q := 0; q < p.K; q += deep {
-				var end epilogue
-				w.k, w.load = min(deep, p.K-q), min(q, 1)
-				if p.Accumulate {
-					w.load = 1
+	})
+}
+
+// widening computes a patch of c. It widens b part by part, while the products with the part before prefetch it.
+func (s *Scratch) widening(p *Product, at patch) {
+	v, w, a, rows := active, &s.panel, p.A.matrix(), at.i1-at.i0
+	tall, deep, widest := v.tallest(rows, at.j1-at.j0), even(p.K, kBlock, groupLen), 2*maxCols
+	blocks := p.B.Blocks.Format != nil
+	if blocks && !p.B.Transposed { // so that each tile is unpacked once
+		widest = tileLen
+	}
+	w.crs, w.runs = p.Stride, 1
+	for i, high := at.i0, even(rows, BlockRows, tall); i < at.i1; i += high {
+		high = min(high, at.i1-i)
+		s.height = share(high, tall)
+		s.readers = s.height.tiles
+		if blocks && p.B.Transposed { // a decoded part is packed already
+			s.readers = 0
+		}
+		for q := 0; q < p.K; q += deep {
+			var end epilogue
+			w.k, w.load = min(deep, p.K-q), min(q, 1)
+			if p.Accumulate {
+				w.load = 1
+			}
+			if q+w.k == p.K {
+				end = epilogue{p.Bias, p.ReLU}
+			}
+			s.chooseA(v, a, i, q, high, at.j1-at.j0)
+			for j, width := at.j0, 0; j < at.j1; j += width {
+				width = min(widest, at.j1-j)
+				if p.B.Transposed { // otherwise, narrow parts would touch each page too often
+					width = v.width(s.height, width)
 				}
-				if q+w.k == p.K {
-					end = epilogue{p.Bias, p.ReLU}
+				j1 := j + width
+				next := patch{q, q + w.k, j1, j1 + width}
+				if j1 == at.j1 {
+					next = patch{q + w.k, q + 2*w.k, at.j0, at.j0 + width}
 				}
-				s.chooseA(v, a, i, q, high, at.j1-at.j0)
-				for j, width := at.j0, 0; j < at.j1; j += width {
-					width = min(2*maxCols, at.j1-j)
-					if p.B.Transposed { // otherwise, narrow parts would touch each page too often
-						width = v.width(s.height, width)
-					}
-					j1 := j + width
-					next := patch{q, q + w.k, j1, j1 + width}
-					if j1 == at.j1 {
-						next = patch{q + w.k, q + 2*w.k, at.j0, at.j0 + width}
-					}
-					b := s.widened(&p.B, patch{q, q + w.k, j, j1})
-					w.prefetch = s.prefetchLists.ofNarrow(v, &p.B, next)
-					s.block(v, b, 0, j1-j, p.C[i*p.Stride+j:], end.columns(j, j1), false)
-				}
+				b := s.widened(&p.B, patch{q, q + w.k, j, j1})
+				w.prefetch = s.prefetchLists.ofNarrow(v, &p.B, next)
+				s.block(v, b, 0, j1-j, p.C[i*p.Stride+j:], end.columns(j, j1), false)
 			}
 		}
-		s.panel, s.a = panel{wide: w.wide}, matrix{}
-	})
+	}
+	s.panel, s.a = panel{wide: w.wide}, matrix{}
 }
 
 // fewRows is the number of rows of c up to which it is faster to widen b again for each than to copy it.

@@ -11,7 +11,7 @@ func native() []variant {
 	var vs []variant
 	x := &cpu.X86
 	if x.HasAVX512F && x.HasAVX512DQ && x.HasAVX512BW && x.HasAVX512VL && x.HasBMI2 {
-		vs = append(vs, variant{name: "avx512", rows: 12, cols: 32, rowsOne: 14, rowsFour: 6, packs: true, copiesFor: 1024})
+		vs = append(vs, variant{name: "avx512", rows: 12, cols: 32, rowsOne: 14, rowsFour: 6, rowsDecoding: 8, packs: true, copiesFor: 1024})
 	}
 	if x.HasAVX2 && x.HasFMA && x.HasBMI2 {
 		vs = append(vs, eightLanes("avx2"))

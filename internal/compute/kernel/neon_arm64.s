@@ -16867,6 +16867,4448 @@ packfull6number:
 	FSTPQ (F22, F23), 32(R0)
 	RET
 
+TEXT ·unpackQ40Vec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23800 // zip1 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec33821 // zip1 v1.2d, v1.2d, v3.2d
+	FMOVQ 80(R0), F2
+	FMOVQ 96(R0), F3
+	FMOVQ 96(R0), F4
+	WORD $0x4e030000 // tbl v0.16b, {v0.16b}, v3.16b
+	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
+	FMOVQ 112(R0), F3
+	FMOVQ 144(R0), F4
+	WORD $0x4e241c63 // and v3.16b, v3.16b, v4.16b
+	FMOVQ 160(R0), F4
+	WORD $0x4ea49c63 // mul v3.4s, v3.4s, v4.4s
+	FMOVQ 176(R0), F4
+	WORD $0x4ea48463 // add v3.4s, v3.4s, v4.4s
+	WORD $0x4e030000 // tbl v0.16b, {v0.16b}, v3.16b
+	FMOVQ 192(R0), F4
+	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
+	WORD $0x4e031020 // tbx v0.16b, {v1.16b}, v3.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 256(R1)
+	FSTPQ (F2, F2), 320(R1)
+	FSTPQ (F1, F0), 640(R1)
+	FSTPQ (F2, F2), 704(R1)
+	FMOVQ 2(R2), F0
+	FMOVQ 2(R5), F1
+	FMOVQ 2(R7), F2
+	FMOVQ 2(R8), F3
+	FMOVQ 2(R9), F4
+	FMOVQ 2(R10), F5
+	FMOVQ 2(R11), F6
+	FMOVQ 2(R12), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FMOVQ 224(R0), F6
+	FMOVQ 224(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 0(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FMOVQ 224(R0), F6
+	FMOVQ 224(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 384(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FMOVQ 224(R0), F6
+	FMOVQ 224(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 64(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FMOVQ 224(R0), F6
+	FMOVQ 224(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 448(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FMOVQ 224(R0), F6
+	FMOVQ 224(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 128(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FMOVQ 224(R0), F4
+	FMOVQ 224(R0), F5
+	WORD $0x6e248442 // sub v2.16b, v2.16b, v4.16b
+	WORD $0x6e258463 // sub v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 512(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FMOVQ 224(R0), F4
+	FMOVQ 224(R0), F5
+	WORD $0x6e248442 // sub v2.16b, v2.16b, v4.16b
+	WORD $0x6e258463 // sub v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 192(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FMOVQ 224(R0), F2
+	FMOVQ 224(R0), F3
+	WORD $0x6e228400 // sub v0.16b, v0.16b, v2.16b
+	WORD $0x6e238421 // sub v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 576(R1)
+	ADD $18, R2, R2
+	ADD $18, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ41Vec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23800 // zip1 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec33821 // zip1 v1.2d, v1.2d, v3.2d
+	FMOVQ 240(R0), F2
+	FMOVQ 240(R0), F3
+	WORD $0x4e020002 // tbl v2.16b, {v0.16b}, v2.16b
+	WORD $0x4e030023 // tbl v3.16b, {v1.16b}, v3.16b
+	FMOVQ 112(R0), F4
+	FMOVQ 144(R0), F5
+	WORD $0x4e251c84 // and v4.16b, v4.16b, v5.16b
+	FMOVQ 160(R0), F5
+	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
+	FMOVQ 176(R0), F5
+	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	FMOVQ 192(R0), F5
+	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
+	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 96(R0), F4
+	FMOVQ 96(R0), F5
+	WORD $0x4e040000 // tbl v0.16b, {v0.16b}, v4.16b
+	WORD $0x4e050021 // tbl v1.16b, {v1.16b}, v5.16b
+	FMOVQ 112(R0), F4
+	FMOVQ 144(R0), F5
+	WORD $0x4e251c84 // and v4.16b, v4.16b, v5.16b
+	FMOVQ 160(R0), F5
+	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
+	FMOVQ 176(R0), F5
+	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
+	WORD $0x4e040000 // tbl v0.16b, {v0.16b}, v4.16b
+	FMOVQ 192(R0), F5
+	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
+	WORD $0x4e041020 // tbx v0.16b, {v1.16b}, v4.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FSTPQ (F1, F0), 256(R1)
+	FSTPQ (F3, F2), 320(R1)
+	FSTPQ (F1, F0), 640(R1)
+	FSTPQ (F3, F2), 704(R1)
+	FMOVQ 4(R2), F0
+	FMOVQ 4(R5), F1
+	FMOVQ 4(R7), F2
+	FMOVQ 4(R8), F3
+	FMOVQ 4(R9), F4
+	FMOVQ 4(R10), F5
+	FMOVQ 4(R11), F6
+	FMOVQ 4(R12), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FSTPQ (F2, F3), 0(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 384(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FSTPQ (F2, F3), 64(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 448(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FSTPQ (F2, F3), 128(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 512(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FSTPQ (F2, F3), 192(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 576(R1)
+	ADD $20, R2, R2
+	ADD $20, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ50Vec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 80(R0), F2
+	FMOVQ 96(R0), F3
+	FMOVQ 96(R0), F6
+	WORD $0x4e030083 // tbl v3.16b, {v4.16b}, v3.16b
+	WORD $0x4e0600a6 // tbl v6.16b, {v5.16b}, v6.16b
+	FMOVQ 112(R0), F7
+	FMOVQ 144(R0), F8
+	WORD $0x4e281ce7 // and v7.16b, v7.16b, v8.16b
+	FMOVQ 160(R0), F8
+	WORD $0x4ea89ce7 // mul v7.4s, v7.4s, v8.4s
+	FMOVQ 176(R0), F8
+	WORD $0x4ea884e7 // add v7.4s, v7.4s, v8.4s
+	WORD $0x4e070063 // tbl v3.16b, {v3.16b}, v7.16b
+	FMOVQ 192(R0), F8
+	WORD $0x6e281ce7 // eor v7.16b, v7.16b, v8.16b
+	WORD $0x4e0710c3 // tbx v3.16b, {v6.16b}, v7.16b
+	WORD $0x0e217866 // fcvtl v6.4s, v3.4h
+	WORD $0x4e217863 // fcvtl2 v3.4s, v3.8h
+	FSTPQ (F6, F3), 256(R1)
+	FSTPQ (F2, F2), 320(R1)
+	FSTPQ (F6, F3), 640(R1)
+	FSTPQ (F2, F2), 704(R1)
+	FMOVQ 6(R2), F2
+	FMOVQ 6(R5), F3
+	FMOVQ 6(R7), F6
+	FMOVQ 6(R8), F7
+	FMOVQ 6(R9), F8
+	FMOVQ 6(R10), F9
+	FMOVQ 6(R11), F10
+	FMOVQ 6(R12), F11
+	WORD $0x4e86384c // zip1 v12.4s, v2.4s, v6.4s
+	WORD $0x4e87386d // zip1 v13.4s, v3.4s, v7.4s
+	WORD $0x4e8a390e // zip1 v14.4s, v8.4s, v10.4s
+	WORD $0x4e8b392f // zip1 v15.4s, v9.4s, v11.4s
+	WORD $0x4ece3990 // zip1 v16.2d, v12.2d, v14.2d
+	WORD $0x4ecf39b1 // zip1 v17.2d, v13.2d, v15.2d
+	WORD $0x4ece798c // zip2 v12.2d, v12.2d, v14.2d
+	WORD $0x4ecf79ad // zip2 v13.2d, v13.2d, v15.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8a7906 // zip2 v6.4s, v8.4s, v10.4s
+	WORD $0x4e8b7927 // zip2 v7.4s, v9.4s, v11.4s
+	WORD $0x4ec63848 // zip1 v8.2d, v2.2d, v6.2d
+	WORD $0x4ec73869 // zip1 v9.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	FMOVQ 256(R0), F10
+	WORD $0x4e241d4b // and v11.16b, v10.16b, v4.16b
+	WORD $0x4e251d4a // and v10.16b, v10.16b, v5.16b
+	WORD $0x6f30056b // ushr v11.4s, v11.4s, #16
+	WORD $0x6f30054a // ushr v10.4s, v10.4s, #16
+	FMOVQ 272(R0), F14
+	WORD $0x4eae9d6b // mul v11.4s, v11.4s, v14.4s
+	WORD $0x4eae9d4a // mul v10.4s, v10.4s, v14.4s
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d6b // and v11.16b, v11.16b, v14.16b
+	WORD $0x4e2f1d4a // and v10.16b, v10.16b, v15.16b
+	WORD $0x4eab1cc6 // orr v6.16b, v6.16b, v11.16b
+	WORD $0x4eaa1ce7 // orr v7.16b, v7.16b, v10.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 0(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	FMOVQ 288(R0), F10
+	WORD $0x4e201d4b // and v11.16b, v10.16b, v0.16b
+	WORD $0x4e211d4a // and v10.16b, v10.16b, v1.16b
+	FMOVQ 272(R0), F14
+	WORD $0x4eae9d6b // mul v11.4s, v11.4s, v14.4s
+	WORD $0x4eae9d4a // mul v10.4s, v10.4s, v14.4s
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d6b // and v11.16b, v11.16b, v14.16b
+	WORD $0x4e2f1d4a // and v10.16b, v10.16b, v15.16b
+	WORD $0x4eab1cc6 // orr v6.16b, v6.16b, v11.16b
+	WORD $0x4eaa1ce7 // orr v7.16b, v7.16b, v10.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 384(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d86 // and v6.16b, v12.16b, v6.16b
+	WORD $0x4e271da7 // and v7.16b, v13.16b, v7.16b
+	FMOVQ 304(R0), F10
+	WORD $0x4e241d4b // and v11.16b, v10.16b, v4.16b
+	WORD $0x4e251d4a // and v10.16b, v10.16b, v5.16b
+	WORD $0x6f2c056b // ushr v11.4s, v11.4s, #20
+	WORD $0x6f2c054a // ushr v10.4s, v10.4s, #20
+	FMOVQ 272(R0), F14
+	WORD $0x4eae9d6b // mul v11.4s, v11.4s, v14.4s
+	WORD $0x4eae9d4a // mul v10.4s, v10.4s, v14.4s
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d6b // and v11.16b, v11.16b, v14.16b
+	WORD $0x4e2f1d4a // and v10.16b, v10.16b, v15.16b
+	WORD $0x4eab1cc6 // orr v6.16b, v6.16b, v11.16b
+	WORD $0x4eaa1ce7 // orr v7.16b, v7.16b, v10.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 64(R1)
+	WORD $0x6f3c0586 // ushr v6.4s, v12.4s, #4
+	WORD $0x6f3c05a7 // ushr v7.4s, v13.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	FMOVQ 320(R0), F10
+	WORD $0x4e201d4b // and v11.16b, v10.16b, v0.16b
+	WORD $0x4e211d4a // and v10.16b, v10.16b, v1.16b
+	WORD $0x6f3c056b // ushr v11.4s, v11.4s, #4
+	WORD $0x6f3c054a // ushr v10.4s, v10.4s, #4
+	FMOVQ 272(R0), F12
+	WORD $0x4eac9d6b // mul v11.4s, v11.4s, v12.4s
+	WORD $0x4eac9d4a // mul v10.4s, v10.4s, v12.4s
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d6b // and v11.16b, v11.16b, v12.16b
+	WORD $0x4e2d1d4a // and v10.16b, v10.16b, v13.16b
+	WORD $0x4eab1cc6 // orr v6.16b, v6.16b, v11.16b
+	WORD $0x4eaa1ce7 // orr v7.16b, v7.16b, v10.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 448(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d06 // and v6.16b, v8.16b, v6.16b
+	WORD $0x4e271d27 // and v7.16b, v9.16b, v7.16b
+	FMOVQ 336(R0), F10
+	WORD $0x4e241d4b // and v11.16b, v10.16b, v4.16b
+	WORD $0x4e251d4a // and v10.16b, v10.16b, v5.16b
+	WORD $0x6f28056b // ushr v11.4s, v11.4s, #24
+	WORD $0x6f28054a // ushr v10.4s, v10.4s, #24
+	FMOVQ 272(R0), F12
+	WORD $0x4eac9d6b // mul v11.4s, v11.4s, v12.4s
+	WORD $0x4eac9d4a // mul v10.4s, v10.4s, v12.4s
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d6b // and v11.16b, v11.16b, v12.16b
+	WORD $0x4e2d1d4a // and v10.16b, v10.16b, v13.16b
+	WORD $0x4eab1cc6 // orr v6.16b, v6.16b, v11.16b
+	WORD $0x4eaa1ce7 // orr v7.16b, v7.16b, v10.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 128(R1)
+	WORD $0x6f3c0506 // ushr v6.4s, v8.4s, #4
+	WORD $0x6f3c0527 // ushr v7.4s, v9.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	FMOVQ 352(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	WORD $0x6f380529 // ushr v9.4s, v9.4s, #8
+	WORD $0x6f380508 // ushr v8.4s, v8.4s, #8
+	FMOVQ 272(R0), F10
+	WORD $0x4eaa9d29 // mul v9.4s, v9.4s, v10.4s
+	WORD $0x4eaa9d08 // mul v8.4s, v8.4s, v10.4s
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
+	WORD $0x4e2b1d08 // and v8.16b, v8.16b, v11.16b
+	WORD $0x4ea91cc6 // orr v6.16b, v6.16b, v9.16b
+	WORD $0x4ea81ce7 // orr v7.16b, v7.16b, v8.16b
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 512(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	FMOVQ 368(R0), F8
+	WORD $0x4e241d04 // and v4.16b, v8.16b, v4.16b
+	WORD $0x4e251d05 // and v5.16b, v8.16b, v5.16b
+	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
+	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
+	FMOVQ 272(R0), F8
+	WORD $0x4ea89c84 // mul v4.4s, v4.4s, v8.4s
+	WORD $0x4ea89ca5 // mul v5.4s, v5.4s, v8.4s
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	FMOVQ 192(R0), F6
+	FMOVQ 192(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 192(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FMOVQ 384(R0), F4
+	WORD $0x4e201c80 // and v0.16b, v4.16b, v0.16b
+	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
+	WORD $0x6f340400 // ushr v0.4s, v0.4s, #12
+	WORD $0x6f340421 // ushr v1.4s, v1.4s, #12
+	FMOVQ 272(R0), F4
+	WORD $0x4ea49c00 // mul v0.4s, v0.4s, v4.4s
+	WORD $0x4ea49c21 // mul v1.4s, v1.4s, v4.4s
+	FMOVQ 192(R0), F4
+	FMOVQ 192(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FMOVQ 192(R0), F2
+	FMOVQ 192(R0), F3
+	WORD $0x6e228400 // sub v0.16b, v0.16b, v2.16b
+	WORD $0x6e238421 // sub v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 576(R1)
+	ADD $22, R2, R2
+	ADD $22, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ51Vec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 240(R0), F2
+	FMOVQ 240(R0), F3
+	WORD $0x4e020082 // tbl v2.16b, {v4.16b}, v2.16b
+	WORD $0x4e0300a3 // tbl v3.16b, {v5.16b}, v3.16b
+	FMOVQ 112(R0), F6
+	FMOVQ 144(R0), F7
+	WORD $0x4e271cc6 // and v6.16b, v6.16b, v7.16b
+	FMOVQ 160(R0), F7
+	WORD $0x4ea79cc6 // mul v6.4s, v6.4s, v7.4s
+	FMOVQ 176(R0), F7
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4e060042 // tbl v2.16b, {v2.16b}, v6.16b
+	FMOVQ 192(R0), F7
+	WORD $0x6e271cc6 // eor v6.16b, v6.16b, v7.16b
+	WORD $0x4e061062 // tbx v2.16b, {v3.16b}, v6.16b
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 96(R0), F6
+	FMOVQ 96(R0), F7
+	WORD $0x4e060084 // tbl v4.16b, {v4.16b}, v6.16b
+	WORD $0x4e0700a5 // tbl v5.16b, {v5.16b}, v7.16b
+	FMOVQ 112(R0), F6
+	FMOVQ 144(R0), F7
+	WORD $0x4e271cc6 // and v6.16b, v6.16b, v7.16b
+	FMOVQ 160(R0), F7
+	WORD $0x4ea79cc6 // mul v6.4s, v6.4s, v7.4s
+	FMOVQ 176(R0), F7
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4e060084 // tbl v4.16b, {v4.16b}, v6.16b
+	FMOVQ 192(R0), F7
+	WORD $0x6e271cc6 // eor v6.16b, v6.16b, v7.16b
+	WORD $0x4e0610a4 // tbx v4.16b, {v5.16b}, v6.16b
+	WORD $0x0e217885 // fcvtl v5.4s, v4.4h
+	WORD $0x4e217884 // fcvtl2 v4.4s, v4.8h
+	FSTPQ (F5, F4), 256(R1)
+	FSTPQ (F3, F2), 320(R1)
+	FSTPQ (F5, F4), 640(R1)
+	FSTPQ (F3, F2), 704(R1)
+	FMOVQ 8(R2), F2
+	FMOVQ 8(R5), F3
+	FMOVQ 8(R7), F4
+	FMOVQ 8(R8), F5
+	FMOVQ 8(R9), F6
+	FMOVQ 8(R10), F7
+	FMOVQ 8(R11), F8
+	FMOVQ 8(R12), F9
+	WORD $0x4e84384a // zip1 v10.4s, v2.4s, v4.4s
+	WORD $0x4e85386b // zip1 v11.4s, v3.4s, v5.4s
+	WORD $0x4e8838cc // zip1 v12.4s, v6.4s, v8.4s
+	WORD $0x4e8938ed // zip1 v13.4s, v7.4s, v9.4s
+	WORD $0x4ecc394e // zip1 v14.2d, v10.2d, v12.2d
+	WORD $0x4ecd396f // zip1 v15.2d, v11.2d, v13.2d
+	WORD $0x4ecc794a // zip2 v10.2d, v10.2d, v12.2d
+	WORD $0x4ecd796b // zip2 v11.2d, v11.2d, v13.2d
+	WORD $0x4e847842 // zip2 v2.4s, v2.4s, v4.4s
+	WORD $0x4e857863 // zip2 v3.4s, v3.4s, v5.4s
+	WORD $0x4e8878c4 // zip2 v4.4s, v6.4s, v8.4s
+	WORD $0x4e8978e5 // zip2 v5.4s, v7.4s, v9.4s
+	WORD $0x4ec43846 // zip1 v6.2d, v2.2d, v4.2d
+	WORD $0x4ec53867 // zip1 v7.2d, v3.2d, v5.2d
+	WORD $0x4ec47842 // zip2 v2.2d, v2.2d, v4.2d
+	WORD $0x4ec57863 // zip2 v3.2d, v3.2d, v5.2d
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241dc4 // and v4.16b, v14.16b, v4.16b
+	WORD $0x4e251de5 // and v5.16b, v15.16b, v5.16b
+	FMOVQ 288(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	FMOVQ 272(R0), F12
+	WORD $0x4eac9d29 // mul v9.4s, v9.4s, v12.4s
+	WORD $0x4eac9d08 // mul v8.4s, v8.4s, v12.4s
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d29 // and v9.16b, v9.16b, v12.16b
+	WORD $0x4e2d1d08 // and v8.16b, v8.16b, v13.16b
+	WORD $0x4ea91c84 // orr v4.16b, v4.16b, v9.16b
+	WORD $0x4ea81ca5 // orr v5.16b, v5.16b, v8.16b
+	FSTPQ (F4, F5), 0(R1)
+	WORD $0x6f3c05c4 // ushr v4.4s, v14.4s, #4
+	WORD $0x6f3c05e5 // ushr v5.4s, v15.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	FMOVQ 256(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	WORD $0x6f300529 // ushr v9.4s, v9.4s, #16
+	WORD $0x6f300508 // ushr v8.4s, v8.4s, #16
+	FMOVQ 272(R0), F12
+	WORD $0x4eac9d29 // mul v9.4s, v9.4s, v12.4s
+	WORD $0x4eac9d08 // mul v8.4s, v8.4s, v12.4s
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d29 // and v9.16b, v9.16b, v12.16b
+	WORD $0x4e2d1d08 // and v8.16b, v8.16b, v13.16b
+	WORD $0x4ea91c84 // orr v4.16b, v4.16b, v9.16b
+	WORD $0x4ea81ca5 // orr v5.16b, v5.16b, v8.16b
+	FSTPQ (F4, F5), 384(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241d44 // and v4.16b, v10.16b, v4.16b
+	WORD $0x4e251d65 // and v5.16b, v11.16b, v5.16b
+	FMOVQ 320(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	WORD $0x6f3c0529 // ushr v9.4s, v9.4s, #4
+	WORD $0x6f3c0508 // ushr v8.4s, v8.4s, #4
+	FMOVQ 272(R0), F12
+	WORD $0x4eac9d29 // mul v9.4s, v9.4s, v12.4s
+	WORD $0x4eac9d08 // mul v8.4s, v8.4s, v12.4s
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d29 // and v9.16b, v9.16b, v12.16b
+	WORD $0x4e2d1d08 // and v8.16b, v8.16b, v13.16b
+	WORD $0x4ea91c84 // orr v4.16b, v4.16b, v9.16b
+	WORD $0x4ea81ca5 // orr v5.16b, v5.16b, v8.16b
+	FSTPQ (F4, F5), 64(R1)
+	WORD $0x6f3c0544 // ushr v4.4s, v10.4s, #4
+	WORD $0x6f3c0565 // ushr v5.4s, v11.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	FMOVQ 304(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	WORD $0x6f2c0529 // ushr v9.4s, v9.4s, #20
+	WORD $0x6f2c0508 // ushr v8.4s, v8.4s, #20
+	FMOVQ 272(R0), F10
+	WORD $0x4eaa9d29 // mul v9.4s, v9.4s, v10.4s
+	WORD $0x4eaa9d08 // mul v8.4s, v8.4s, v10.4s
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
+	WORD $0x4e2b1d08 // and v8.16b, v8.16b, v11.16b
+	WORD $0x4ea91c84 // orr v4.16b, v4.16b, v9.16b
+	WORD $0x4ea81ca5 // orr v5.16b, v5.16b, v8.16b
+	FSTPQ (F4, F5), 448(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241cc4 // and v4.16b, v6.16b, v4.16b
+	WORD $0x4e251ce5 // and v5.16b, v7.16b, v5.16b
+	FMOVQ 352(R0), F8
+	WORD $0x4e201d09 // and v9.16b, v8.16b, v0.16b
+	WORD $0x4e211d08 // and v8.16b, v8.16b, v1.16b
+	WORD $0x6f380529 // ushr v9.4s, v9.4s, #8
+	WORD $0x6f380508 // ushr v8.4s, v8.4s, #8
+	FMOVQ 272(R0), F10
+	WORD $0x4eaa9d29 // mul v9.4s, v9.4s, v10.4s
+	WORD $0x4eaa9d08 // mul v8.4s, v8.4s, v10.4s
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
+	WORD $0x4e2b1d08 // and v8.16b, v8.16b, v11.16b
+	WORD $0x4ea91c84 // orr v4.16b, v4.16b, v9.16b
+	WORD $0x4ea81ca5 // orr v5.16b, v5.16b, v8.16b
+	FSTPQ (F4, F5), 128(R1)
+	WORD $0x6f3c04c4 // ushr v4.4s, v6.4s, #4
+	WORD $0x6f3c04e5 // ushr v5.4s, v7.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
+	WORD $0x4e271ca5 // and v5.16b, v5.16b, v7.16b
+	FMOVQ 336(R0), F6
+	WORD $0x4e201cc7 // and v7.16b, v6.16b, v0.16b
+	WORD $0x4e211cc6 // and v6.16b, v6.16b, v1.16b
+	WORD $0x6f2804e7 // ushr v7.4s, v7.4s, #24
+	WORD $0x6f2804c6 // ushr v6.4s, v6.4s, #24
+	FMOVQ 272(R0), F8
+	WORD $0x4ea89ce7 // mul v7.4s, v7.4s, v8.4s
+	WORD $0x4ea89cc6 // mul v6.4s, v6.4s, v8.4s
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x4e281ce7 // and v7.16b, v7.16b, v8.16b
+	WORD $0x4e291cc6 // and v6.16b, v6.16b, v9.16b
+	WORD $0x4ea71c84 // orr v4.16b, v4.16b, v7.16b
+	WORD $0x4ea61ca5 // orr v5.16b, v5.16b, v6.16b
+	FSTPQ (F4, F5), 512(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	FMOVQ 384(R0), F6
+	WORD $0x4e201cc7 // and v7.16b, v6.16b, v0.16b
+	WORD $0x4e211cc6 // and v6.16b, v6.16b, v1.16b
+	WORD $0x6f3404e7 // ushr v7.4s, v7.4s, #12
+	WORD $0x6f3404c6 // ushr v6.4s, v6.4s, #12
+	FMOVQ 272(R0), F8
+	WORD $0x4ea89ce7 // mul v7.4s, v7.4s, v8.4s
+	WORD $0x4ea89cc6 // mul v6.4s, v6.4s, v8.4s
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x4e281ce7 // and v7.16b, v7.16b, v8.16b
+	WORD $0x4e291cc6 // and v6.16b, v6.16b, v9.16b
+	WORD $0x4ea71c84 // orr v4.16b, v4.16b, v7.16b
+	WORD $0x4ea61ca5 // orr v5.16b, v5.16b, v6.16b
+	FSTPQ (F4, F5), 192(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FMOVQ 368(R0), F4
+	WORD $0x4e201c80 // and v0.16b, v4.16b, v0.16b
+	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
+	WORD $0x6f240400 // ushr v0.4s, v0.4s, #28
+	WORD $0x6f240421 // ushr v1.4s, v1.4s, #28
+	FMOVQ 272(R0), F4
+	WORD $0x4ea49c00 // mul v0.4s, v0.4s, v4.4s
+	WORD $0x4ea49c21 // mul v1.4s, v1.4s, v4.4s
+	FMOVQ 192(R0), F4
+	FMOVQ 192(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FSTPQ (F0, F1), 576(R1)
+	ADD $24, R2, R2
+	ADD $24, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ80Vec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 0(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 0(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 0(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 0(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 0(R12), F7
+	WORD $0x4e823800 // zip1 v0.4s, v0.4s, v2.4s
+	WORD $0x4e833821 // zip1 v1.4s, v1.4s, v3.4s
+	WORD $0x4e863882 // zip1 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8738a3 // zip1 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23800 // zip1 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec33821 // zip1 v1.2d, v1.2d, v3.2d
+	FMOVQ 96(R0), F2
+	FMOVQ 96(R0), F3
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVQ 112(R0), F2
+	FMOVQ 144(R0), F3
+	WORD $0x4e231c42 // and v2.16b, v2.16b, v3.16b
+	FMOVQ 160(R0), F3
+	WORD $0x4ea39c42 // mul v2.4s, v2.4s, v3.4s
+	FMOVQ 176(R0), F3
+	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVQ 192(R0), F3
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	WORD $0x4e021020 // tbx v0.16b, {v1.16b}, v2.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 80(R0), F2
+	FSTPQ (F1, F0), 256(R1)
+	FSTPQ (F2, F2), 320(R1)
+	FSTPQ (F1, F0), 640(R1)
+	FSTPQ (F2, F2), 704(R1)
+	FMOVQ 2(R2), F0
+	FMOVQ 2(R5), F1
+	FMOVQ 2(R7), F2
+	FMOVQ 2(R8), F3
+	FMOVQ 2(R9), F4
+	FMOVQ 2(R10), F5
+	FMOVQ 2(R11), F6
+	FMOVQ 2(R12), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FSTPQ (F12, F13), 0(R1)
+	FSTPQ (F8, F9), 64(R1)
+	FSTPQ (F4, F5), 128(R1)
+	FSTPQ (F0, F1), 192(R1)
+	FMOVQ 18(R2), F0
+	FMOVQ 18(R5), F1
+	FMOVQ 18(R7), F2
+	FMOVQ 18(R8), F3
+	FMOVQ 18(R9), F4
+	FMOVQ 18(R10), F5
+	FMOVQ 18(R11), F6
+	FMOVQ 18(R12), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FSTPQ (F12, F13), 384(R1)
+	FSTPQ (F8, F9), 448(R1)
+	FSTPQ (F4, F5), 512(R1)
+	FSTPQ (F0, F1), 576(R1)
+	ADD $34, R2, R2
+	ADD $34, R5, R5
+	ADD $768, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ4KVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R7
+	FMOVQ 0(R7), F3
+	ADD R3<<1, R2, R7
+	FMOVQ 0(R7), F4
+	ADD R3<<1, R5, R7
+	FMOVQ 0(R7), F5
+	ADD R4<<0, R2, R7
+	FMOVQ 0(R7), F6
+	ADD R4<<0, R5, R7
+	FMOVQ 0(R7), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 96(R0), F2
+	FMOVQ 96(R0), F3
+	WORD $0x4e020182 // tbl v2.16b, {v12.16b}, v2.16b
+	WORD $0x4e0301a3 // tbl v3.16b, {v13.16b}, v3.16b
+	FMOVQ 112(R0), F6
+	FMOVQ 144(R0), F7
+	WORD $0x4e271cc6 // and v6.16b, v6.16b, v7.16b
+	FMOVQ 160(R0), F7
+	WORD $0x4ea79cc6 // mul v6.4s, v6.4s, v7.4s
+	FMOVQ 176(R0), F7
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4e060042 // tbl v2.16b, {v2.16b}, v6.16b
+	FMOVQ 192(R0), F7
+	WORD $0x6e271cc6 // eor v6.16b, v6.16b, v7.16b
+	WORD $0x4e061062 // tbx v2.16b, {v3.16b}, v6.16b
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 400(R0), F6
+	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
+	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
+	FMOVQ 240(R0), F6
+	FMOVQ 240(R0), F7
+	WORD $0x4e060186 // tbl v6.16b, {v12.16b}, v6.16b
+	WORD $0x4e0701a7 // tbl v7.16b, {v13.16b}, v7.16b
+	FMOVQ 112(R0), F10
+	FMOVQ 144(R0), F11
+	WORD $0x4e2b1d4a // and v10.16b, v10.16b, v11.16b
+	FMOVQ 160(R0), F11
+	WORD $0x4eab9d4a // mul v10.4s, v10.4s, v11.4s
+	FMOVQ 176(R0), F11
+	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
+	WORD $0x4e0a00c6 // tbl v6.16b, {v6.16b}, v10.16b
+	FMOVQ 192(R0), F11
+	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
+	WORD $0x4e0a10e6 // tbx v6.16b, {v7.16b}, v10.16b
+	WORD $0x0e2178c7 // fcvtl v7.4s, v6.4h
+	WORD $0x4e2178c6 // fcvtl2 v6.4s, v6.8h
+	FMOVQ 416(R0), F10
+	WORD $0x6e2adce7 // fmul v7.4s, v7.4s, v10.4s
+	WORD $0x6e2adcc6 // fmul v6.4s, v6.4s, v10.4s
+	FMOVQ 432(R0), F10
+	FMOVQ 432(R0), F11
+	WORD $0x4e2a1d0a // and v10.16b, v8.16b, v10.16b
+	WORD $0x4e2b1d2b // and v11.16b, v9.16b, v11.16b
+	FMOVQ 432(R0), F12
+	FMOVQ 432(R0), F13
+	WORD $0x4e2c1c8c // and v12.16b, v4.16b, v12.16b
+	WORD $0x4e2d1cad // and v13.16b, v5.16b, v13.16b
+	FMOVQ 448(R0), F14
+	FMOVQ 448(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 448(R0), F16
+	FMOVQ 448(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 256(R1)
+	FSTPQ (F16, F17), 320(R1)
+	FSTPQ (F14, F15), 640(R1)
+	FSTPQ (F16, F17), 704(R1)
+	FMOVQ 464(R0), F14
+	FMOVQ 464(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 464(R0), F16
+	FMOVQ 464(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 1024(R1)
+	FSTPQ (F16, F17), 1088(R1)
+	FSTPQ (F14, F15), 1408(R1)
+	FSTPQ (F16, F17), 1472(R1)
+	FMOVQ 480(R0), F14
+	FMOVQ 480(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 480(R0), F16
+	FMOVQ 480(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 1792(R1)
+	FSTPQ (F16, F17), 1856(R1)
+	FSTPQ (F14, F15), 2176(R1)
+	FSTPQ (F16, F17), 2240(R1)
+	FMOVQ 496(R0), F14
+	FMOVQ 496(R0), F15
+	WORD $0x4e0e014a // tbl v10.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016b // tbl v11.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e23dd4a // fmul v10.4s, v10.4s, v3.4s
+	WORD $0x6e22dd6b // fmul v11.4s, v11.4s, v2.4s
+	FMOVQ 496(R0), F14
+	FMOVQ 496(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	WORD $0x6e27dd8c // fmul v12.4s, v12.4s, v7.4s
+	WORD $0x6e26ddad // fmul v13.4s, v13.4s, v6.4s
+	FSTPQ (F10, F11), 2560(R1)
+	FSTPQ (F12, F13), 2624(R1)
+	FSTPQ (F10, F11), 2944(R1)
+	FSTPQ (F12, F13), 3008(R1)
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1c0a // and v10.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c2b // and v11.16b, v1.16b, v11.16b
+	WORD $0x6f3e0508 // ushr v8.4s, v8.4s, #2
+	WORD $0x6f3e0529 // ushr v9.4s, v9.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81d48 // orr v8.16b, v10.16b, v8.16b
+	WORD $0x4ea91d69 // orr v9.16b, v11.16b, v9.16b
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1c00 // and v0.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c21 // and v1.16b, v1.16b, v11.16b
+	WORD $0x6f3e0484 // ushr v4.4s, v4.4s, #2
+	WORD $0x6f3e04a5 // ushr v5.4s, v5.4s, #2
+	FMOVQ 512(R0), F10
+	FMOVQ 512(R0), F11
+	WORD $0x4e2a1c84 // and v4.16b, v4.16b, v10.16b
+	WORD $0x4e2b1ca5 // and v5.16b, v5.16b, v11.16b
+	WORD $0x4ea41c00 // orr v0.16b, v0.16b, v4.16b
+	WORD $0x4ea51c21 // orr v1.16b, v1.16b, v5.16b
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 448(R0), F10
+	FMOVQ 448(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 3328(R1)
+	FSTPQ (F10, F11), 3392(R1)
+	FSTPQ (F4, F5), 3712(R1)
+	FSTPQ (F10, F11), 3776(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 464(R0), F10
+	FMOVQ 464(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 4096(R1)
+	FSTPQ (F10, F11), 4160(R1)
+	FSTPQ (F4, F5), 4480(R1)
+	FSTPQ (F10, F11), 4544(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 480(R0), F10
+	FMOVQ 480(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 4864(R1)
+	FSTPQ (F10, F11), 4928(R1)
+	FSTPQ (F4, F5), 5248(R1)
+	FSTPQ (F10, F11), 5312(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040000 // tbl v0.16b, {v0.16b}, v4.16b
+	WORD $0x4e050021 // tbl v1.16b, {v1.16b}, v5.16b
+	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
+	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
+	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
+	WORD $0x6e26dc21 // fmul v1.4s, v1.4s, v6.4s
+	FSTPQ (F3, F2), 5632(R1)
+	FSTPQ (F0, F1), 5696(R1)
+	FSTPQ (F3, F2), 6016(R1)
+	FSTPQ (F0, F1), 6080(R1)
+	MOVD $2, R7
+
+runs:
+	FMOVQ 16(R2), F0
+	FMOVQ 16(R5), F1
+	ADD R3<<0, R2, R8
+	FMOVQ 16(R8), F2
+	ADD R3<<0, R5, R9
+	FMOVQ 16(R9), F3
+	ADD R3<<1, R2, R10
+	FMOVQ 16(R10), F4
+	ADD R3<<1, R5, R11
+	FMOVQ 16(R11), F5
+	ADD R4<<0, R2, R12
+	FMOVQ 16(R12), F6
+	ADD R4<<0, R5, R13
+	FMOVQ 16(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FSTPQ (F2, F3), 0(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 768(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FSTPQ (F2, F3), 64(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 832(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FSTPQ (F2, F3), 128(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 896(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FSTPQ (F2, F3), 192(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 960(R1)
+	FMOVQ 48(R2), F0
+	FMOVQ 48(R5), F1
+	FMOVQ 48(R8), F2
+	FMOVQ 48(R9), F3
+	FMOVQ 48(R10), F4
+	FMOVQ 48(R11), F5
+	FMOVQ 48(R12), F6
+	FMOVQ 48(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FSTPQ (F2, F3), 1536(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 2304(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FSTPQ (F2, F3), 1600(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 2368(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FSTPQ (F2, F3), 1664(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 2432(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FSTPQ (F2, F3), 1728(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 2496(R1)
+	FMOVQ 80(R2), F0
+	FMOVQ 80(R5), F1
+	FMOVQ 80(R8), F2
+	FMOVQ 80(R9), F3
+	FMOVQ 80(R10), F4
+	FMOVQ 80(R11), F5
+	FMOVQ 80(R12), F6
+	FMOVQ 80(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FSTPQ (F2, F3), 3072(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 3840(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FSTPQ (F2, F3), 3136(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 3904(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FSTPQ (F2, F3), 3200(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 3968(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FSTPQ (F2, F3), 3264(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 4032(R1)
+	FMOVQ 112(R2), F0
+	FMOVQ 112(R5), F1
+	FMOVQ 112(R8), F2
+	FMOVQ 112(R9), F3
+	FMOVQ 112(R10), F4
+	FMOVQ 112(R11), F5
+	FMOVQ 112(R12), F6
+	FMOVQ 112(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d82 // and v2.16b, v12.16b, v2.16b
+	WORD $0x4e231da3 // and v3.16b, v13.16b, v3.16b
+	FSTPQ (F2, F3), 4608(R1)
+	WORD $0x6f3c0582 // ushr v2.4s, v12.4s, #4
+	WORD $0x6f3c05a3 // ushr v3.4s, v13.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 5376(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221d02 // and v2.16b, v8.16b, v2.16b
+	WORD $0x4e231d23 // and v3.16b, v9.16b, v3.16b
+	FSTPQ (F2, F3), 4672(R1)
+	WORD $0x6f3c0502 // ushr v2.4s, v8.4s, #4
+	WORD $0x6f3c0523 // ushr v3.4s, v9.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 5440(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
+	WORD $0x4e231ca3 // and v3.16b, v5.16b, v3.16b
+	FSTPQ (F2, F3), 4736(R1)
+	WORD $0x6f3c0482 // ushr v2.4s, v4.4s, #4
+	WORD $0x6f3c04a3 // ushr v3.4s, v5.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	FSTPQ (F2, F3), 5504(R1)
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c02 // and v2.16b, v0.16b, v2.16b
+	WORD $0x4e231c23 // and v3.16b, v1.16b, v3.16b
+	FSTPQ (F2, F3), 4800(R1)
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F2
+	FMOVQ 208(R0), F3
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 5568(R1)
+	ADD $16, R2, R2
+	ADD $16, R5, R5
+	ADD $384, R1, R1
+	SUBS $1, R7, R7
+	BNE runs
+	ADD $-32, R2, R2
+	ADD $-32, R5, R5
+	ADD $-768, R1, R1
+	ADD $144, R2, R2
+	ADD $144, R5, R5
+	ADD $6144, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ5KVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 0(R2), F0
+	FMOVQ 0(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 0(R7), F2
+	ADD R3<<0, R5, R7
+	FMOVQ 0(R7), F3
+	ADD R3<<1, R2, R7
+	FMOVQ 0(R7), F4
+	ADD R3<<1, R5, R7
+	FMOVQ 0(R7), F5
+	ADD R4<<0, R2, R7
+	FMOVQ 0(R7), F6
+	ADD R4<<0, R5, R7
+	FMOVQ 0(R7), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 96(R0), F2
+	FMOVQ 96(R0), F3
+	WORD $0x4e020182 // tbl v2.16b, {v12.16b}, v2.16b
+	WORD $0x4e0301a3 // tbl v3.16b, {v13.16b}, v3.16b
+	FMOVQ 112(R0), F6
+	FMOVQ 144(R0), F7
+	WORD $0x4e271cc6 // and v6.16b, v6.16b, v7.16b
+	FMOVQ 160(R0), F7
+	WORD $0x4ea79cc6 // mul v6.4s, v6.4s, v7.4s
+	FMOVQ 176(R0), F7
+	WORD $0x4ea784c6 // add v6.4s, v6.4s, v7.4s
+	WORD $0x4e060042 // tbl v2.16b, {v2.16b}, v6.16b
+	FMOVQ 192(R0), F7
+	WORD $0x6e271cc6 // eor v6.16b, v6.16b, v7.16b
+	WORD $0x4e061062 // tbx v2.16b, {v3.16b}, v6.16b
+	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
+	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
+	FMOVQ 400(R0), F6
+	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
+	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
+	FMOVQ 240(R0), F6
+	FMOVQ 240(R0), F7
+	WORD $0x4e060186 // tbl v6.16b, {v12.16b}, v6.16b
+	WORD $0x4e0701a7 // tbl v7.16b, {v13.16b}, v7.16b
+	FMOVQ 112(R0), F10
+	FMOVQ 144(R0), F11
+	WORD $0x4e2b1d4a // and v10.16b, v10.16b, v11.16b
+	FMOVQ 160(R0), F11
+	WORD $0x4eab9d4a // mul v10.4s, v10.4s, v11.4s
+	FMOVQ 176(R0), F11
+	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
+	WORD $0x4e0a00c6 // tbl v6.16b, {v6.16b}, v10.16b
+	FMOVQ 192(R0), F11
+	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
+	WORD $0x4e0a10e6 // tbx v6.16b, {v7.16b}, v10.16b
+	WORD $0x0e2178c7 // fcvtl v7.4s, v6.4h
+	WORD $0x4e2178c6 // fcvtl2 v6.4s, v6.8h
+	FMOVQ 416(R0), F10
+	WORD $0x6e2adce7 // fmul v7.4s, v7.4s, v10.4s
+	WORD $0x6e2adcc6 // fmul v6.4s, v6.4s, v10.4s
+	FMOVQ 432(R0), F10
+	FMOVQ 432(R0), F11
+	WORD $0x4e2a1d0a // and v10.16b, v8.16b, v10.16b
+	WORD $0x4e2b1d2b // and v11.16b, v9.16b, v11.16b
+	FMOVQ 432(R0), F12
+	FMOVQ 432(R0), F13
+	WORD $0x4e2c1c8c // and v12.16b, v4.16b, v12.16b
+	WORD $0x4e2d1cad // and v13.16b, v5.16b, v13.16b
+	FMOVQ 448(R0), F14
+	FMOVQ 448(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 448(R0), F16
+	FMOVQ 448(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 256(R1)
+	FSTPQ (F16, F17), 320(R1)
+	FSTPQ (F14, F15), 640(R1)
+	FSTPQ (F16, F17), 704(R1)
+	FMOVQ 464(R0), F14
+	FMOVQ 464(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 464(R0), F16
+	FMOVQ 464(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 1024(R1)
+	FSTPQ (F16, F17), 1088(R1)
+	FSTPQ (F14, F15), 1408(R1)
+	FSTPQ (F16, F17), 1472(R1)
+	FMOVQ 480(R0), F14
+	FMOVQ 480(R0), F15
+	WORD $0x4e0e014e // tbl v14.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016f // tbl v15.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d9ce // scvtf v14.4s, v14.4s
+	WORD $0x4e21d9ef // scvtf v15.4s, v15.4s
+	WORD $0x6e23ddce // fmul v14.4s, v14.4s, v3.4s
+	WORD $0x6e22ddef // fmul v15.4s, v15.4s, v2.4s
+	FMOVQ 480(R0), F16
+	FMOVQ 480(R0), F17
+	WORD $0x4e100190 // tbl v16.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101b1 // tbl v17.16b, {v13.16b}, v17.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x6e27de10 // fmul v16.4s, v16.4s, v7.4s
+	WORD $0x6e26de31 // fmul v17.4s, v17.4s, v6.4s
+	FSTPQ (F14, F15), 1792(R1)
+	FSTPQ (F16, F17), 1856(R1)
+	FSTPQ (F14, F15), 2176(R1)
+	FSTPQ (F16, F17), 2240(R1)
+	FMOVQ 496(R0), F14
+	FMOVQ 496(R0), F15
+	WORD $0x4e0e014a // tbl v10.16b, {v10.16b}, v14.16b
+	WORD $0x4e0f016b // tbl v11.16b, {v11.16b}, v15.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e23dd4a // fmul v10.4s, v10.4s, v3.4s
+	WORD $0x6e22dd6b // fmul v11.4s, v11.4s, v2.4s
+	FMOVQ 496(R0), F14
+	FMOVQ 496(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	WORD $0x6e27dd8c // fmul v12.4s, v12.4s, v7.4s
+	WORD $0x6e26ddad // fmul v13.4s, v13.4s, v6.4s
+	FSTPQ (F10, F11), 2560(R1)
+	FSTPQ (F12, F13), 2624(R1)
+	FSTPQ (F10, F11), 2944(R1)
+	FSTPQ (F12, F13), 3008(R1)
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1c0a // and v10.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c2b // and v11.16b, v1.16b, v11.16b
+	WORD $0x6f3e0508 // ushr v8.4s, v8.4s, #2
+	WORD $0x6f3e0529 // ushr v9.4s, v9.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81d48 // orr v8.16b, v10.16b, v8.16b
+	WORD $0x4ea91d69 // orr v9.16b, v11.16b, v9.16b
+	WORD $0x6f3c0400 // ushr v0.4s, v0.4s, #4
+	WORD $0x6f3c0421 // ushr v1.4s, v1.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1c00 // and v0.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c21 // and v1.16b, v1.16b, v11.16b
+	WORD $0x6f3e0484 // ushr v4.4s, v4.4s, #2
+	WORD $0x6f3e04a5 // ushr v5.4s, v5.4s, #2
+	FMOVQ 512(R0), F10
+	FMOVQ 512(R0), F11
+	WORD $0x4e2a1c84 // and v4.16b, v4.16b, v10.16b
+	WORD $0x4e2b1ca5 // and v5.16b, v5.16b, v11.16b
+	WORD $0x4ea41c00 // orr v0.16b, v0.16b, v4.16b
+	WORD $0x4ea51c21 // orr v1.16b, v1.16b, v5.16b
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 448(R0), F10
+	FMOVQ 448(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 3328(R1)
+	FSTPQ (F10, F11), 3392(R1)
+	FSTPQ (F4, F5), 3712(R1)
+	FSTPQ (F10, F11), 3776(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 464(R0), F10
+	FMOVQ 464(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 4096(R1)
+	FSTPQ (F10, F11), 4160(R1)
+	FSTPQ (F4, F5), 4480(R1)
+	FSTPQ (F10, F11), 4544(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
+	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
+	FMOVQ 480(R0), F10
+	FMOVQ 480(R0), F11
+	WORD $0x4e0a000a // tbl v10.16b, {v0.16b}, v10.16b
+	WORD $0x4e0b002b // tbl v11.16b, {v1.16b}, v11.16b
+	WORD $0x4e21d94a // scvtf v10.4s, v10.4s
+	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
+	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
+	WORD $0x6e26dd6b // fmul v11.4s, v11.4s, v6.4s
+	FSTPQ (F4, F5), 4864(R1)
+	FSTPQ (F10, F11), 4928(R1)
+	FSTPQ (F4, F5), 5248(R1)
+	FSTPQ (F10, F11), 5312(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040104 // tbl v4.16b, {v8.16b}, v4.16b
+	WORD $0x4e050125 // tbl v5.16b, {v9.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040000 // tbl v0.16b, {v0.16b}, v4.16b
+	WORD $0x4e050021 // tbl v1.16b, {v1.16b}, v5.16b
+	WORD $0x4e21d800 // scvtf v0.4s, v0.4s
+	WORD $0x4e21d821 // scvtf v1.4s, v1.4s
+	WORD $0x6e27dc00 // fmul v0.4s, v0.4s, v7.4s
+	WORD $0x6e26dc21 // fmul v1.4s, v1.4s, v6.4s
+	FSTPQ (F3, F2), 5632(R1)
+	FSTPQ (F0, F1), 5696(R1)
+	FSTPQ (F3, F2), 6016(R1)
+	FSTPQ (F0, F1), 6080(R1)
+	MOVD $2, R7
+
+runs:
+	FMOVQ 16(R2), F0
+	FMOVQ 16(R5), F1
+	ADD R3<<0, R2, R8
+	FMOVQ 16(R8), F2
+	ADD R3<<0, R5, R9
+	FMOVQ 16(R9), F3
+	ADD R3<<1, R2, R10
+	FMOVQ 16(R10), F4
+	ADD R3<<1, R5, R11
+	FMOVQ 16(R11), F5
+	ADD R4<<0, R2, R12
+	FMOVQ 16(R12), F6
+	ADD R4<<0, R5, R13
+	FMOVQ 16(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 48(R2), F2
+	FMOVQ 48(R5), F3
+	FMOVQ 48(R8), F6
+	FMOVQ 48(R9), F7
+	FMOVQ 48(R10), F10
+	FMOVQ 48(R11), F11
+	FMOVQ 48(R12), F14
+	FMOVQ 48(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f24558e // shl v14.4s, v12.4s, #4
+	WORD $0x4f2455af // shl v15.4s, v13.4s, #4
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 0(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f23558e // shl v14.4s, v12.4s, #3
+	WORD $0x4f2355af // shl v15.4s, v13.4s, #3
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 768(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f24550e // shl v14.4s, v8.4s, #4
+	WORD $0x4f24552f // shl v15.4s, v9.4s, #4
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 64(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f23550e // shl v14.4s, v8.4s, #3
+	WORD $0x4f23552f // shl v15.4s, v9.4s, #3
+	FMOVQ 192(R0), F16
+	FMOVQ 192(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 832(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f24548e // shl v14.4s, v4.4s, #4
+	WORD $0x4f2454af // shl v15.4s, v5.4s, #4
+	FMOVQ 192(R0), F16
+	FMOVQ 192(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 128(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4f23548a // shl v10.4s, v4.4s, #3
+	WORD $0x4f2354ab // shl v11.4s, v5.4s, #3
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 896(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	WORD $0x4f24540a // shl v10.4s, v0.4s, #4
+	WORD $0x4f24542b // shl v11.4s, v1.4s, #4
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 192(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	WORD $0x4f235406 // shl v6.4s, v0.4s, #3
+	WORD $0x4f235427 // shl v7.4s, v1.4s, #3
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 960(R1)
+	FMOVQ 80(R2), F2
+	FMOVQ 80(R5), F3
+	FMOVQ 80(R8), F6
+	FMOVQ 80(R9), F7
+	FMOVQ 80(R10), F10
+	FMOVQ 80(R11), F11
+	FMOVQ 80(R12), F14
+	FMOVQ 80(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f22558e // shl v14.4s, v12.4s, #2
+	WORD $0x4f2255af // shl v15.4s, v13.4s, #2
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1536(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f21558e // shl v14.4s, v12.4s, #1
+	WORD $0x4f2155af // shl v15.4s, v13.4s, #1
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 2304(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f22550e // shl v14.4s, v8.4s, #2
+	WORD $0x4f22552f // shl v15.4s, v9.4s, #2
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1600(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x4f21550e // shl v14.4s, v8.4s, #1
+	WORD $0x4f21552f // shl v15.4s, v9.4s, #1
+	FMOVQ 192(R0), F16
+	FMOVQ 192(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 2368(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f22548e // shl v14.4s, v4.4s, #2
+	WORD $0x4f2254af // shl v15.4s, v5.4s, #2
+	FMOVQ 192(R0), F16
+	FMOVQ 192(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1664(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4f21548a // shl v10.4s, v4.4s, #1
+	WORD $0x4f2154ab // shl v11.4s, v5.4s, #1
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 2432(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	WORD $0x4f22540a // shl v10.4s, v0.4s, #2
+	WORD $0x4f22542b // shl v11.4s, v1.4s, #2
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 1728(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	WORD $0x4f215406 // shl v6.4s, v0.4s, #1
+	WORD $0x4f215427 // shl v7.4s, v1.4s, #1
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 2496(R1)
+	FMOVQ 112(R2), F2
+	FMOVQ 112(R5), F3
+	FMOVQ 112(R8), F6
+	FMOVQ 112(R9), F7
+	FMOVQ 112(R10), F10
+	FMOVQ 112(R11), F11
+	FMOVQ 112(R12), F14
+	FMOVQ 112(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d8e // and v14.16b, v12.16b, v14.16b
+	WORD $0x4e2f1daf // and v15.16b, v13.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3072(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3f058e // ushr v14.4s, v12.4s, #1
+	WORD $0x6f3f05af // ushr v15.4s, v13.4s, #1
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3840(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d0e // and v14.16b, v8.16b, v14.16b
+	WORD $0x4e2f1d2f // and v15.16b, v9.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3136(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3f050e // ushr v14.4s, v8.4s, #1
+	WORD $0x6f3f052f // ushr v15.4s, v9.4s, #1
+	FMOVQ 192(R0), F16
+	FMOVQ 192(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3904(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1c8e // and v14.16b, v4.16b, v14.16b
+	WORD $0x4e2f1caf // and v15.16b, v5.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3200(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x6f3f048a // ushr v10.4s, v4.4s, #1
+	WORD $0x6f3f04ab // ushr v11.4s, v5.4s, #1
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 3968(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1c0a // and v10.16b, v0.16b, v10.16b
+	WORD $0x4e2b1c2b // and v11.16b, v1.16b, v11.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 3264(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	WORD $0x6f3f0406 // ushr v6.4s, v0.4s, #1
+	WORD $0x6f3f0427 // ushr v7.4s, v1.4s, #1
+	FMOVQ 192(R0), F10
+	FMOVQ 192(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 4032(R1)
+	FMOVQ 144(R2), F2
+	FMOVQ 144(R5), F3
+	FMOVQ 144(R8), F6
+	FMOVQ 144(R9), F7
+	FMOVQ 144(R10), F10
+	FMOVQ 144(R11), F11
+	FMOVQ 144(R12), F14
+	FMOVQ 144(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x6f3e058e // ushr v14.4s, v12.4s, #2
+	WORD $0x6f3e05af // ushr v15.4s, v13.4s, #2
+	FMOVQ 192(R0), F18
+	FMOVQ 192(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 4608(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3d058c // ushr v12.4s, v12.4s, #3
+	WORD $0x6f3d05ad // ushr v13.4s, v13.4s, #3
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 5376(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x6f3e050c // ushr v12.4s, v8.4s, #2
+	WORD $0x6f3e052d // ushr v13.4s, v9.4s, #2
+	FMOVQ 192(R0), F14
+	FMOVQ 192(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 4672(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F12
+	FMOVQ 208(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3d0508 // ushr v8.4s, v8.4s, #3
+	WORD $0x6f3d0529 // ushr v9.4s, v9.4s, #3
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 5440(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x6f3e0488 // ushr v8.4s, v4.4s, #2
+	WORD $0x6f3e04a9 // ushr v9.4s, v5.4s, #2
+	FMOVQ 192(R0), F12
+	FMOVQ 192(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 4736(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3d0484 // ushr v4.4s, v4.4s, #3
+	WORD $0x6f3d04a5 // ushr v5.4s, v5.4s, #3
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	FSTPQ (F4, F5), 5504(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	WORD $0x6f3e0406 // ushr v6.4s, v0.4s, #2
+	WORD $0x6f3e0427 // ushr v7.4s, v1.4s, #2
+	FMOVQ 192(R0), F8
+	FMOVQ 192(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 4800(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6f3d0400 // ushr v0.4s, v0.4s, #3
+	WORD $0x6f3d0421 // ushr v1.4s, v1.4s, #3
+	FMOVQ 192(R0), F4
+	FMOVQ 192(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FSTPQ (F0, F1), 5568(R1)
+	ADD $16, R2, R2
+	ADD $16, R5, R5
+	ADD $384, R1, R1
+	SUBS $1, R7, R7
+	BNE runs
+	ADD $-32, R2, R2
+	ADD $-32, R5, R5
+	ADD $-768, R1, R1
+	ADD $176, R2, R2
+	ADD $176, R5, R5
+	ADD $6144, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·unpackQ6KVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD src+8(FP), R2
+	MOVD stride+24(FP), R3
+	ADD R3<<1, R3, R4
+	ADD R3<<2, R2, R5
+	MOVD blocks+16(FP), R6
+
+block:
+	FMOVQ 194(R2), F0
+	FMOVQ 194(R5), F1
+	ADD R3<<0, R2, R7
+	FMOVQ 194(R7), F2
+	ADD R3<<0, R5, R8
+	FMOVQ 194(R8), F3
+	ADD R3<<1, R2, R9
+	FMOVQ 194(R9), F4
+	ADD R3<<1, R5, R10
+	FMOVQ 194(R10), F5
+	ADD R4<<0, R2, R11
+	FMOVQ 194(R11), F6
+	ADD R4<<0, R5, R12
+	FMOVQ 194(R12), F7
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 240(R0), F2
+	FMOVQ 240(R0), F3
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
+	FMOVQ 112(R0), F2
+	FMOVQ 144(R0), F3
+	WORD $0x4e231c42 // and v2.16b, v2.16b, v3.16b
+	FMOVQ 160(R0), F3
+	WORD $0x4ea39c42 // mul v2.4s, v2.4s, v3.4s
+	FMOVQ 176(R0), F3
+	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
+	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
+	FMOVQ 192(R0), F3
+	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
+	WORD $0x4e021020 // tbx v0.16b, {v1.16b}, v2.16b
+	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
+	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
+	FMOVQ 400(R0), F2
+	WORD $0x6e22dc21 // fmul v1.4s, v1.4s, v2.4s
+	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
+	FMOVQ 192(R2), F2
+	FMOVQ 192(R5), F3
+	FMOVQ 192(R7), F4
+	FMOVQ 192(R8), F5
+	FMOVQ 192(R9), F6
+	FMOVQ 192(R10), F7
+	FMOVQ 192(R11), F8
+	FMOVQ 192(R12), F9
+	WORD $0x4e84384a // zip1 v10.4s, v2.4s, v4.4s
+	WORD $0x4e85386b // zip1 v11.4s, v3.4s, v5.4s
+	WORD $0x4e8838cc // zip1 v12.4s, v6.4s, v8.4s
+	WORD $0x4e8938ed // zip1 v13.4s, v7.4s, v9.4s
+	WORD $0x4ecc394e // zip1 v14.2d, v10.2d, v12.2d
+	WORD $0x4ecd396f // zip1 v15.2d, v11.2d, v13.2d
+	WORD $0x4ecc794a // zip2 v10.2d, v10.2d, v12.2d
+	WORD $0x4ecd796b // zip2 v11.2d, v11.2d, v13.2d
+	WORD $0x4e847842 // zip2 v2.4s, v2.4s, v4.4s
+	WORD $0x4e857863 // zip2 v3.4s, v3.4s, v5.4s
+	WORD $0x4e8878c4 // zip2 v4.4s, v6.4s, v8.4s
+	WORD $0x4e8978e5 // zip2 v5.4s, v7.4s, v9.4s
+	WORD $0x4ec43846 // zip1 v6.2d, v2.2d, v4.2d
+	WORD $0x4ec53867 // zip1 v7.2d, v3.2d, v5.2d
+	WORD $0x4ec47842 // zip2 v2.2d, v2.2d, v4.2d
+	WORD $0x4ec57863 // zip2 v3.2d, v3.2d, v5.2d
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e0401c4 // tbl v4.16b, {v14.16b}, v4.16b
+	WORD $0x4e0501e5 // tbl v5.16b, {v15.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 256(R1)
+	FSTPQ (F8, F8), 320(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e0401c4 // tbl v4.16b, {v14.16b}, v4.16b
+	WORD $0x4e0501e5 // tbl v5.16b, {v15.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 640(R1)
+	FSTPQ (F8, F8), 704(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e0401c4 // tbl v4.16b, {v14.16b}, v4.16b
+	WORD $0x4e0501e5 // tbl v5.16b, {v15.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 1024(R1)
+	FSTPQ (F8, F8), 1088(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e0401c4 // tbl v4.16b, {v14.16b}, v4.16b
+	WORD $0x4e0501e5 // tbl v5.16b, {v15.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 1408(R1)
+	FSTPQ (F8, F8), 1472(R1)
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e040144 // tbl v4.16b, {v10.16b}, v4.16b
+	WORD $0x4e050165 // tbl v5.16b, {v11.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 1792(R1)
+	FSTPQ (F8, F8), 1856(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e040144 // tbl v4.16b, {v10.16b}, v4.16b
+	WORD $0x4e050165 // tbl v5.16b, {v11.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 2176(R1)
+	FSTPQ (F8, F8), 2240(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e040144 // tbl v4.16b, {v10.16b}, v4.16b
+	WORD $0x4e050165 // tbl v5.16b, {v11.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 2560(R1)
+	FSTPQ (F8, F8), 2624(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040144 // tbl v4.16b, {v10.16b}, v4.16b
+	WORD $0x4e050165 // tbl v5.16b, {v11.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 2944(R1)
+	FSTPQ (F8, F8), 3008(R1)
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
+	WORD $0x4e0500e5 // tbl v5.16b, {v7.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 3328(R1)
+	FSTPQ (F8, F8), 3392(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
+	WORD $0x4e0500e5 // tbl v5.16b, {v7.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 3712(R1)
+	FSTPQ (F8, F8), 3776(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
+	WORD $0x4e0500e5 // tbl v5.16b, {v7.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F8
+	FSTPQ (F4, F5), 4096(R1)
+	FSTPQ (F8, F8), 4160(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
+	WORD $0x4e0500e5 // tbl v5.16b, {v7.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F6
+	FSTPQ (F4, F5), 4480(R1)
+	FSTPQ (F6, F6), 4544(R1)
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
+	WORD $0x4e050065 // tbl v5.16b, {v3.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F6
+	FSTPQ (F4, F5), 4864(R1)
+	FSTPQ (F6, F6), 4928(R1)
+	FMOVQ 464(R0), F4
+	FMOVQ 464(R0), F5
+	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
+	WORD $0x4e050065 // tbl v5.16b, {v3.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F6
+	FSTPQ (F4, F5), 5248(R1)
+	FSTPQ (F6, F6), 5312(R1)
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
+	WORD $0x4e050065 // tbl v5.16b, {v3.16b}, v5.16b
+	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
+	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e20dca5 // fmul v5.4s, v5.4s, v0.4s
+	FMOVQ 80(R0), F6
+	FSTPQ (F4, F5), 5632(R1)
+	FSTPQ (F6, F6), 5696(R1)
+	FMOVQ 496(R0), F4
+	FMOVQ 496(R0), F5
+	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
+	WORD $0x4e050063 // tbl v3.16b, {v3.16b}, v5.16b
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
+	WORD $0x6e20dc60 // fmul v0.4s, v3.4s, v0.4s
+	FMOVQ 80(R0), F2
+	FSTPQ (F1, F0), 6016(R1)
+	FSTPQ (F2, F2), 6080(R1)
+	MOVD $2, R7
+
+runs:
+	FMOVQ 128(R2), F0
+	FMOVQ 128(R5), F1
+	ADD R3<<0, R2, R8
+	FMOVQ 128(R8), F2
+	ADD R3<<0, R5, R9
+	FMOVQ 128(R9), F3
+	ADD R3<<1, R2, R10
+	FMOVQ 128(R10), F4
+	ADD R3<<1, R5, R11
+	FMOVQ 128(R11), F5
+	ADD R4<<0, R2, R12
+	FMOVQ 128(R12), F6
+	ADD R4<<0, R5, R13
+	FMOVQ 128(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 0(R2), F2
+	FMOVQ 0(R5), F3
+	FMOVQ 0(R8), F6
+	FMOVQ 0(R9), F7
+	FMOVQ 0(R10), F10
+	FMOVQ 0(R11), F11
+	FMOVQ 0(R12), F14
+	FMOVQ 0(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f24558e // shl v14.4s, v12.4s, #4
+	WORD $0x4f2455af // shl v15.4s, v13.4s, #4
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 0(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8e // and v14.16b, v12.16b, v14.16b
+	WORD $0x4e2f1daf // and v15.16b, v13.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1536(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f24550e // shl v14.4s, v8.4s, #4
+	WORD $0x4f24552f // shl v15.4s, v9.4s, #4
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 64(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d0e // and v14.16b, v8.16b, v14.16b
+	WORD $0x4e2f1d2f // and v15.16b, v9.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 1600(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f24548e // shl v14.4s, v4.4s, #4
+	WORD $0x4f2454af // shl v15.4s, v5.4s, #4
+	FMOVQ 512(R0), F16
+	FMOVQ 512(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 128(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	FMOVQ 512(R0), F10
+	FMOVQ 512(R0), F11
+	WORD $0x4e2a1c8a // and v10.16b, v4.16b, v10.16b
+	WORD $0x4e2b1cab // and v11.16b, v5.16b, v11.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 528(R0), F10
+	FMOVQ 528(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 1664(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	WORD $0x4f24540a // shl v10.4s, v0.4s, #4
+	WORD $0x4f24542b // shl v11.4s, v1.4s, #4
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 528(R0), F10
+	FMOVQ 528(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 192(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FMOVQ 512(R0), F6
+	FMOVQ 512(R0), F7
+	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
+	WORD $0x4e271c27 // and v7.16b, v1.16b, v7.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 1728(R1)
+	FMOVQ 32(R2), F2
+	FMOVQ 32(R5), F3
+	FMOVQ 32(R8), F6
+	FMOVQ 32(R9), F7
+	FMOVQ 32(R10), F10
+	FMOVQ 32(R11), F11
+	FMOVQ 32(R12), F14
+	FMOVQ 32(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f22558e // shl v14.4s, v12.4s, #2
+	WORD $0x4f2255af // shl v15.4s, v13.4s, #2
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 768(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3e058c // ushr v12.4s, v12.4s, #2
+	WORD $0x6f3e05ad // ushr v13.4s, v13.4s, #2
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 528(R0), F12
+	FMOVQ 528(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 2304(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f22550c // shl v12.4s, v8.4s, #2
+	WORD $0x4f22552d // shl v13.4s, v9.4s, #2
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 528(R0), F12
+	FMOVQ 528(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 832(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F12
+	FMOVQ 208(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3e0508 // ushr v8.4s, v8.4s, #2
+	WORD $0x6f3e0529 // ushr v9.4s, v9.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 528(R0), F8
+	FMOVQ 528(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 2368(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f225488 // shl v8.4s, v4.4s, #2
+	WORD $0x4f2254a9 // shl v9.4s, v5.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 528(R0), F8
+	FMOVQ 528(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 896(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3e0484 // ushr v4.4s, v4.4s, #2
+	WORD $0x6f3e04a5 // ushr v5.4s, v5.4s, #2
+	FMOVQ 512(R0), F8
+	FMOVQ 512(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 2432(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	WORD $0x4f225406 // shl v6.4s, v0.4s, #2
+	WORD $0x4f225427 // shl v7.4s, v1.4s, #2
+	FMOVQ 512(R0), F8
+	FMOVQ 512(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 960(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6f3e0400 // ushr v0.4s, v0.4s, #2
+	WORD $0x6f3e0421 // ushr v1.4s, v1.4s, #2
+	FMOVQ 512(R0), F4
+	FMOVQ 512(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FMOVQ 528(R0), F2
+	FMOVQ 528(R0), F3
+	WORD $0x6e228400 // sub v0.16b, v0.16b, v2.16b
+	WORD $0x6e238421 // sub v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 2496(R1)
+	FMOVQ 160(R2), F0
+	FMOVQ 160(R5), F1
+	FMOVQ 160(R8), F2
+	FMOVQ 160(R9), F3
+	FMOVQ 160(R10), F4
+	FMOVQ 160(R11), F5
+	FMOVQ 160(R12), F6
+	FMOVQ 160(R13), F7
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FMOVQ 64(R2), F2
+	FMOVQ 64(R5), F3
+	FMOVQ 64(R8), F6
+	FMOVQ 64(R9), F7
+	FMOVQ 64(R10), F10
+	FMOVQ 64(R11), F11
+	FMOVQ 64(R12), F14
+	FMOVQ 64(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f24558e // shl v14.4s, v12.4s, #4
+	WORD $0x4f2455af // shl v15.4s, v13.4s, #4
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3072(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8e // and v14.16b, v12.16b, v14.16b
+	WORD $0x4e2f1daf // and v15.16b, v13.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 4608(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f24550e // shl v14.4s, v8.4s, #4
+	WORD $0x4f24552f // shl v15.4s, v9.4s, #4
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3136(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d0e // and v14.16b, v8.16b, v14.16b
+	WORD $0x4e2f1d2f // and v15.16b, v9.16b, v15.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 4672(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f24548e // shl v14.4s, v4.4s, #4
+	WORD $0x4f2454af // shl v15.4s, v5.4s, #4
+	FMOVQ 512(R0), F16
+	FMOVQ 512(R0), F17
+	WORD $0x4e301dce // and v14.16b, v14.16b, v16.16b
+	WORD $0x4e311def // and v15.16b, v15.16b, v17.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3200(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F10
+	FMOVQ 208(R0), F11
+	WORD $0x4e2a1cc6 // and v6.16b, v6.16b, v10.16b
+	WORD $0x4e2b1ce7 // and v7.16b, v7.16b, v11.16b
+	FMOVQ 512(R0), F10
+	FMOVQ 512(R0), F11
+	WORD $0x4e2a1c8a // and v10.16b, v4.16b, v10.16b
+	WORD $0x4e2b1cab // and v11.16b, v5.16b, v11.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 528(R0), F10
+	FMOVQ 528(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 4736(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c46 // and v6.16b, v2.16b, v6.16b
+	WORD $0x4e271c67 // and v7.16b, v3.16b, v7.16b
+	WORD $0x4f24540a // shl v10.4s, v0.4s, #4
+	WORD $0x4f24542b // shl v11.4s, v1.4s, #4
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d4a // and v10.16b, v10.16b, v14.16b
+	WORD $0x4e2f1d6b // and v11.16b, v11.16b, v15.16b
+	WORD $0x4eaa1cc6 // orr v6.16b, v6.16b, v10.16b
+	WORD $0x4eab1ce7 // orr v7.16b, v7.16b, v11.16b
+	FMOVQ 528(R0), F10
+	FMOVQ 528(R0), F11
+	WORD $0x6e2a84c6 // sub v6.16b, v6.16b, v10.16b
+	WORD $0x6e2b84e7 // sub v7.16b, v7.16b, v11.16b
+	FSTPQ (F6, F7), 3264(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261c42 // and v2.16b, v2.16b, v6.16b
+	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
+	FMOVQ 512(R0), F6
+	FMOVQ 512(R0), F7
+	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
+	WORD $0x4e271c27 // and v7.16b, v1.16b, v7.16b
+	WORD $0x4ea61c42 // orr v2.16b, v2.16b, v6.16b
+	WORD $0x4ea71c63 // orr v3.16b, v3.16b, v7.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268442 // sub v2.16b, v2.16b, v6.16b
+	WORD $0x6e278463 // sub v3.16b, v3.16b, v7.16b
+	FSTPQ (F2, F3), 4800(R1)
+	FMOVQ 96(R2), F2
+	FMOVQ 96(R5), F3
+	FMOVQ 96(R8), F6
+	FMOVQ 96(R9), F7
+	FMOVQ 96(R10), F10
+	FMOVQ 96(R11), F11
+	FMOVQ 96(R12), F14
+	FMOVQ 96(R13), F15
+	WORD $0x4e863850 // zip1 v16.4s, v2.4s, v6.4s
+	WORD $0x4e873871 // zip1 v17.4s, v3.4s, v7.4s
+	WORD $0x4e8e3952 // zip1 v18.4s, v10.4s, v14.4s
+	WORD $0x4e8f3973 // zip1 v19.4s, v11.4s, v15.4s
+	WORD $0x4ed23a14 // zip1 v20.2d, v16.2d, v18.2d
+	WORD $0x4ed33a35 // zip1 v21.2d, v17.2d, v19.2d
+	WORD $0x4ed27a10 // zip2 v16.2d, v16.2d, v18.2d
+	WORD $0x4ed37a31 // zip2 v17.2d, v17.2d, v19.2d
+	WORD $0x4e867842 // zip2 v2.4s, v2.4s, v6.4s
+	WORD $0x4e877863 // zip2 v3.4s, v3.4s, v7.4s
+	WORD $0x4e8e7946 // zip2 v6.4s, v10.4s, v14.4s
+	WORD $0x4e8f7967 // zip2 v7.4s, v11.4s, v15.4s
+	WORD $0x4ec6384a // zip1 v10.2d, v2.2d, v6.2d
+	WORD $0x4ec7386b // zip1 v11.2d, v3.2d, v7.2d
+	WORD $0x4ec67842 // zip2 v2.2d, v2.2d, v6.2d
+	WORD $0x4ec77863 // zip2 v3.2d, v3.2d, v7.2d
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e86 // and v6.16b, v20.16b, v6.16b
+	WORD $0x4e271ea7 // and v7.16b, v21.16b, v7.16b
+	WORD $0x4f22558e // shl v14.4s, v12.4s, #2
+	WORD $0x4f2255af // shl v15.4s, v13.4s, #2
+	FMOVQ 512(R0), F18
+	FMOVQ 512(R0), F19
+	WORD $0x4e321dce // and v14.16b, v14.16b, v18.16b
+	WORD $0x4e331def // and v15.16b, v15.16b, v19.16b
+	WORD $0x4eae1cc6 // orr v6.16b, v6.16b, v14.16b
+	WORD $0x4eaf1ce7 // orr v7.16b, v7.16b, v15.16b
+	FMOVQ 528(R0), F14
+	FMOVQ 528(R0), F15
+	WORD $0x6e2e84c6 // sub v6.16b, v6.16b, v14.16b
+	WORD $0x6e2f84e7 // sub v7.16b, v7.16b, v15.16b
+	FSTPQ (F6, F7), 3840(R1)
+	WORD $0x6f3c0686 // ushr v6.4s, v20.4s, #4
+	WORD $0x6f3c06a7 // ushr v7.4s, v21.4s, #4
+	FMOVQ 208(R0), F14
+	FMOVQ 208(R0), F15
+	WORD $0x4e2e1cc6 // and v6.16b, v6.16b, v14.16b
+	WORD $0x4e2f1ce7 // and v7.16b, v7.16b, v15.16b
+	WORD $0x6f3e058c // ushr v12.4s, v12.4s, #2
+	WORD $0x6f3e05ad // ushr v13.4s, v13.4s, #2
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 528(R0), F12
+	FMOVQ 528(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 5376(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261e06 // and v6.16b, v16.16b, v6.16b
+	WORD $0x4e271e27 // and v7.16b, v17.16b, v7.16b
+	WORD $0x4f22550c // shl v12.4s, v8.4s, #2
+	WORD $0x4f22552d // shl v13.4s, v9.4s, #2
+	FMOVQ 512(R0), F14
+	FMOVQ 512(R0), F15
+	WORD $0x4e2e1d8c // and v12.16b, v12.16b, v14.16b
+	WORD $0x4e2f1dad // and v13.16b, v13.16b, v15.16b
+	WORD $0x4eac1cc6 // orr v6.16b, v6.16b, v12.16b
+	WORD $0x4ead1ce7 // orr v7.16b, v7.16b, v13.16b
+	FMOVQ 528(R0), F12
+	FMOVQ 528(R0), F13
+	WORD $0x6e2c84c6 // sub v6.16b, v6.16b, v12.16b
+	WORD $0x6e2d84e7 // sub v7.16b, v7.16b, v13.16b
+	FSTPQ (F6, F7), 3904(R1)
+	WORD $0x6f3c0606 // ushr v6.4s, v16.4s, #4
+	WORD $0x6f3c0627 // ushr v7.4s, v17.4s, #4
+	FMOVQ 208(R0), F12
+	FMOVQ 208(R0), F13
+	WORD $0x4e2c1cc6 // and v6.16b, v6.16b, v12.16b
+	WORD $0x4e2d1ce7 // and v7.16b, v7.16b, v13.16b
+	WORD $0x6f3e0508 // ushr v8.4s, v8.4s, #2
+	WORD $0x6f3e0529 // ushr v9.4s, v9.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 528(R0), F8
+	FMOVQ 528(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 5440(R1)
+	FMOVQ 208(R0), F6
+	FMOVQ 208(R0), F7
+	WORD $0x4e261d46 // and v6.16b, v10.16b, v6.16b
+	WORD $0x4e271d67 // and v7.16b, v11.16b, v7.16b
+	WORD $0x4f225488 // shl v8.4s, v4.4s, #2
+	WORD $0x4f2254a9 // shl v9.4s, v5.4s, #2
+	FMOVQ 512(R0), F12
+	FMOVQ 512(R0), F13
+	WORD $0x4e2c1d08 // and v8.16b, v8.16b, v12.16b
+	WORD $0x4e2d1d29 // and v9.16b, v9.16b, v13.16b
+	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
+	WORD $0x4ea91ce7 // orr v7.16b, v7.16b, v9.16b
+	FMOVQ 528(R0), F8
+	FMOVQ 528(R0), F9
+	WORD $0x6e2884c6 // sub v6.16b, v6.16b, v8.16b
+	WORD $0x6e2984e7 // sub v7.16b, v7.16b, v9.16b
+	FSTPQ (F6, F7), 3968(R1)
+	WORD $0x6f3c0546 // ushr v6.4s, v10.4s, #4
+	WORD $0x6f3c0567 // ushr v7.4s, v11.4s, #4
+	FMOVQ 208(R0), F8
+	FMOVQ 208(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x6f3e0484 // ushr v4.4s, v4.4s, #2
+	WORD $0x6f3e04a5 // ushr v5.4s, v5.4s, #2
+	FMOVQ 512(R0), F8
+	FMOVQ 512(R0), F9
+	WORD $0x4e281c84 // and v4.16b, v4.16b, v8.16b
+	WORD $0x4e291ca5 // and v5.16b, v5.16b, v9.16b
+	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
+	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 5504(R1)
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
+	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
+	WORD $0x4f225406 // shl v6.4s, v0.4s, #2
+	WORD $0x4f225427 // shl v7.4s, v1.4s, #2
+	FMOVQ 512(R0), F8
+	FMOVQ 512(R0), F9
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
+	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
+	FMOVQ 528(R0), F6
+	FMOVQ 528(R0), F7
+	WORD $0x6e268484 // sub v4.16b, v4.16b, v6.16b
+	WORD $0x6e2784a5 // sub v5.16b, v5.16b, v7.16b
+	FSTPQ (F4, F5), 4032(R1)
+	WORD $0x6f3c0442 // ushr v2.4s, v2.4s, #4
+	WORD $0x6f3c0463 // ushr v3.4s, v3.4s, #4
+	FMOVQ 208(R0), F4
+	FMOVQ 208(R0), F5
+	WORD $0x4e241c42 // and v2.16b, v2.16b, v4.16b
+	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
+	WORD $0x6f3e0400 // ushr v0.4s, v0.4s, #2
+	WORD $0x6f3e0421 // ushr v1.4s, v1.4s, #2
+	FMOVQ 512(R0), F4
+	FMOVQ 512(R0), F5
+	WORD $0x4e241c00 // and v0.16b, v0.16b, v4.16b
+	WORD $0x4e251c21 // and v1.16b, v1.16b, v5.16b
+	WORD $0x4ea01c40 // orr v0.16b, v2.16b, v0.16b
+	WORD $0x4ea11c61 // orr v1.16b, v3.16b, v1.16b
+	FMOVQ 528(R0), F2
+	FMOVQ 528(R0), F3
+	WORD $0x6e228400 // sub v0.16b, v0.16b, v2.16b
+	WORD $0x6e238421 // sub v1.16b, v1.16b, v3.16b
+	FSTPQ (F0, F1), 5568(R1)
+	ADD $16, R2, R2
+	ADD $16, R5, R5
+	ADD $384, R1, R1
+	SUBS $1, R7, R7
+	BNE runs
+	ADD $-32, R2, R2
+	ADD $-32, R5, R5
+	ADD $-768, R1, R1
+	ADD $210, R2, R2
+	ADD $210, R5, R5
+	ADD $6144, R1, R1
+	SUBS $1, R6, R6
+	BNE block
+	RET
+
+TEXT ·stripAsColumnsVec256(SB), $0-32
+	MOVD $constants<>(SB), R0
+	MOVD dst+0(FP), R1
+	MOVD stride+24(FP), R2
+	LSL $2, R2, R2
+	FMOVQ 448(R0), F0
+	FMOVQ 448(R0), F1
+	FMOVQ 464(R0), F2
+	FMOVQ 464(R0), F3
+	FMOVQ 480(R0), F4
+	FMOVQ 480(R0), F5
+	FMOVQ 496(R0), F6
+	FMOVQ 496(R0), F7
+	MOVD strip+8(FP), R3
+	MOVD runs+16(FP), R4
+
+run:
+	FMOVQ 400(R0), F8
+	FLDPQ 320(R3), (F9, F10)
+	FLDPQ 256(R3), (F11, F12)
+	WORD $0x6e2bdd0b // fmul v11.4s, v8.4s, v11.4s
+	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
+	FMOVQ 400(R0), F12
+	FLDPQ 352(R3), (F13, F14)
+	FLDPQ 288(R3), (F15, F16)
+	WORD $0x6e2fdd8f // fmul v15.4s, v12.4s, v15.4s
+	WORD $0x6e30dd8c // fmul v12.4s, v12.4s, v16.4s
+	MOVD R3, R5
+	ADD $256, R3, R6
+
+word:
+	FLDPQ 0(R5), (F16, F17)
+	WORD $0x4e000212 // tbl v18.16b, {v16.16b}, v0.16b
+	WORD $0x4e010233 // tbl v19.16b, {v17.16b}, v1.16b
+	WORD $0x4e21da52 // scvtf v18.4s, v18.4s
+	WORD $0x4e21da73 // scvtf v19.4s, v19.4s
+	VMOV V9.B16, V20.B16
+	WORD $0x4e2bce54 // fmla v20.4s, v18.4s, v11.4s
+	VMOV V10.B16, V18.B16
+	WORD $0x4e28ce72 // fmla v18.4s, v19.4s, v8.4s
+	FLDPQ 32(R5), (F19, F21)
+	WORD $0x4e000276 // tbl v22.16b, {v19.16b}, v0.16b
+	WORD $0x4e0102b7 // tbl v23.16b, {v21.16b}, v1.16b
+	WORD $0x4e21dad6 // scvtf v22.4s, v22.4s
+	WORD $0x4e21daf7 // scvtf v23.4s, v23.4s
+	VMOV V13.B16, V24.B16
+	WORD $0x4e2fced8 // fmla v24.4s, v22.4s, v15.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2ccef6 // fmla v22.4s, v23.4s, v12.4s
+	FSTPQ (F20, F18), 0(R1)
+	FSTPQ (F24, F22), 32(R1)
+	ADD R2, R1, R1
+	WORD $0x4e020212 // tbl v18.16b, {v16.16b}, v2.16b
+	WORD $0x4e030234 // tbl v20.16b, {v17.16b}, v3.16b
+	WORD $0x4e21da52 // scvtf v18.4s, v18.4s
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	VMOV V9.B16, V22.B16
+	WORD $0x4e2bce56 // fmla v22.4s, v18.4s, v11.4s
+	VMOV V10.B16, V18.B16
+	WORD $0x4e28ce92 // fmla v18.4s, v20.4s, v8.4s
+	WORD $0x4e020274 // tbl v20.16b, {v19.16b}, v2.16b
+	WORD $0x4e0302b7 // tbl v23.16b, {v21.16b}, v3.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21daf7 // scvtf v23.4s, v23.4s
+	VMOV V13.B16, V24.B16
+	WORD $0x4e2fce98 // fmla v24.4s, v20.4s, v15.4s
+	VMOV V14.B16, V20.B16
+	WORD $0x4e2ccef4 // fmla v20.4s, v23.4s, v12.4s
+	FSTPQ (F22, F18), 0(R1)
+	FSTPQ (F24, F20), 32(R1)
+	ADD R2, R1, R1
+	WORD $0x4e040212 // tbl v18.16b, {v16.16b}, v4.16b
+	WORD $0x4e050234 // tbl v20.16b, {v17.16b}, v5.16b
+	WORD $0x4e21da52 // scvtf v18.4s, v18.4s
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	VMOV V9.B16, V22.B16
+	WORD $0x4e2bce56 // fmla v22.4s, v18.4s, v11.4s
+	VMOV V10.B16, V18.B16
+	WORD $0x4e28ce92 // fmla v18.4s, v20.4s, v8.4s
+	WORD $0x4e040274 // tbl v20.16b, {v19.16b}, v4.16b
+	WORD $0x4e0502b7 // tbl v23.16b, {v21.16b}, v5.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21daf7 // scvtf v23.4s, v23.4s
+	VMOV V13.B16, V24.B16
+	WORD $0x4e2fce98 // fmla v24.4s, v20.4s, v15.4s
+	VMOV V14.B16, V20.B16
+	WORD $0x4e2ccef4 // fmla v20.4s, v23.4s, v12.4s
+	FSTPQ (F22, F18), 0(R1)
+	FSTPQ (F24, F20), 32(R1)
+	ADD R2, R1, R1
+	WORD $0x4e060210 // tbl v16.16b, {v16.16b}, v6.16b
+	WORD $0x4e070231 // tbl v17.16b, {v17.16b}, v7.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	VMOV V9.B16, V18.B16
+	WORD $0x4e2bce12 // fmla v18.4s, v16.4s, v11.4s
+	VMOV V10.B16, V16.B16
+	WORD $0x4e28ce30 // fmla v16.4s, v17.4s, v8.4s
+	WORD $0x4e060271 // tbl v17.16b, {v19.16b}, v6.16b
+	WORD $0x4e0702b3 // tbl v19.16b, {v21.16b}, v7.16b
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	WORD $0x4e21da73 // scvtf v19.4s, v19.4s
+	VMOV V13.B16, V20.B16
+	WORD $0x4e2fce34 // fmla v20.4s, v17.4s, v15.4s
+	VMOV V14.B16, V17.B16
+	WORD $0x4e2cce71 // fmla v17.4s, v19.4s, v12.4s
+	FSTPQ (F18, F16), 0(R1)
+	FSTPQ (F20, F17), 32(R1)
+	ADD R2, R1, R1
+	ADD $64, R5, R5
+	CMP R6, R5
+	BNE word
+	ADD $384, R3, R3
+	SUBS $1, R4, R4
+	BNE run
+	RET
+
+TEXT ·stripAsRowsVec256(SB), $168-32
+	ADD $16, RSP, R0
+	ADD $31, R0, R0
+	AND $-32, R0, R0
+	MOVD dst+0(FP), R1
+	MOVD stride+24(FP), R2
+	LSL $2, R2, R2
+	MOVD strip+8(FP), R3
+	MOVD runs+16(FP), R4
+
+run:
+	FLDPQ 0(R3), (F0, F1)
+	FLDPQ 64(R3), (F2, F3)
+	FLDPQ 128(R3), (F4, F5)
+	FLDPQ 192(R3), (F6, F7)
+	WORD $0x4e823808 // zip1 v8.4s, v0.4s, v2.4s
+	WORD $0x4e833829 // zip1 v9.4s, v1.4s, v3.4s
+	WORD $0x4e86388a // zip1 v10.4s, v4.4s, v6.4s
+	WORD $0x4e8738ab // zip1 v11.4s, v5.4s, v7.4s
+	WORD $0x4eca390c // zip1 v12.2d, v8.2d, v10.2d
+	WORD $0x4ecb392d // zip1 v13.2d, v9.2d, v11.2d
+	WORD $0x4eca7908 // zip2 v8.2d, v8.2d, v10.2d
+	WORD $0x4ecb7929 // zip2 v9.2d, v9.2d, v11.2d
+	WORD $0x4e827800 // zip2 v0.4s, v0.4s, v2.4s
+	WORD $0x4e837821 // zip2 v1.4s, v1.4s, v3.4s
+	WORD $0x4e867882 // zip2 v2.4s, v4.4s, v6.4s
+	WORD $0x4e8778a3 // zip2 v3.4s, v5.4s, v7.4s
+	WORD $0x4ec23804 // zip1 v4.2d, v0.2d, v2.2d
+	WORD $0x4ec33825 // zip1 v5.2d, v1.2d, v3.2d
+	WORD $0x4ec27800 // zip2 v0.2d, v0.2d, v2.2d
+	WORD $0x4ec37821 // zip2 v1.2d, v1.2d, v3.2d
+	FSTPQ (F12, F13), 0(R0)
+	FSTPQ (F8, F9), 32(R0)
+	FSTPQ (F4, F5), 64(R0)
+	FSTPQ (F0, F1), 96(R0)
+	FMOVS 256(R3), F0
+	FMOVS 320(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 0(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R1)
+	FMOVD 8(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R1)
+	ADD R2, R1, R5
+	FMOVS 260(R3), F0
+	FMOVS 324(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 32(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 40(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 264(R3), F0
+	FMOVS 328(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 64(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 72(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 268(R3), F0
+	FMOVS 332(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 96(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 104(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 272(R3), F0
+	FMOVS 336(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 16(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 24(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 276(R3), F0
+	FMOVS 340(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 48(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 56(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 280(R3), F0
+	FMOVS 344(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 80(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 88(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD R2, R5, R5
+	FMOVS 284(R3), F0
+	FMOVS 348(R3), F1
+	WORD $0x4e040421 // dup v1.4s, v1.s[0]
+	FMOVD 112(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	VMOV V1.B16, V3.B16
+	WORD $0x4f801043 // fmla v3.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F3), 0(R5)
+	FMOVD 120(R0), F2
+	WORD $0x0f08a442 // sxtl v2.8h, v2.8b
+	WORD $0x0f10a443 // sxtl v3.4s, v2.4h
+	WORD $0x4f10a442 // sxtl2 v2.4s, v2.8h
+	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
+	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
+	VMOV V1.B16, V4.B16
+	WORD $0x4f801064 // fmla v4.4s, v3.4s, v0.s[0]
+	WORD $0x4f801041 // fmla v1.4s, v2.4s, v0.s[0]
+	FSTPQ (F4, F1), 32(R5)
+	ADD $64, R1, R1
+	ADD $384, R3, R3
+	SUBS $1, R4, R4
+	BNE run
+	RET
+
+TEXT ·multiplyStripVec256(SB), $0-56
+	MOVD $constants<>(SB), R0
+	MOVD rows+24(FP), R1
+	CMP $4, R1
+	BEQ rows4
+	CMP $3, R1
+	BEQ rows3
+	CMP $2, R1
+	BEQ rows2
+	MOVD sums+0(FP), R1
+	MOVD a+8(FP), R2
+	MOVD ahead+40(FP), R3
+	MOVD pace+48(FP), R4
+	FLDPQ 0(R1), (F0, F1)
+	FLDPQ 32(R1), (F2, F3)
+	FMOVQ 448(R0), F4
+	FMOVQ 448(R0), F5
+	FMOVQ 464(R0), F6
+	FMOVQ 464(R0), F7
+	FMOVQ 480(R0), F8
+	FMOVQ 480(R0), F9
+	FMOVQ 496(R0), F10
+	FMOVQ 496(R0), F11
+	MOVD strip+16(FP), R5
+	MOVD runs+32(FP), R6
+
+rows1run:
+	FMOVQ 400(R0), F12
+	FLDPQ 320(R5), (F13, F14)
+	FLDPQ 256(R5), (F15, F16)
+	WORD $0x6e2fdd8f // fmul v15.4s, v12.4s, v15.4s
+	WORD $0x6e30dd8c // fmul v12.4s, v12.4s, v16.4s
+	FMOVQ 400(R0), F16
+	FLDPQ 352(R5), (F17, F18)
+	FLDPQ 288(R5), (F19, F20)
+	WORD $0x6e33de13 // fmul v19.4s, v16.4s, v19.4s
+	WORD $0x6e34de10 // fmul v16.4s, v16.4s, v20.4s
+	MOVD R5, R7
+	ADD $256, R5, R8
+
+rows1word:
+	FLDPQ 0(R7), (F20, F21)
+	WORD $0x4e040296 // tbl v22.16b, {v20.16b}, v4.16b
+	WORD $0x4e0502b7 // tbl v23.16b, {v21.16b}, v5.16b
+	WORD $0x4e21dad6 // scvtf v22.4s, v22.4s
+	WORD $0x4e21daf7 // scvtf v23.4s, v23.4s
+	VMOV V13.B16, V24.B16
+	WORD $0x4e2fced8 // fmla v24.4s, v22.4s, v15.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2ccef6 // fmla v22.4s, v23.4s, v12.4s
+	FLDPQ 32(R7), (F23, F25)
+	WORD $0x4e0402fa // tbl v26.16b, {v23.16b}, v4.16b
+	WORD $0x4e05033b // tbl v27.16b, {v25.16b}, v5.16b
+	WORD $0x4e21db5a // scvtf v26.4s, v26.4s
+	WORD $0x4e21db7b // scvtf v27.4s, v27.4s
+	VMOV V17.B16, V28.B16
+	WORD $0x4e33cf5c // fmla v28.4s, v26.4s, v19.4s
+	VMOV V18.B16, V26.B16
+	WORD $0x4e30cf7a // fmla v26.4s, v27.4s, v16.4s
+	FMOVS 0(R2), F27
+	WORD $0x4f9b1300 // fmla v0.4s, v24.4s, v27.s[0]
+	WORD $0x4f9b12c1 // fmla v1.4s, v22.4s, v27.s[0]
+	WORD $0x4f9b1382 // fmla v2.4s, v28.4s, v27.s[0]
+	WORD $0x4f9b1343 // fmla v3.4s, v26.4s, v27.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	WORD $0x4e060296 // tbl v22.16b, {v20.16b}, v6.16b
+	WORD $0x4e0702b8 // tbl v24.16b, {v21.16b}, v7.16b
+	WORD $0x4e21dad6 // scvtf v22.4s, v22.4s
+	WORD $0x4e21db18 // scvtf v24.4s, v24.4s
+	VMOV V13.B16, V26.B16
+	WORD $0x4e2fceda // fmla v26.4s, v22.4s, v15.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2ccf16 // fmla v22.4s, v24.4s, v12.4s
+	WORD $0x4e0602f8 // tbl v24.16b, {v23.16b}, v6.16b
+	WORD $0x4e07033b // tbl v27.16b, {v25.16b}, v7.16b
+	WORD $0x4e21db18 // scvtf v24.4s, v24.4s
+	WORD $0x4e21db7b // scvtf v27.4s, v27.4s
+	VMOV V17.B16, V28.B16
+	WORD $0x4e33cf1c // fmla v28.4s, v24.4s, v19.4s
+	VMOV V18.B16, V24.B16
+	WORD $0x4e30cf78 // fmla v24.4s, v27.4s, v16.4s
+	FMOVS 4(R2), F27
+	WORD $0x4f9b1340 // fmla v0.4s, v26.4s, v27.s[0]
+	WORD $0x4f9b12c1 // fmla v1.4s, v22.4s, v27.s[0]
+	WORD $0x4f9b1382 // fmla v2.4s, v28.4s, v27.s[0]
+	WORD $0x4f9b1303 // fmla v3.4s, v24.4s, v27.s[0]
+	WORD $0x4e080296 // tbl v22.16b, {v20.16b}, v8.16b
+	WORD $0x4e0902b8 // tbl v24.16b, {v21.16b}, v9.16b
+	WORD $0x4e21dad6 // scvtf v22.4s, v22.4s
+	WORD $0x4e21db18 // scvtf v24.4s, v24.4s
+	VMOV V13.B16, V26.B16
+	WORD $0x4e2fceda // fmla v26.4s, v22.4s, v15.4s
+	VMOV V14.B16, V22.B16
+	WORD $0x4e2ccf16 // fmla v22.4s, v24.4s, v12.4s
+	WORD $0x4e0802f8 // tbl v24.16b, {v23.16b}, v8.16b
+	WORD $0x4e09033b // tbl v27.16b, {v25.16b}, v9.16b
+	WORD $0x4e21db18 // scvtf v24.4s, v24.4s
+	WORD $0x4e21db7b // scvtf v27.4s, v27.4s
+	VMOV V17.B16, V28.B16
+	WORD $0x4e33cf1c // fmla v28.4s, v24.4s, v19.4s
+	VMOV V18.B16, V24.B16
+	WORD $0x4e30cf78 // fmla v24.4s, v27.4s, v16.4s
+	FMOVS 8(R2), F27
+	WORD $0x4f9b1340 // fmla v0.4s, v26.4s, v27.s[0]
+	WORD $0x4f9b12c1 // fmla v1.4s, v22.4s, v27.s[0]
+	WORD $0x4f9b1382 // fmla v2.4s, v28.4s, v27.s[0]
+	WORD $0x4f9b1303 // fmla v3.4s, v24.4s, v27.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	WORD $0x4e0a0294 // tbl v20.16b, {v20.16b}, v10.16b
+	WORD $0x4e0b02b5 // tbl v21.16b, {v21.16b}, v11.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	VMOV V13.B16, V22.B16
+	WORD $0x4e2fce96 // fmla v22.4s, v20.4s, v15.4s
+	VMOV V14.B16, V20.B16
+	WORD $0x4e2cceb4 // fmla v20.4s, v21.4s, v12.4s
+	WORD $0x4e0a02f5 // tbl v21.16b, {v23.16b}, v10.16b
+	WORD $0x4e0b0337 // tbl v23.16b, {v25.16b}, v11.16b
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	WORD $0x4e21daf7 // scvtf v23.4s, v23.4s
+	VMOV V17.B16, V24.B16
+	WORD $0x4e33ceb8 // fmla v24.4s, v21.4s, v19.4s
+	VMOV V18.B16, V21.B16
+	WORD $0x4e30cef5 // fmla v21.4s, v23.4s, v16.4s
+	FMOVS 12(R2), F23
+	WORD $0x4f9712c0 // fmla v0.4s, v22.4s, v23.s[0]
+	WORD $0x4f971281 // fmla v1.4s, v20.4s, v23.s[0]
+	WORD $0x4f971302 // fmla v2.4s, v24.4s, v23.s[0]
+	WORD $0x4f9712a3 // fmla v3.4s, v21.4s, v23.s[0]
+	ADD $16, R2, R2
+	ADD $64, R7, R7
+	CMP R8, R7
+	BNE rows1word
+	ADD $0, R2, R2
+	ADD $384, R5, R5
+	SUBS $1, R6, R6
+	BNE rows1run
+	FSTPQ (F0, F1), 0(R1)
+	FSTPQ (F2, F3), 32(R1)
+	RET
+
+rows2:
+	MOVD sums+0(FP), R1
+	MOVD a+8(FP), R2
+	MOVD ahead+40(FP), R3
+	MOVD pace+48(FP), R4
+	FLDPQ 0(R1), (F0, F1)
+	FLDPQ 32(R1), (F2, F3)
+	FLDPQ 64(R1), (F4, F5)
+	FLDPQ 96(R1), (F6, F7)
+	MOVD strip+16(FP), R5
+	MOVD runs+32(FP), R6
+
+rows2run:
+	FMOVQ 400(R0), F8
+	FLDPQ 256(R5), (F9, F10)
+	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
+	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
+	FMOVQ 400(R0), F10
+	FLDPQ 288(R5), (F11, F12)
+	WORD $0x6e2bdd4b // fmul v11.4s, v10.4s, v11.4s
+	WORD $0x6e2cdd4a // fmul v10.4s, v10.4s, v12.4s
+	MOVD R5, R7
+	ADD $256, R5, R8
+
+rows2word:
+	FLDPQ 0(R7), (F12, F13)
+	FMOVQ 448(R0), F14
+	FMOVQ 448(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 320(R5), (F14, F15)
+	WORD $0x4e29cd8e // fmla v14.4s, v12.4s, v9.4s
+	WORD $0x4e28cdaf // fmla v15.4s, v13.4s, v8.4s
+	FLDPQ 32(R7), (F12, F13)
+	FMOVQ 448(R0), F16
+	FMOVQ 448(R0), F17
+	WORD $0x4e10018c // tbl v12.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101ad // tbl v13.16b, {v13.16b}, v17.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 352(R5), (F16, F17)
+	WORD $0x4e2bcd90 // fmla v16.4s, v12.4s, v11.4s
+	WORD $0x4e2acdb1 // fmla v17.4s, v13.4s, v10.4s
+	FMOVS 0(R2), F12
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1202 // fmla v2.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1223 // fmla v3.4s, v17.4s, v12.s[0]
+	FMOVS 64(R2), F12
+	WORD $0x4f8c11c4 // fmla v4.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e5 // fmla v5.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1206 // fmla v6.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1227 // fmla v7.4s, v17.4s, v12.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F12, F13)
+	FMOVQ 464(R0), F14
+	FMOVQ 464(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 320(R5), (F14, F15)
+	WORD $0x4e29cd8e // fmla v14.4s, v12.4s, v9.4s
+	WORD $0x4e28cdaf // fmla v15.4s, v13.4s, v8.4s
+	FLDPQ 32(R7), (F12, F13)
+	FMOVQ 464(R0), F16
+	FMOVQ 464(R0), F17
+	WORD $0x4e10018c // tbl v12.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101ad // tbl v13.16b, {v13.16b}, v17.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 352(R5), (F16, F17)
+	WORD $0x4e2bcd90 // fmla v16.4s, v12.4s, v11.4s
+	WORD $0x4e2acdb1 // fmla v17.4s, v13.4s, v10.4s
+	FMOVS 4(R2), F12
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1202 // fmla v2.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1223 // fmla v3.4s, v17.4s, v12.s[0]
+	FMOVS 68(R2), F12
+	WORD $0x4f8c11c4 // fmla v4.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e5 // fmla v5.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1206 // fmla v6.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1227 // fmla v7.4s, v17.4s, v12.s[0]
+	FLDPQ 0(R7), (F12, F13)
+	FMOVQ 480(R0), F14
+	FMOVQ 480(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 320(R5), (F14, F15)
+	WORD $0x4e29cd8e // fmla v14.4s, v12.4s, v9.4s
+	WORD $0x4e28cdaf // fmla v15.4s, v13.4s, v8.4s
+	FLDPQ 32(R7), (F12, F13)
+	FMOVQ 480(R0), F16
+	FMOVQ 480(R0), F17
+	WORD $0x4e10018c // tbl v12.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101ad // tbl v13.16b, {v13.16b}, v17.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 352(R5), (F16, F17)
+	WORD $0x4e2bcd90 // fmla v16.4s, v12.4s, v11.4s
+	WORD $0x4e2acdb1 // fmla v17.4s, v13.4s, v10.4s
+	FMOVS 8(R2), F12
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1202 // fmla v2.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1223 // fmla v3.4s, v17.4s, v12.s[0]
+	FMOVS 72(R2), F12
+	WORD $0x4f8c11c4 // fmla v4.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e5 // fmla v5.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1206 // fmla v6.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1227 // fmla v7.4s, v17.4s, v12.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F12, F13)
+	FMOVQ 496(R0), F14
+	FMOVQ 496(R0), F15
+	WORD $0x4e0e018c // tbl v12.16b, {v12.16b}, v14.16b
+	WORD $0x4e0f01ad // tbl v13.16b, {v13.16b}, v15.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 320(R5), (F14, F15)
+	WORD $0x4e29cd8e // fmla v14.4s, v12.4s, v9.4s
+	WORD $0x4e28cdaf // fmla v15.4s, v13.4s, v8.4s
+	FLDPQ 32(R7), (F12, F13)
+	FMOVQ 496(R0), F16
+	FMOVQ 496(R0), F17
+	WORD $0x4e10018c // tbl v12.16b, {v12.16b}, v16.16b
+	WORD $0x4e1101ad // tbl v13.16b, {v13.16b}, v17.16b
+	WORD $0x4e21d98c // scvtf v12.4s, v12.4s
+	WORD $0x4e21d9ad // scvtf v13.4s, v13.4s
+	FLDPQ 352(R5), (F16, F17)
+	WORD $0x4e2bcd90 // fmla v16.4s, v12.4s, v11.4s
+	WORD $0x4e2acdb1 // fmla v17.4s, v13.4s, v10.4s
+	FMOVS 12(R2), F12
+	WORD $0x4f8c11c0 // fmla v0.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e1 // fmla v1.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1202 // fmla v2.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1223 // fmla v3.4s, v17.4s, v12.s[0]
+	FMOVS 76(R2), F12
+	WORD $0x4f8c11c4 // fmla v4.4s, v14.4s, v12.s[0]
+	WORD $0x4f8c11e5 // fmla v5.4s, v15.4s, v12.s[0]
+	WORD $0x4f8c1206 // fmla v6.4s, v16.4s, v12.s[0]
+	WORD $0x4f8c1227 // fmla v7.4s, v17.4s, v12.s[0]
+	ADD $16, R2, R2
+	ADD $64, R7, R7
+	CMP R8, R7
+	BNE rows2word
+	ADD $64, R2, R2
+	ADD $384, R5, R5
+	SUBS $1, R6, R6
+	BNE rows2run
+	FSTPQ (F0, F1), 0(R1)
+	FSTPQ (F2, F3), 32(R1)
+	FSTPQ (F4, F5), 64(R1)
+	FSTPQ (F6, F7), 96(R1)
+	RET
+
+rows3:
+	MOVD sums+0(FP), R1
+	MOVD a+8(FP), R2
+	MOVD ahead+40(FP), R3
+	MOVD pace+48(FP), R4
+	FLDPQ 0(R1), (F0, F1)
+	FLDPQ 32(R1), (F2, F3)
+	FLDPQ 64(R1), (F4, F5)
+	FLDPQ 96(R1), (F6, F7)
+	FLDPQ 128(R1), (F8, F9)
+	FLDPQ 160(R1), (F10, F11)
+	MOVD strip+16(FP), R5
+	MOVD runs+32(FP), R6
+
+rows3run:
+	FMOVQ 400(R0), F12
+	FLDPQ 256(R5), (F13, F14)
+	WORD $0x6e2ddd8d // fmul v13.4s, v12.4s, v13.4s
+	WORD $0x6e2edd8c // fmul v12.4s, v12.4s, v14.4s
+	FMOVQ 400(R0), F14
+	FLDPQ 288(R5), (F15, F16)
+	WORD $0x6e2fddcf // fmul v15.4s, v14.4s, v15.4s
+	WORD $0x6e30ddce // fmul v14.4s, v14.4s, v16.4s
+	MOVD R5, R7
+	ADD $256, R5, R8
+
+rows3word:
+	FLDPQ 0(R7), (F16, F17)
+	FMOVQ 448(R0), F18
+	FMOVQ 448(R0), F19
+	WORD $0x4e120210 // tbl v16.16b, {v16.16b}, v18.16b
+	WORD $0x4e130231 // tbl v17.16b, {v17.16b}, v19.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 320(R5), (F18, F19)
+	WORD $0x4e2dce12 // fmla v18.4s, v16.4s, v13.4s
+	WORD $0x4e2cce33 // fmla v19.4s, v17.4s, v12.4s
+	FLDPQ 32(R7), (F16, F17)
+	FMOVQ 448(R0), F20
+	FMOVQ 448(R0), F21
+	WORD $0x4e140210 // tbl v16.16b, {v16.16b}, v20.16b
+	WORD $0x4e150231 // tbl v17.16b, {v17.16b}, v21.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 352(R5), (F20, F21)
+	WORD $0x4e2fce14 // fmla v20.4s, v16.4s, v15.4s
+	WORD $0x4e2ece35 // fmla v21.4s, v17.4s, v14.4s
+	FMOVS 0(R2), F16
+	WORD $0x4f901240 // fmla v0.4s, v18.4s, v16.s[0]
+	WORD $0x4f901261 // fmla v1.4s, v19.4s, v16.s[0]
+	WORD $0x4f901282 // fmla v2.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a3 // fmla v3.4s, v21.4s, v16.s[0]
+	FMOVS 64(R2), F16
+	WORD $0x4f901244 // fmla v4.4s, v18.4s, v16.s[0]
+	WORD $0x4f901265 // fmla v5.4s, v19.4s, v16.s[0]
+	WORD $0x4f901286 // fmla v6.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a7 // fmla v7.4s, v21.4s, v16.s[0]
+	FMOVS 128(R2), F16
+	WORD $0x4f901248 // fmla v8.4s, v18.4s, v16.s[0]
+	WORD $0x4f901269 // fmla v9.4s, v19.4s, v16.s[0]
+	WORD $0x4f90128a // fmla v10.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012ab // fmla v11.4s, v21.4s, v16.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F16, F17)
+	FMOVQ 464(R0), F18
+	FMOVQ 464(R0), F19
+	WORD $0x4e120210 // tbl v16.16b, {v16.16b}, v18.16b
+	WORD $0x4e130231 // tbl v17.16b, {v17.16b}, v19.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 320(R5), (F18, F19)
+	WORD $0x4e2dce12 // fmla v18.4s, v16.4s, v13.4s
+	WORD $0x4e2cce33 // fmla v19.4s, v17.4s, v12.4s
+	FLDPQ 32(R7), (F16, F17)
+	FMOVQ 464(R0), F20
+	FMOVQ 464(R0), F21
+	WORD $0x4e140210 // tbl v16.16b, {v16.16b}, v20.16b
+	WORD $0x4e150231 // tbl v17.16b, {v17.16b}, v21.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 352(R5), (F20, F21)
+	WORD $0x4e2fce14 // fmla v20.4s, v16.4s, v15.4s
+	WORD $0x4e2ece35 // fmla v21.4s, v17.4s, v14.4s
+	FMOVS 4(R2), F16
+	WORD $0x4f901240 // fmla v0.4s, v18.4s, v16.s[0]
+	WORD $0x4f901261 // fmla v1.4s, v19.4s, v16.s[0]
+	WORD $0x4f901282 // fmla v2.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a3 // fmla v3.4s, v21.4s, v16.s[0]
+	FMOVS 68(R2), F16
+	WORD $0x4f901244 // fmla v4.4s, v18.4s, v16.s[0]
+	WORD $0x4f901265 // fmla v5.4s, v19.4s, v16.s[0]
+	WORD $0x4f901286 // fmla v6.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a7 // fmla v7.4s, v21.4s, v16.s[0]
+	FMOVS 132(R2), F16
+	WORD $0x4f901248 // fmla v8.4s, v18.4s, v16.s[0]
+	WORD $0x4f901269 // fmla v9.4s, v19.4s, v16.s[0]
+	WORD $0x4f90128a // fmla v10.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012ab // fmla v11.4s, v21.4s, v16.s[0]
+	FLDPQ 0(R7), (F16, F17)
+	FMOVQ 480(R0), F18
+	FMOVQ 480(R0), F19
+	WORD $0x4e120210 // tbl v16.16b, {v16.16b}, v18.16b
+	WORD $0x4e130231 // tbl v17.16b, {v17.16b}, v19.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 320(R5), (F18, F19)
+	WORD $0x4e2dce12 // fmla v18.4s, v16.4s, v13.4s
+	WORD $0x4e2cce33 // fmla v19.4s, v17.4s, v12.4s
+	FLDPQ 32(R7), (F16, F17)
+	FMOVQ 480(R0), F20
+	FMOVQ 480(R0), F21
+	WORD $0x4e140210 // tbl v16.16b, {v16.16b}, v20.16b
+	WORD $0x4e150231 // tbl v17.16b, {v17.16b}, v21.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 352(R5), (F20, F21)
+	WORD $0x4e2fce14 // fmla v20.4s, v16.4s, v15.4s
+	WORD $0x4e2ece35 // fmla v21.4s, v17.4s, v14.4s
+	FMOVS 8(R2), F16
+	WORD $0x4f901240 // fmla v0.4s, v18.4s, v16.s[0]
+	WORD $0x4f901261 // fmla v1.4s, v19.4s, v16.s[0]
+	WORD $0x4f901282 // fmla v2.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a3 // fmla v3.4s, v21.4s, v16.s[0]
+	FMOVS 72(R2), F16
+	WORD $0x4f901244 // fmla v4.4s, v18.4s, v16.s[0]
+	WORD $0x4f901265 // fmla v5.4s, v19.4s, v16.s[0]
+	WORD $0x4f901286 // fmla v6.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a7 // fmla v7.4s, v21.4s, v16.s[0]
+	FMOVS 136(R2), F16
+	WORD $0x4f901248 // fmla v8.4s, v18.4s, v16.s[0]
+	WORD $0x4f901269 // fmla v9.4s, v19.4s, v16.s[0]
+	WORD $0x4f90128a // fmla v10.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012ab // fmla v11.4s, v21.4s, v16.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F16, F17)
+	FMOVQ 496(R0), F18
+	FMOVQ 496(R0), F19
+	WORD $0x4e120210 // tbl v16.16b, {v16.16b}, v18.16b
+	WORD $0x4e130231 // tbl v17.16b, {v17.16b}, v19.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 320(R5), (F18, F19)
+	WORD $0x4e2dce12 // fmla v18.4s, v16.4s, v13.4s
+	WORD $0x4e2cce33 // fmla v19.4s, v17.4s, v12.4s
+	FLDPQ 32(R7), (F16, F17)
+	FMOVQ 496(R0), F20
+	FMOVQ 496(R0), F21
+	WORD $0x4e140210 // tbl v16.16b, {v16.16b}, v20.16b
+	WORD $0x4e150231 // tbl v17.16b, {v17.16b}, v21.16b
+	WORD $0x4e21da10 // scvtf v16.4s, v16.4s
+	WORD $0x4e21da31 // scvtf v17.4s, v17.4s
+	FLDPQ 352(R5), (F20, F21)
+	WORD $0x4e2fce14 // fmla v20.4s, v16.4s, v15.4s
+	WORD $0x4e2ece35 // fmla v21.4s, v17.4s, v14.4s
+	FMOVS 12(R2), F16
+	WORD $0x4f901240 // fmla v0.4s, v18.4s, v16.s[0]
+	WORD $0x4f901261 // fmla v1.4s, v19.4s, v16.s[0]
+	WORD $0x4f901282 // fmla v2.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a3 // fmla v3.4s, v21.4s, v16.s[0]
+	FMOVS 76(R2), F16
+	WORD $0x4f901244 // fmla v4.4s, v18.4s, v16.s[0]
+	WORD $0x4f901265 // fmla v5.4s, v19.4s, v16.s[0]
+	WORD $0x4f901286 // fmla v6.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012a7 // fmla v7.4s, v21.4s, v16.s[0]
+	FMOVS 140(R2), F16
+	WORD $0x4f901248 // fmla v8.4s, v18.4s, v16.s[0]
+	WORD $0x4f901269 // fmla v9.4s, v19.4s, v16.s[0]
+	WORD $0x4f90128a // fmla v10.4s, v20.4s, v16.s[0]
+	WORD $0x4f9012ab // fmla v11.4s, v21.4s, v16.s[0]
+	ADD $16, R2, R2
+	ADD $64, R7, R7
+	CMP R8, R7
+	BNE rows3word
+	ADD $128, R2, R2
+	ADD $384, R5, R5
+	SUBS $1, R6, R6
+	BNE rows3run
+	FSTPQ (F0, F1), 0(R1)
+	FSTPQ (F2, F3), 32(R1)
+	FSTPQ (F4, F5), 64(R1)
+	FSTPQ (F6, F7), 96(R1)
+	FSTPQ (F8, F9), 128(R1)
+	FSTPQ (F10, F11), 160(R1)
+	RET
+
+rows4:
+	MOVD sums+0(FP), R1
+	MOVD a+8(FP), R2
+	MOVD ahead+40(FP), R3
+	MOVD pace+48(FP), R4
+	FLDPQ 0(R1), (F0, F1)
+	FLDPQ 32(R1), (F2, F3)
+	FLDPQ 64(R1), (F4, F5)
+	FLDPQ 96(R1), (F6, F7)
+	FLDPQ 128(R1), (F8, F9)
+	FLDPQ 160(R1), (F10, F11)
+	FLDPQ 192(R1), (F12, F13)
+	FLDPQ 224(R1), (F14, F15)
+	MOVD strip+16(FP), R5
+	MOVD runs+32(FP), R6
+
+rows4run:
+	FMOVQ 400(R0), F16
+	FLDPQ 256(R5), (F17, F18)
+	WORD $0x6e31de11 // fmul v17.4s, v16.4s, v17.4s
+	WORD $0x6e32de10 // fmul v16.4s, v16.4s, v18.4s
+	FMOVQ 400(R0), F18
+	FLDPQ 288(R5), (F19, F20)
+	WORD $0x6e33de53 // fmul v19.4s, v18.4s, v19.4s
+	WORD $0x6e34de52 // fmul v18.4s, v18.4s, v20.4s
+	MOVD R5, R7
+	ADD $256, R5, R8
+
+rows4word:
+	FLDPQ 0(R7), (F20, F21)
+	FMOVQ 448(R0), F22
+	FMOVQ 448(R0), F23
+	WORD $0x4e160294 // tbl v20.16b, {v20.16b}, v22.16b
+	WORD $0x4e1702b5 // tbl v21.16b, {v21.16b}, v23.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 320(R5), (F22, F23)
+	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
+	WORD $0x4e30ceb7 // fmla v23.4s, v21.4s, v16.4s
+	FLDPQ 32(R7), (F20, F21)
+	FMOVQ 448(R0), F24
+	FMOVQ 448(R0), F25
+	WORD $0x4e180294 // tbl v20.16b, {v20.16b}, v24.16b
+	WORD $0x4e1902b5 // tbl v21.16b, {v21.16b}, v25.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 352(R5), (F24, F25)
+	WORD $0x4e33ce98 // fmla v24.4s, v20.4s, v19.4s
+	WORD $0x4e32ceb9 // fmla v25.4s, v21.4s, v18.4s
+	FMOVS 0(R2), F20
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4f941302 // fmla v2.4s, v24.4s, v20.s[0]
+	WORD $0x4f941323 // fmla v3.4s, v25.4s, v20.s[0]
+	FMOVS 64(R2), F20
+	WORD $0x4f9412c4 // fmla v4.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e5 // fmla v5.4s, v23.4s, v20.s[0]
+	WORD $0x4f941306 // fmla v6.4s, v24.4s, v20.s[0]
+	WORD $0x4f941327 // fmla v7.4s, v25.4s, v20.s[0]
+	FMOVS 128(R2), F20
+	WORD $0x4f9412c8 // fmla v8.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e9 // fmla v9.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130a // fmla v10.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132b // fmla v11.4s, v25.4s, v20.s[0]
+	FMOVS 192(R2), F20
+	WORD $0x4f9412cc // fmla v12.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412ed // fmla v13.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130e // fmla v14.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132f // fmla v15.4s, v25.4s, v20.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F20, F21)
+	FMOVQ 464(R0), F22
+	FMOVQ 464(R0), F23
+	WORD $0x4e160294 // tbl v20.16b, {v20.16b}, v22.16b
+	WORD $0x4e1702b5 // tbl v21.16b, {v21.16b}, v23.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 320(R5), (F22, F23)
+	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
+	WORD $0x4e30ceb7 // fmla v23.4s, v21.4s, v16.4s
+	FLDPQ 32(R7), (F20, F21)
+	FMOVQ 464(R0), F24
+	FMOVQ 464(R0), F25
+	WORD $0x4e180294 // tbl v20.16b, {v20.16b}, v24.16b
+	WORD $0x4e1902b5 // tbl v21.16b, {v21.16b}, v25.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 352(R5), (F24, F25)
+	WORD $0x4e33ce98 // fmla v24.4s, v20.4s, v19.4s
+	WORD $0x4e32ceb9 // fmla v25.4s, v21.4s, v18.4s
+	FMOVS 4(R2), F20
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4f941302 // fmla v2.4s, v24.4s, v20.s[0]
+	WORD $0x4f941323 // fmla v3.4s, v25.4s, v20.s[0]
+	FMOVS 68(R2), F20
+	WORD $0x4f9412c4 // fmla v4.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e5 // fmla v5.4s, v23.4s, v20.s[0]
+	WORD $0x4f941306 // fmla v6.4s, v24.4s, v20.s[0]
+	WORD $0x4f941327 // fmla v7.4s, v25.4s, v20.s[0]
+	FMOVS 132(R2), F20
+	WORD $0x4f9412c8 // fmla v8.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e9 // fmla v9.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130a // fmla v10.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132b // fmla v11.4s, v25.4s, v20.s[0]
+	FMOVS 196(R2), F20
+	WORD $0x4f9412cc // fmla v12.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412ed // fmla v13.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130e // fmla v14.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132f // fmla v15.4s, v25.4s, v20.s[0]
+	FLDPQ 0(R7), (F20, F21)
+	FMOVQ 480(R0), F22
+	FMOVQ 480(R0), F23
+	WORD $0x4e160294 // tbl v20.16b, {v20.16b}, v22.16b
+	WORD $0x4e1702b5 // tbl v21.16b, {v21.16b}, v23.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 320(R5), (F22, F23)
+	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
+	WORD $0x4e30ceb7 // fmla v23.4s, v21.4s, v16.4s
+	FLDPQ 32(R7), (F20, F21)
+	FMOVQ 480(R0), F24
+	FMOVQ 480(R0), F25
+	WORD $0x4e180294 // tbl v20.16b, {v20.16b}, v24.16b
+	WORD $0x4e1902b5 // tbl v21.16b, {v21.16b}, v25.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 352(R5), (F24, F25)
+	WORD $0x4e33ce98 // fmla v24.4s, v20.4s, v19.4s
+	WORD $0x4e32ceb9 // fmla v25.4s, v21.4s, v18.4s
+	FMOVS 8(R2), F20
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4f941302 // fmla v2.4s, v24.4s, v20.s[0]
+	WORD $0x4f941323 // fmla v3.4s, v25.4s, v20.s[0]
+	FMOVS 72(R2), F20
+	WORD $0x4f9412c4 // fmla v4.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e5 // fmla v5.4s, v23.4s, v20.s[0]
+	WORD $0x4f941306 // fmla v6.4s, v24.4s, v20.s[0]
+	WORD $0x4f941327 // fmla v7.4s, v25.4s, v20.s[0]
+	FMOVS 136(R2), F20
+	WORD $0x4f9412c8 // fmla v8.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e9 // fmla v9.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130a // fmla v10.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132b // fmla v11.4s, v25.4s, v20.s[0]
+	FMOVS 200(R2), F20
+	WORD $0x4f9412cc // fmla v12.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412ed // fmla v13.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130e // fmla v14.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132f // fmla v15.4s, v25.4s, v20.s[0]
+	PRFM 0(R3), PLDL2KEEP
+	ADD R4, R3, R3
+	FLDPQ 0(R7), (F20, F21)
+	FMOVQ 496(R0), F22
+	FMOVQ 496(R0), F23
+	WORD $0x4e160294 // tbl v20.16b, {v20.16b}, v22.16b
+	WORD $0x4e1702b5 // tbl v21.16b, {v21.16b}, v23.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 320(R5), (F22, F23)
+	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
+	WORD $0x4e30ceb7 // fmla v23.4s, v21.4s, v16.4s
+	FLDPQ 32(R7), (F20, F21)
+	FMOVQ 496(R0), F24
+	FMOVQ 496(R0), F25
+	WORD $0x4e180294 // tbl v20.16b, {v20.16b}, v24.16b
+	WORD $0x4e1902b5 // tbl v21.16b, {v21.16b}, v25.16b
+	WORD $0x4e21da94 // scvtf v20.4s, v20.4s
+	WORD $0x4e21dab5 // scvtf v21.4s, v21.4s
+	FLDPQ 352(R5), (F24, F25)
+	WORD $0x4e33ce98 // fmla v24.4s, v20.4s, v19.4s
+	WORD $0x4e32ceb9 // fmla v25.4s, v21.4s, v18.4s
+	FMOVS 12(R2), F20
+	WORD $0x4f9412c0 // fmla v0.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e1 // fmla v1.4s, v23.4s, v20.s[0]
+	WORD $0x4f941302 // fmla v2.4s, v24.4s, v20.s[0]
+	WORD $0x4f941323 // fmla v3.4s, v25.4s, v20.s[0]
+	FMOVS 76(R2), F20
+	WORD $0x4f9412c4 // fmla v4.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e5 // fmla v5.4s, v23.4s, v20.s[0]
+	WORD $0x4f941306 // fmla v6.4s, v24.4s, v20.s[0]
+	WORD $0x4f941327 // fmla v7.4s, v25.4s, v20.s[0]
+	FMOVS 140(R2), F20
+	WORD $0x4f9412c8 // fmla v8.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412e9 // fmla v9.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130a // fmla v10.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132b // fmla v11.4s, v25.4s, v20.s[0]
+	FMOVS 204(R2), F20
+	WORD $0x4f9412cc // fmla v12.4s, v22.4s, v20.s[0]
+	WORD $0x4f9412ed // fmla v13.4s, v23.4s, v20.s[0]
+	WORD $0x4f94130e // fmla v14.4s, v24.4s, v20.s[0]
+	WORD $0x4f94132f // fmla v15.4s, v25.4s, v20.s[0]
+	ADD $16, R2, R2
+	ADD $64, R7, R7
+	CMP R8, R7
+	BNE rows4word
+	ADD $192, R2, R2
+	ADD $384, R5, R5
+	SUBS $1, R6, R6
+	BNE rows4run
+	FSTPQ (F0, F1), 0(R1)
+	FSTPQ (F2, F3), 32(R1)
+	FSTPQ (F4, F5), 64(R1)
+	FSTPQ (F6, F7), 96(R1)
+	FSTPQ (F8, F9), 128(R1)
+	FSTPQ (F10, F11), 160(R1)
+	FSTPQ (F12, F13), 192(R1)
+	FSTPQ (F14, F15), 224(R1)
+	RET
+
 TEXT ·winogradInputVec256(SB), $0-96
 	MOVD $constants<>(SB), R0
 	MOVD n+48(FP), R1
@@ -16887,12 +21329,12 @@ TEXT ·winogradInputVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 80(R0), F0
-	FMOVQ 96(R0), F1
-	FMOVQ 112(R0), F2
-	FMOVQ 128(R0), F3
-	FMOVQ 144(R0), F4
-	FMOVQ 160(R0), F5
+	FMOVQ 544(R0), F0
+	FMOVQ 560(R0), F1
+	FMOVQ 576(R0), F2
+	FMOVQ 592(R0), F3
+	FMOVQ 608(R0), F4
+	FMOVQ 624(R0), F5
 
 next:
 	MOVD R1, R0
@@ -16986,12 +21428,12 @@ TEXT ·winogradInputGradVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 80(R0), F0
-	FMOVQ 176(R0), F1
-	FMOVQ 112(R0), F2
-	FMOVQ 128(R0), F3
-	FMOVQ 144(R0), F4
-	FMOVQ 160(R0), F5
+	FMOVQ 544(R0), F0
+	FMOVQ 640(R0), F1
+	FMOVQ 576(R0), F2
+	FMOVQ 592(R0), F3
+	FMOVQ 608(R0), F4
+	FMOVQ 624(R0), F5
 
 next:
 	MOVD R1, R11
@@ -17052,10 +21494,10 @@ vectors:
 	FLDPQ 0(R12), (F8, F9)
 	WORD $0x4e20ccc8 // fmla v8.4s, v6.4s, v0.4s
 	WORD $0x4e20cce9 // fmla v9.4s, v7.4s, v0.4s
-	FMOVQ 192(R0), F12
+	FMOVQ 656(R0), F12
 	WORD $0x4e2ccd48 // fmla v8.4s, v10.4s, v12.4s
 	WORD $0x4e2ccd69 // fmla v9.4s, v11.4s, v12.4s
-	FMOVQ 208(R0), F12
+	FMOVQ 672(R0), F12
 	WORD $0x4e2ccdc8 // fmla v8.4s, v14.4s, v12.4s
 	WORD $0x4e2ccde9 // fmla v9.4s, v15.4s, v12.4s
 	FMOVQ 64(R0), F12
@@ -17117,12 +21559,12 @@ TEXT ·winogradOutputVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 144(R0), F0
-	FMOVQ 160(R0), F1
-	FMOVQ 112(R0), F2
-	FMOVQ 128(R0), F3
-	FMOVQ 224(R0), F4
-	FMOVQ 240(R0), F5
+	FMOVQ 608(R0), F0
+	FMOVQ 624(R0), F1
+	FMOVQ 576(R0), F2
+	FMOVQ 592(R0), F3
+	FMOVQ 688(R0), F4
+	FMOVQ 704(R0), F5
 
 next:
 	MOVD R1, R11
@@ -17222,10 +21664,10 @@ TEXT ·winogradOutputGradVec256(SB), $0-96
 	LSL $2, R8, R8
 	ADD R8<<1, R7, R10
 	ADD R8, R10, R10
-	FMOVQ 144(R0), F0
-	FMOVQ 160(R0), F1
-	FMOVQ 112(R0), F2
-	FMOVQ 128(R0), F3
+	FMOVQ 608(R0), F0
+	FMOVQ 624(R0), F1
+	FMOVQ 576(R0), F2
+	FMOVQ 592(R0), F3
 
 next:
 	MOVD R1, R0
@@ -17303,13 +21745,13 @@ TEXT ·winogradTapsVec256(SB), $0-96
 	SUB R1, R9, R9
 	LSL $2, R9, R9
 	LSL $2, R8, R8
-	FMOVQ 256(R0), F0
-	FMOVQ 272(R0), F1
-	FMOVQ 288(R0), F2
-	FMOVQ 112(R0), F3
-	FMOVQ 128(R0), F4
-	FMOVQ 304(R0), F5
-	FMOVQ 320(R0), F6
+	FMOVQ 720(R0), F0
+	FMOVQ 736(R0), F1
+	FMOVQ 752(R0), F2
+	FMOVQ 576(R0), F3
+	FMOVQ 592(R0), F4
+	FMOVQ 768(R0), F5
+	FMOVQ 784(R0), F6
 
 next:
 	MOVD R1, R0
@@ -17384,11 +21826,11 @@ TEXT ·winogradTapsGradVec256(SB), $0-96
 	LSL $2, R7, R7
 	ADD R7<<1, R6, R9
 	ADD R7, R9, R9
-	FMOVQ 256(R0), F0
-	FMOVQ 272(R0), F1
-	FMOVQ 288(R0), F2
-	FMOVQ 304(R0), F3
-	FMOVQ 320(R0), F4
+	FMOVQ 720(R0), F0
+	FMOVQ 736(R0), F1
+	FMOVQ 752(R0), F2
+	FMOVQ 768(R0), F3
+	FMOVQ 784(R0), F4
 
 next:
 	MOVD R1, R10
@@ -17435,10 +21877,10 @@ vectors:
 	FSTPQ (F9, F10), 0(R11)
 	ADD R7<<1, R9, R11
 	FLDPQ 0(R11), (F9, F10)
-	FMOVQ 336(R0), F11
+	FMOVQ 800(R0), F11
 	WORD $0x4e2bcca9 // fmla v9.4s, v5.4s, v11.4s
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
-	FMOVQ 352(R0), F5
+	FMOVQ 816(R0), F5
 	WORD $0x4e25cce9 // fmla v9.4s, v7.4s, v5.4s
 	WORD $0x4e25cd0a // fmla v10.4s, v8.4s, v5.4s
 	FMOVQ 64(R0), F5
@@ -17558,7 +22000,7 @@ TEXT ·sumF64Vec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 368(R0), F0
+	FMOVQ 832(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -17612,7 +22054,7 @@ TEXT ·sumShortVec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 368(R0), F0
+	FMOVQ 832(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -17680,7 +22122,7 @@ TEXT ·sumShortsVec256(SB), $0-72
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	MOVD y_base+48(FP), R2
-	FMOVQ 368(R0), F0
+	FMOVQ 832(R0), F0
 	MOVD y_len+56(FP), R3
 
 loop:
@@ -17802,7 +22244,7 @@ underloop:
 
 done:
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea11c00 // orr v0.16b, v0.16b, v1.16b
 	FMOVD F0, R0
@@ -17813,7 +22255,7 @@ TEXT ·lengthenVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
-	FMOVQ 368(R0), F0
+	FMOVQ 832(R0), F0
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -17871,14 +22313,14 @@ TEXT ·roundAddVec256(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 368(R0), F1
+	FMOVQ 832(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 400(R0), F3
+	FMOVQ 864(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 416(R0), F7
-	FMOVQ 432(R0), F8
+	FMOVQ 880(R0), F7
+	FMOVQ 896(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -17988,15 +22430,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 384(R0), F0
+	FMOVQ 848(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18009,14 +22451,14 @@ TEXT ·roundNewVec256(SB), $0-68
 	MOVD g_base+24(FP), R25
 	FMOVD scale+48(FP), F0
 	WORD $0x4e080400 // dup v0.2d, v0.d[0]
-	FMOVQ 368(R0), F1
+	FMOVQ 832(R0), F1
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVQ 400(R0), F3
+	FMOVQ 864(R0), F3
 	VMOV V2.B16, V4.B16
 	VMOV V2.B16, V5.B16
 	VMOV V2.B16, V6.B16
-	FMOVQ 416(R0), F7
-	FMOVQ 432(R0), F8
+	FMOVQ 880(R0), F7
+	FMOVQ 896(R0), F8
 	MOVD g_len+32(FP), R2
 
 loop:
@@ -18118,15 +22560,15 @@ underloop:
 
 done:
 	WORD $0x4ee684a0 // add v0.2d, v5.2d, v6.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R1
 	MOVD R1, ints+56(FP)
-	FMOVQ 384(R0), F0
+	FMOVQ 848(R0), F0
 	WORD $0x4e000080 // tbl v0.16b, {v4.16b}, v0.16b
 	WORD $0x6ea06480 // umax v0.4s, v4.4s, v0.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18143,8 +22585,8 @@ TEXT ·narrowVec256(SB), $0-64
 	VMOV V1.B16, V2.B16
 	VMOV V1.B16, V3.B16
 	FMOVQ 64(R0), F4
-	FMOVQ 416(R0), F5
-	FMOVQ 432(R0), F6
+	FMOVQ 880(R0), F5
+	FMOVQ 896(R0), F6
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -18251,7 +22693,7 @@ underloop:
 
 done:
 	WORD $0x4ee38440 // add v0.2d, v2.2d, v3.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -18270,8 +22712,8 @@ TEXT ·narrowDivVec256(SB), $0-72
 	VMOV V2.B16, V3.B16
 	VMOV V2.B16, V4.B16
 	FMOVQ 64(R0), F5
-	FMOVQ 416(R0), F6
-	FMOVQ 432(R0), F7
+	FMOVQ 880(R0), F6
+	FMOVQ 896(R0), F7
 	MOVD x_len+32(FP), R2
 
 loop:
@@ -18382,7 +22824,7 @@ underloop:
 
 done:
 	WORD $0x4ee48460 // add v0.2d, v3.2d, v4.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ee18400 // add v0.2d, v0.2d, v1.2d
 	FMOVD F0, R0
@@ -18416,7 +22858,7 @@ TEXT ·regridVec256(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 400(R0), F11
+	FMOVQ 864(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -18510,37 +22952,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 448(R0), F3
+	FMOVQ 912(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 448(R0), F3
+	FMOVQ 912(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 384(R0), F2
+	FMOVQ 848(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 448(R0), F2
+	FMOVQ 912(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18574,7 +23016,7 @@ TEXT ·regridAddVec256(SB), $0-80
 	VMOV V1.B16, V9.B16
 	FMOVS c_factor+60(FP), F10
 	WORD $0x4e04054a // dup v10.4s, v10.s[0]
-	FMOVQ 400(R0), F11
+	FMOVQ 864(R0), F11
 	VMOV V0.B16, V12.B16
 	MOVD g_len+32(FP), R2
 
@@ -18675,37 +23117,37 @@ underloop:
 
 done:
 	WORD $0x4ea48462 // add v2.4s, v3.4s, v4.4s
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 448(R0), F3
+	FMOVQ 912(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, high+64(FP)
 	WORD $0x4ea784c2 // add v2.4s, v6.4s, v7.4s
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
-	FMOVQ 448(R0), F3
+	FMOVQ 912(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea38442 // add v2.4s, v2.4s, v3.4s
 	FMOVS F2, R1
 	MOVW R1, middle+68(FP)
 	WORD $0x4ea98421 // add v1.4s, v1.4s, v9.4s
-	FMOVQ 384(R0), F2
+	FMOVQ 848(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
-	FMOVQ 448(R0), F2
+	FMOVQ 912(R0), F2
 	WORD $0x4e020022 // tbl v2.16b, {v1.16b}, v2.16b
 	WORD $0x4ea28421 // add v1.4s, v1.4s, v2.4s
 	FMOVS F1, R1
 	MOVW R1, low+72(FP)
 	WORD $0x6eac6400 // umax v0.4s, v0.4s, v12.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18715,7 +23157,7 @@ done:
 TEXT ·maxBitsVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 400(R0), F0
+	FMOVQ 864(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x4e201c21 // and v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -18750,10 +23192,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18763,7 +23205,7 @@ done:
 TEXT ·minusZeroVec256(SB), $0-28
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R25
-	FMOVQ 400(R0), F0
+	FMOVQ 864(R0), F0
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x6e201c21 // eor v1.16b, v1.16b, v0.16b
 	VMOV V1.B16, V2.B16
@@ -18798,10 +23240,10 @@ underloop:
 
 done:
 	WORD $0x6ea26420 // umax v0.4s, v1.4s, v2.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -18813,8 +23255,8 @@ TEXT ·unitVec256(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD src_base+24(FP), R2
 	MOVD src_len+32(FP), R3
-	FMOVQ 464(R0), F0
-	FMOVQ 480(R0), F1
+	FMOVQ 928(R0), F0
+	FMOVQ 944(R0), F1
 
 loop:
 	SUBS $8, R3, R3
@@ -18954,79 +23396,79 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 496(R0), F4
+	FMOVQ 960(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 496(R0), F0
+	FMOVQ 960(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F3
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 432(R0), F5
-	FMOVQ 528(R0), F7
+	FMOVQ 896(R0), F5
+	FMOVQ 992(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 544(R0), F10
+	FMOVQ 1008(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 560(R0), F10
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 576(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 592(R0), F5
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F5
+	FMOVQ 1056(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 608(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19035,7 +23477,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 624(R0), F12
+	FMOVQ 1088(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19044,7 +23486,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 640(R0), F12
+	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19053,7 +23495,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 656(R0), F12
+	FMOVQ 1120(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19062,7 +23504,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 672(R0), F12
+	FMOVQ 1136(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19071,7 +23513,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 688(R0), F12
+	FMOVQ 1152(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19080,7 +23522,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 704(R0), F12
+	FMOVQ 1168(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19089,7 +23531,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 720(R0), F12
+	FMOVQ 1184(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19098,7 +23540,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 736(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19140,83 +23582,83 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -19249,83 +23691,83 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 512(R0), F1
+	FMOVQ 976(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
@@ -19360,83 +23802,83 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 752(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x4e641c25 // bic v5.16b, v1.16b, v4.16b
 	WORD $0x4e641c06 // bic v6.16b, v0.16b, v4.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
 	WORD $0x4e201c80 // and v0.16b, v4.16b, v0.16b
-	FMOVQ 768(R0), F4
+	FMOVQ 1232(R0), F4
 	WORD $0x6ee4e4a7 // fcmgt v7.2d, v5.2d, v4.2d
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ee4e4c5 // fcmgt v5.2d, v6.2d, v4.2d
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e67d4e4 // fadd v4.2d, v7.2d, v7.2d
 	WORD $0x4e65d4a5 // fadd v5.2d, v5.2d, v5.2d
-	FMOVQ 752(R0), F6
+	FMOVQ 1216(R0), F6
 	WORD $0x4e661c67 // bic v7.16b, v3.16b, v6.16b
 	WORD $0x4e661c48 // bic v8.16b, v2.16b, v6.16b
 	WORD $0x4e231cc3 // and v3.16b, v6.16b, v3.16b
 	WORD $0x4e221cc2 // and v2.16b, v6.16b, v2.16b
-	FMOVQ 768(R0), F6
+	FMOVQ 1232(R0), F6
 	WORD $0x6ee6e4e9 // fcmgt v9.2d, v7.2d, v6.2d
 	WORD $0x6e671cc9 // bsl v9.16b, v6.16b, v7.16b
 	WORD $0x6ee6e507 // fcmgt v7.2d, v8.2d, v6.2d
 	WORD $0x6e681cc7 // bsl v7.16b, v6.16b, v8.16b
 	WORD $0x4e69d526 // fadd v6.2d, v9.2d, v9.2d
 	WORD $0x4e67d4e7 // fadd v7.2d, v7.2d, v7.2d
-	FMOVQ 432(R0), F8
-	FMOVQ 528(R0), F9
+	FMOVQ 896(R0), F8
+	FMOVQ 992(R0), F9
 	WORD $0x6e69dc8a // fmul v10.2d, v4.2d, v9.2d
 	WORD $0x6e69dca9 // fmul v9.2d, v5.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 544(R0), F12
+	FMOVQ 1008(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 560(R0), F12
+	FMOVQ 1024(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd484 // fsub v4.2d, v4.2d, v13.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
-	FMOVQ 576(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd484 // fsub v4.2d, v4.2d, v11.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 432(R0), F8
-	FMOVQ 528(R0), F11
+	FMOVQ 896(R0), F8
+	FMOVQ 992(R0), F11
 	WORD $0x6e6bdccc // fmul v12.2d, v6.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 544(R0), F14
+	FMOVQ 1008(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 560(R0), F14
+	FMOVQ 1024(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
-	FMOVQ 576(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4c6 // fsub v6.2d, v6.2d, v13.2d
 	WORD $0x4ee8d4e7 // fsub v7.2d, v7.2d, v8.2d
-	FMOVQ 592(R0), F8
-	FMOVQ 592(R0), F13
+	FMOVQ 1056(R0), F8
+	FMOVQ 1056(R0), F13
 	WORD $0x6e64dd0e // fmul v14.2d, v8.2d, v4.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddaf // fmul v15.2d, v13.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 608(R0), F16
+	FMOVQ 1072(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19445,7 +23887,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 624(R0), F16
+	FMOVQ 1088(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19454,7 +23896,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 640(R0), F16
+	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19463,7 +23905,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 656(R0), F16
+	FMOVQ 1120(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19472,7 +23914,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 672(R0), F16
+	FMOVQ 1136(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19481,7 +23923,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 688(R0), F16
+	FMOVQ 1152(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19490,7 +23932,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 704(R0), F16
+	FMOVQ 1168(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19499,7 +23941,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 720(R0), F16
+	FMOVQ 1184(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19508,7 +23950,7 @@ many:
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e66ddef // fmul v15.2d, v15.2d, v6.2d
 	WORD $0x6e67ddad // fmul v13.2d, v13.2d, v7.2d
-	FMOVQ 736(R0), F16
+	FMOVQ 1200(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -19519,12 +23961,12 @@ many:
 	WORD $0x6e67dda7 // fmul v7.2d, v13.2d, v7.2d
 	WORD $0x6e6adc84 // fmul v4.2d, v4.2d, v10.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4ee8d54a // fsub v10.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4e6ad484 // fadd v4.2d, v4.2d, v10.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 784(R0), F8
+	FMOVQ 1248(R0), F8
 	WORD $0x4e68d489 // fadd v9.2d, v4.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e69fc84 // fdiv v4.2d, v4.2d, v9.2d
@@ -19533,12 +23975,12 @@ many:
 	WORD $0x4ea01ca0 // orr v0.16b, v5.16b, v0.16b
 	WORD $0x6e6cdcc4 // fmul v4.2d, v6.2d, v12.2d
 	WORD $0x6e6bdce5 // fmul v5.2d, v7.2d, v11.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4ee6d587 // fsub v7.2d, v12.2d, v6.2d
 	WORD $0x4ee6d566 // fsub v6.2d, v11.2d, v6.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
-	FMOVQ 784(R0), F6
+	FMOVQ 1248(R0), F6
 	WORD $0x4e66d487 // fadd v7.2d, v4.2d, v6.2d
 	WORD $0x4e66d4a6 // fadd v6.2d, v5.2d, v6.2d
 	WORD $0x6e67fc84 // fdiv v4.2d, v4.2d, v7.2d
@@ -19570,97 +24012,97 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x4e621c23 // bic v3.16b, v1.16b, v2.16b
 	WORD $0x4e621c04 // bic v4.16b, v0.16b, v2.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
-	FMOVQ 768(R0), F2
+	FMOVQ 1232(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 432(R0), F4
-	FMOVQ 528(R0), F5
+	FMOVQ 896(R0), F4
+	FMOVQ 992(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 592(R0), F4
+	FMOVQ 1056(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 784(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -19691,97 +24133,97 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x4e621c03 // bic v3.16b, v0.16b, v2.16b
 	WORD $0x4e621c24 // bic v4.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 768(R0), F2
+	FMOVQ 1232(R0), F2
 	WORD $0x6ee2e465 // fcmgt v5.2d, v3.2d, v2.2d
 	WORD $0x6e631c45 // bsl v5.16b, v2.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e641c43 // bsl v3.16b, v2.16b, v4.16b
 	WORD $0x4e65d4a2 // fadd v2.2d, v5.2d, v5.2d
 	WORD $0x4e63d463 // fadd v3.2d, v3.2d, v3.2d
-	FMOVQ 432(R0), F4
-	FMOVQ 528(R0), F5
+	FMOVQ 896(R0), F4
+	FMOVQ 992(R0), F5
 	WORD $0x6e65dc46 // fmul v6.2d, v2.2d, v5.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee8d463 // fsub v3.2d, v3.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
-	FMOVQ 592(R0), F4
+	FMOVQ 1056(R0), F4
 	WORD $0x6e62dc87 // fmul v7.2d, v4.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce7 // fmul v7.2d, v7.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e62dce2 // fmul v2.2d, v7.2d, v2.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e66dc42 // fmul v2.2d, v2.2d, v6.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x4ee4d4c6 // fsub v6.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
 	WORD $0x4e66d442 // fadd v2.2d, v2.2d, v6.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 784(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4e64d445 // fadd v5.2d, v2.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e65fc42 // fdiv v2.2d, v2.2d, v5.2d
@@ -19814,85 +24256,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 752(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 752(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 496(R0), F4
+	FMOVQ 960(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 496(R0), F0
+	FMOVQ 960(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F3
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 432(R0), F5
-	FMOVQ 528(R0), F7
+	FMOVQ 896(R0), F5
+	FMOVQ 992(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 544(R0), F10
+	FMOVQ 1008(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 560(R0), F10
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 576(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 592(R0), F5
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F5
+	FMOVQ 1056(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 608(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19901,7 +24343,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 624(R0), F12
+	FMOVQ 1088(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19910,7 +24352,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 640(R0), F12
+	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19919,7 +24361,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 656(R0), F12
+	FMOVQ 1120(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19928,7 +24370,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 672(R0), F12
+	FMOVQ 1136(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19937,7 +24379,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 688(R0), F12
+	FMOVQ 1152(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19946,7 +24388,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 704(R0), F12
+	FMOVQ 1168(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19955,7 +24397,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 720(R0), F12
+	FMOVQ 1184(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19964,7 +24406,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 736(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -19973,7 +24415,7 @@ many:
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
 	WORD $0x6e62dd62 // fmul v2.2d, v11.2d, v2.2d
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
-	FMOVQ 736(R0), F5
+	FMOVQ 1200(R0), F5
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -19982,7 +24424,7 @@ many:
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6e63fca3 // fdiv v3.2d, v5.2d, v3.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
 	WORD $0x4e68d442 // fadd v2.2d, v2.2d, v8.2d
@@ -20016,91 +24458,91 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -20133,91 +24575,91 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 512(R0), F1
+	FMOVQ 976(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
@@ -20265,79 +24707,79 @@ many:
 	WORD $0x4e291c6a // and v10.16b, v3.16b, v9.16b
 	WORD $0x6e641c20 // bsl v0.16b, v1.16b, v4.16b
 	WORD $0x6e631c29 // bsl v9.16b, v1.16b, v3.16b
-	FMOVQ 496(R0), F1
+	FMOVQ 960(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e4e4 // fcmgt v4.2d, v7.2d, v1.2d
 	WORD $0x6e671c24 // bsl v4.16b, v1.16b, v7.16b
-	FMOVQ 512(R0), F1
+	FMOVQ 976(R0), F1
 	WORD $0x6ee3e425 // fcmgt v5.2d, v1.2d, v3.2d
 	WORD $0x6e631c25 // bsl v5.16b, v1.16b, v3.16b
 	WORD $0x6ee4e423 // fcmgt v3.2d, v1.2d, v4.2d
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
-	FMOVQ 496(R0), F1
+	FMOVQ 960(R0), F1
 	WORD $0x6ee1e404 // fcmgt v4.2d, v0.2d, v1.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
 	WORD $0x6ee1e520 // fcmgt v0.2d, v9.2d, v1.2d
 	WORD $0x6e691c20 // bsl v0.16b, v1.16b, v9.16b
-	FMOVQ 512(R0), F1
+	FMOVQ 976(R0), F1
 	WORD $0x6ee4e427 // fcmgt v7.2d, v1.2d, v4.2d
 	WORD $0x6e641c27 // bsl v7.16b, v1.16b, v4.16b
 	WORD $0x6ee0e424 // fcmgt v4.2d, v1.2d, v0.2d
 	WORD $0x6e601c24 // bsl v4.16b, v1.16b, v0.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dca9 // fmul v9.2d, v5.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d529 // fadd v9.2d, v9.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d52b // fsub v11.2d, v9.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F12
+	FMOVQ 1008(R0), F12
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4eec8421 // add v1.2d, v1.2d, v12.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F12
+	FMOVQ 1024(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc0c // fmul v12.2d, v0.2d, v12.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
-	FMOVQ 576(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 432(R0), F3
-	FMOVQ 528(R0), F11
+	FMOVQ 896(R0), F3
+	FMOVQ 992(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdc8b // fmul v11.2d, v4.2d, v11.2d
 	WORD $0x4e63d58c // fadd v12.2d, v12.2d, v3.2d
 	WORD $0x4e63d56b // fadd v11.2d, v11.2d, v3.2d
 	WORD $0x4ee3d58d // fsub v13.2d, v12.2d, v3.2d
 	WORD $0x4ee3d563 // fsub v3.2d, v11.2d, v3.2d
-	FMOVQ 544(R0), F14
+	FMOVQ 1008(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 560(R0), F14
+	FMOVQ 1024(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edc6e // fmul v14.2d, v3.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed484 // fsub v4.2d, v4.2d, v14.2d
-	FMOVQ 576(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edc63 // fmul v3.2d, v3.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 592(R0), F4
-	FMOVQ 592(R0), F13
+	FMOVQ 1056(R0), F4
+	FMOVQ 1056(R0), F13
 	WORD $0x6e65dc8e // fmul v14.2d, v4.2d, v5.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 608(R0), F16
+	FMOVQ 1072(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20346,7 +24788,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 624(R0), F16
+	FMOVQ 1088(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20355,7 +24797,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 640(R0), F16
+	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20364,7 +24806,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 656(R0), F16
+	FMOVQ 1120(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20373,7 +24815,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 672(R0), F16
+	FMOVQ 1136(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20382,7 +24824,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 688(R0), F16
+	FMOVQ 1152(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20391,7 +24833,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 704(R0), F16
+	FMOVQ 1168(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20400,7 +24842,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 720(R0), F16
+	FMOVQ 1184(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20409,7 +24851,7 @@ many:
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e63ddad // fmul v13.2d, v13.2d, v3.2d
-	FMOVQ 736(R0), F16
+	FMOVQ 1200(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d484 // fadd v4.2d, v4.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -20420,7 +24862,7 @@ many:
 	WORD $0x6e63dda3 // fmul v3.2d, v13.2d, v3.2d
 	WORD $0x6e69dca5 // fmul v5.2d, v5.2d, v9.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4ee7d529 // fsub v9.2d, v9.2d, v7.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
@@ -20429,7 +24871,7 @@ many:
 	WORD $0x4e60d500 // fadd v0.2d, v8.2d, v0.2d
 	WORD $0x6e6cdc84 // fmul v4.2d, v4.2d, v12.2d
 	WORD $0x6e6bdc63 // fmul v3.2d, v3.2d, v11.2d
-	FMOVQ 736(R0), F5
+	FMOVQ 1200(R0), F5
 	WORD $0x4ee5d586 // fsub v6.2d, v12.2d, v5.2d
 	WORD $0x4ee5d565 // fsub v5.2d, v11.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
@@ -20468,90 +24910,90 @@ one:
 	WORD $0x4e251c06 // and v6.16b, v0.16b, v5.16b
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6e601c25 // bsl v5.16b, v1.16b, v0.16b
-	FMOVQ 496(R0), F0
+	FMOVQ 960(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F2
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 592(R0), F1
+	FMOVQ 1056(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -20588,90 +25030,90 @@ underone:
 	WORD $0x4e251c46 // and v6.16b, v2.16b, v5.16b
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
-	FMOVQ 496(R0), F0
+	FMOVQ 960(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e4a2 // fcmgt v2.2d, v5.2d, v0.2d
 	WORD $0x6e651c02 // bsl v2.16b, v0.16b, v5.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e621c01 // bsl v1.16b, v0.16b, v2.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F2
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F2
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e62dc22 // fmul v2.2d, v1.2d, v2.2d
 	WORD $0x4e60d4a5 // fadd v5.2d, v5.2d, v0.2d
 	WORD $0x4e60d442 // fadd v2.2d, v2.2d, v0.2d
 	WORD $0x4ee0d4a7 // fsub v7.2d, v5.2d, v0.2d
 	WORD $0x4ee0d440 // fsub v0.2d, v2.2d, v0.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4ee88442 // add v2.2d, v2.2d, v8.2d
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
 	WORD $0x4f745442 // shl v2.2d, v2.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d463 // fsub v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d421 // fsub v1.2d, v1.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 592(R0), F1
+	FMOVQ 1056(R0), F1
 	WORD $0x6e63dc27 // fmul v7.2d, v1.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
 	WORD $0x6e60dc21 // fmul v1.2d, v1.2d, v0.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d421 // fadd v1.2d, v1.2d, v8.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e60dc20 // fmul v0.2d, v1.2d, v0.2d
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x4ee3d442 // fsub v2.2d, v2.2d, v3.2d
 	WORD $0x4e65d421 // fadd v1.2d, v1.2d, v5.2d
@@ -20705,53 +25147,53 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 800(R0), F7
+	FMOVQ 1264(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 800(R0), F9
+	FMOVQ 1264(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 816(R0), F5
+	FMOVQ 1280(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1296(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 848(R0), F13
+	FMOVQ 1312(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 816(R0), F13
+	FMOVQ 1280(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 736(R0), F15
+	FMOVQ 1200(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 832(R0), F15
+	FMOVQ 1296(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 848(R0), F17
+	FMOVQ 1312(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 864(R0), F17
-	FMOVQ 864(R0), F18
+	FMOVQ 1328(R0), F17
+	FMOVQ 1328(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 880(R0), F21
+	FMOVQ 1344(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20760,7 +25202,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 896(R0), F21
+	FMOVQ 1360(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20769,7 +25211,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 912(R0), F21
+	FMOVQ 1376(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20778,7 +25220,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 928(R0), F21
+	FMOVQ 1392(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20787,7 +25229,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 944(R0), F21
+	FMOVQ 1408(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20796,7 +25238,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 960(R0), F21
+	FMOVQ 1424(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20805,7 +25247,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 976(R0), F21
+	FMOVQ 1440(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20814,7 +25256,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 992(R0), F21
+	FMOVQ 1456(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20823,7 +25265,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1008(R0), F21
+	FMOVQ 1472(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20832,7 +25274,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1024(R0), F21
+	FMOVQ 1488(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20841,7 +25283,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1040(R0), F21
+	FMOVQ 1504(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20850,7 +25292,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1056(R0), F21
+	FMOVQ 1520(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -20859,7 +25301,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1072(R0), F17
+	FMOVQ 1536(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -20870,67 +25312,67 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1088(R0), F15
+	FMOVQ 1552(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1088(R0), F17
+	FMOVQ 1552(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 432(R0), F17
-	FMOVQ 528(R0), F18
+	FMOVQ 896(R0), F17
+	FMOVQ 992(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 544(R0), F21
+	FMOVQ 1008(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 560(R0), F21
+	FMOVQ 1024(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 576(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 432(R0), F17
-	FMOVQ 528(R0), F20
+	FMOVQ 896(R0), F17
+	FMOVQ 992(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 544(R0), F23
+	FMOVQ 1008(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 560(R0), F23
+	FMOVQ 1024(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 576(R0), F23
+	FMOVQ 1040(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 592(R0), F17
-	FMOVQ 592(R0), F22
+	FMOVQ 1056(R0), F17
+	FMOVQ 1056(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 608(R0), F25
+	FMOVQ 1072(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20939,7 +25381,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 624(R0), F25
+	FMOVQ 1088(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20948,7 +25390,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 640(R0), F25
+	FMOVQ 1104(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20957,7 +25399,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 656(R0), F25
+	FMOVQ 1120(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20966,7 +25408,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 672(R0), F25
+	FMOVQ 1136(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20975,7 +25417,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 688(R0), F25
+	FMOVQ 1152(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20984,7 +25426,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 704(R0), F25
+	FMOVQ 1168(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -20993,7 +25435,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 720(R0), F25
+	FMOVQ 1184(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21002,7 +25444,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 736(R0), F25
+	FMOVQ 1200(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21065,166 +25507,166 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 800(R0), F5
+	FMOVQ 1264(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 816(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 832(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 848(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1328(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1344(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1360(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1392(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1408(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1424(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1440(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F11
+	FMOVQ 1456(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1472(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1024(R0), F11
+	FMOVQ 1488(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1504(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1056(R0), F11
+	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 1536(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1088(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 432(R0), F9
-	FMOVQ 528(R0), F10
+	FMOVQ 896(R0), F9
+	FMOVQ 992(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 544(R0), F13
+	FMOVQ 1008(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 560(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 576(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F13
+	FMOVQ 1088(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F13
+	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F13
+	FMOVQ 1120(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F13
+	FMOVQ 1136(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 688(R0), F13
+	FMOVQ 1152(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 704(R0), F13
+	FMOVQ 1168(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 720(R0), F13
+	FMOVQ 1184(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -21267,166 +25709,166 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 800(R0), F5
+	FMOVQ 1264(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 816(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 832(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 848(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1328(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1344(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1360(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1392(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1408(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1424(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1440(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F11
+	FMOVQ 1456(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1472(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1024(R0), F11
+	FMOVQ 1488(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1504(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1056(R0), F11
+	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 1536(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1088(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 432(R0), F9
-	FMOVQ 528(R0), F10
+	FMOVQ 896(R0), F9
+	FMOVQ 992(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 544(R0), F13
+	FMOVQ 1008(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 560(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 576(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F13
+	FMOVQ 1088(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F13
+	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F13
+	FMOVQ 1120(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F13
+	FMOVQ 1136(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 688(R0), F13
+	FMOVQ 1152(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 704(R0), F13
+	FMOVQ 1168(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 720(R0), F13
+	FMOVQ 1184(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -21473,53 +25915,53 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x4e651c46 // bic v6.16b, v2.16b, v5.16b
 	WORD $0x4e651c05 // bic v5.16b, v0.16b, v5.16b
-	FMOVQ 800(R0), F7
+	FMOVQ 1264(R0), F7
 	WORD $0x6ee7e4c8 // fcmgt v8.2d, v6.2d, v7.2d
 	WORD $0x6e661ce8 // bsl v8.16b, v7.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e651ce6 // bsl v6.16b, v7.16b, v5.16b
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x4e651c87 // bic v7.16b, v4.16b, v5.16b
 	WORD $0x4e651c65 // bic v5.16b, v3.16b, v5.16b
-	FMOVQ 800(R0), F9
+	FMOVQ 1264(R0), F9
 	WORD $0x6ee9e4ea // fcmgt v10.2d, v7.2d, v9.2d
 	WORD $0x6e671d2a // bsl v10.16b, v9.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e651d27 // bsl v7.16b, v9.16b, v5.16b
-	FMOVQ 816(R0), F5
+	FMOVQ 1280(R0), F5
 	WORD $0x4e65d509 // fadd v9.2d, v8.2d, v5.2d
 	WORD $0x4e65d4c5 // fadd v5.2d, v6.2d, v5.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x6e69fd69 // fdiv v9.2d, v11.2d, v9.2d
 	WORD $0x6e65fd65 // fdiv v5.2d, v11.2d, v5.2d
-	FMOVQ 832(R0), F11
+	FMOVQ 1296(R0), F11
 	WORD $0x6e6bdd2c // fmul v12.2d, v9.2d, v11.2d
 	WORD $0x6e6bdcab // fmul v11.2d, v5.2d, v11.2d
-	FMOVQ 848(R0), F13
+	FMOVQ 1312(R0), F13
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 816(R0), F13
+	FMOVQ 1280(R0), F13
 	WORD $0x4e6dd54e // fadd v14.2d, v10.2d, v13.2d
 	WORD $0x4e6dd4ed // fadd v13.2d, v7.2d, v13.2d
-	FMOVQ 736(R0), F15
+	FMOVQ 1200(R0), F15
 	WORD $0x6e6efdee // fdiv v14.2d, v15.2d, v14.2d
 	WORD $0x6e6dfded // fdiv v13.2d, v15.2d, v13.2d
-	FMOVQ 832(R0), F15
+	FMOVQ 1296(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fddaf // fmul v15.2d, v13.2d, v15.2d
-	FMOVQ 848(R0), F17
+	FMOVQ 1312(R0), F17
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
 	WORD $0x4ef1d5ef // fsub v15.2d, v15.2d, v17.2d
-	FMOVQ 864(R0), F17
-	FMOVQ 864(R0), F18
+	FMOVQ 1328(R0), F17
+	FMOVQ 1328(R0), F18
 	WORD $0x6e6cde33 // fmul v19.2d, v17.2d, v12.2d
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de54 // fmul v20.2d, v18.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 880(R0), F21
+	FMOVQ 1344(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21528,7 +25970,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 896(R0), F21
+	FMOVQ 1360(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21537,7 +25979,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 912(R0), F21
+	FMOVQ 1376(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21546,7 +25988,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 928(R0), F21
+	FMOVQ 1392(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21555,7 +25997,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 944(R0), F21
+	FMOVQ 1408(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21564,7 +26006,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 960(R0), F21
+	FMOVQ 1424(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21573,7 +26015,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 976(R0), F21
+	FMOVQ 1440(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21582,7 +26024,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 992(R0), F21
+	FMOVQ 1456(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21591,7 +26033,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1008(R0), F21
+	FMOVQ 1472(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21600,7 +26042,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1024(R0), F21
+	FMOVQ 1488(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21609,7 +26051,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1040(R0), F21
+	FMOVQ 1504(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21618,7 +26060,7 @@ many:
 	WORD $0x6e6bde31 // fmul v17.2d, v17.2d, v11.2d
 	WORD $0x6e70de94 // fmul v20.2d, v20.2d, v16.2d
 	WORD $0x6e6fde52 // fmul v18.2d, v18.2d, v15.2d
-	FMOVQ 1056(R0), F21
+	FMOVQ 1520(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d631 // fadd v17.2d, v17.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -21627,7 +26069,7 @@ many:
 	WORD $0x6e6bde2b // fmul v11.2d, v17.2d, v11.2d
 	WORD $0x6e70de90 // fmul v16.2d, v20.2d, v16.2d
 	WORD $0x6e6fde4f // fmul v15.2d, v18.2d, v15.2d
-	FMOVQ 1072(R0), F17
+	FMOVQ 1536(R0), F17
 	WORD $0x4e71d58c // fadd v12.2d, v12.2d, v17.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -21638,67 +26080,67 @@ many:
 	WORD $0x6e6dddec // fmul v12.2d, v15.2d, v13.2d
 	WORD $0x6e68dd0d // fmul v13.2d, v8.2d, v8.2d
 	WORD $0x6e66dcce // fmul v14.2d, v6.2d, v6.2d
-	FMOVQ 1088(R0), F15
+	FMOVQ 1552(R0), F15
 	WORD $0x6e6fddad // fmul v13.2d, v13.2d, v15.2d
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6add4f // fmul v15.2d, v10.2d, v10.2d
 	WORD $0x6e67dcf0 // fmul v16.2d, v7.2d, v7.2d
-	FMOVQ 1088(R0), F17
+	FMOVQ 1552(R0), F17
 	WORD $0x6e71ddef // fmul v15.2d, v15.2d, v17.2d
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
-	FMOVQ 432(R0), F17
-	FMOVQ 528(R0), F18
+	FMOVQ 896(R0), F17
+	FMOVQ 992(R0), F18
 	WORD $0x6e72ddb3 // fmul v19.2d, v13.2d, v18.2d
 	WORD $0x6e72ddd2 // fmul v18.2d, v14.2d, v18.2d
 	WORD $0x4e71d673 // fadd v19.2d, v19.2d, v17.2d
 	WORD $0x4e71d652 // fadd v18.2d, v18.2d, v17.2d
 	WORD $0x4ef1d674 // fsub v20.2d, v19.2d, v17.2d
 	WORD $0x4ef1d651 // fsub v17.2d, v18.2d, v17.2d
-	FMOVQ 544(R0), F21
+	FMOVQ 1008(R0), F21
 	WORD $0x4ef58673 // add v19.2d, v19.2d, v21.2d
 	WORD $0x4ef58652 // add v18.2d, v18.2d, v21.2d
 	WORD $0x4f745673 // shl v19.2d, v19.2d, #52
 	WORD $0x4f745652 // shl v18.2d, v18.2d, #52
-	FMOVQ 560(R0), F21
+	FMOVQ 1024(R0), F21
 	WORD $0x6e75de96 // fmul v22.2d, v20.2d, v21.2d
 	WORD $0x6e75de35 // fmul v21.2d, v17.2d, v21.2d
 	WORD $0x4ef6d5ad // fsub v13.2d, v13.2d, v22.2d
 	WORD $0x4ef5d5ce // fsub v14.2d, v14.2d, v21.2d
-	FMOVQ 576(R0), F21
+	FMOVQ 1040(R0), F21
 	WORD $0x6e75de94 // fmul v20.2d, v20.2d, v21.2d
 	WORD $0x6e75de31 // fmul v17.2d, v17.2d, v21.2d
 	WORD $0x4ef4d5ad // fsub v13.2d, v13.2d, v20.2d
 	WORD $0x4ef1d5ce // fsub v14.2d, v14.2d, v17.2d
-	FMOVQ 432(R0), F17
-	FMOVQ 528(R0), F20
+	FMOVQ 896(R0), F17
+	FMOVQ 992(R0), F20
 	WORD $0x6e74ddf5 // fmul v21.2d, v15.2d, v20.2d
 	WORD $0x6e74de14 // fmul v20.2d, v16.2d, v20.2d
 	WORD $0x4e71d6b5 // fadd v21.2d, v21.2d, v17.2d
 	WORD $0x4e71d694 // fadd v20.2d, v20.2d, v17.2d
 	WORD $0x4ef1d6b6 // fsub v22.2d, v21.2d, v17.2d
 	WORD $0x4ef1d691 // fsub v17.2d, v20.2d, v17.2d
-	FMOVQ 544(R0), F23
+	FMOVQ 1008(R0), F23
 	WORD $0x4ef786b5 // add v21.2d, v21.2d, v23.2d
 	WORD $0x4ef78694 // add v20.2d, v20.2d, v23.2d
 	WORD $0x4f7456b5 // shl v21.2d, v21.2d, #52
 	WORD $0x4f745694 // shl v20.2d, v20.2d, #52
-	FMOVQ 560(R0), F23
+	FMOVQ 1024(R0), F23
 	WORD $0x6e77ded8 // fmul v24.2d, v22.2d, v23.2d
 	WORD $0x6e77de37 // fmul v23.2d, v17.2d, v23.2d
 	WORD $0x4ef8d5ef // fsub v15.2d, v15.2d, v24.2d
 	WORD $0x4ef7d610 // fsub v16.2d, v16.2d, v23.2d
-	FMOVQ 576(R0), F23
+	FMOVQ 1040(R0), F23
 	WORD $0x6e77ded6 // fmul v22.2d, v22.2d, v23.2d
 	WORD $0x6e77de31 // fmul v17.2d, v17.2d, v23.2d
 	WORD $0x4ef6d5ef // fsub v15.2d, v15.2d, v22.2d
 	WORD $0x4ef1d610 // fsub v16.2d, v16.2d, v17.2d
-	FMOVQ 592(R0), F17
-	FMOVQ 592(R0), F22
+	FMOVQ 1056(R0), F17
+	FMOVQ 1056(R0), F22
 	WORD $0x6e6dde37 // fmul v23.2d, v17.2d, v13.2d
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fded8 // fmul v24.2d, v22.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 608(R0), F25
+	FMOVQ 1072(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21707,7 +26149,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 624(R0), F25
+	FMOVQ 1088(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21716,7 +26158,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 640(R0), F25
+	FMOVQ 1104(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21725,7 +26167,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 656(R0), F25
+	FMOVQ 1120(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21734,7 +26176,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 672(R0), F25
+	FMOVQ 1136(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21743,7 +26185,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 688(R0), F25
+	FMOVQ 1152(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21752,7 +26194,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 704(R0), F25
+	FMOVQ 1168(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21761,7 +26203,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 720(R0), F25
+	FMOVQ 1184(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21770,7 +26212,7 @@ many:
 	WORD $0x6e6ede31 // fmul v17.2d, v17.2d, v14.2d
 	WORD $0x6e6fdf18 // fmul v24.2d, v24.2d, v15.2d
 	WORD $0x6e70ded6 // fmul v22.2d, v22.2d, v16.2d
-	FMOVQ 736(R0), F25
+	FMOVQ 1200(R0), F25
 	WORD $0x4e79d6f7 // fadd v23.2d, v23.2d, v25.2d
 	WORD $0x4e79d631 // fadd v17.2d, v17.2d, v25.2d
 	WORD $0x4e79d718 // fadd v24.2d, v24.2d, v25.2d
@@ -21787,28 +26229,28 @@ many:
 	WORD $0x6e74de10 // fmul v16.2d, v16.2d, v20.2d
 	WORD $0x4e75d5ef // fadd v15.2d, v15.2d, v21.2d
 	WORD $0x4e74d610 // fadd v16.2d, v16.2d, v20.2d
-	FMOVQ 1104(R0), F17
+	FMOVQ 1568(R0), F17
 	WORD $0x6e71dd08 // fmul v8.2d, v8.2d, v17.2d
 	WORD $0x6e71dcc6 // fmul v6.2d, v6.2d, v17.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x6e68dda6 // fmul v6.2d, v13.2d, v8.2d
 	WORD $0x6e65ddc5 // fmul v5.2d, v14.2d, v5.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee5d508 // fsub v8.2d, v8.2d, v5.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
 	WORD $0x6ea21d26 // bit v6.16b, v9.16b, v2.16b
 	WORD $0x6ea01d05 // bit v5.16b, v8.16b, v0.16b
-	FMOVQ 1104(R0), F0
+	FMOVQ 1568(R0), F0
 	WORD $0x6e60dd42 // fmul v2.2d, v10.2d, v0.2d
 	WORD $0x6e60dce0 // fmul v0.2d, v7.2d, v0.2d
 	WORD $0x4ee2d562 // fsub v2.2d, v11.2d, v2.2d
 	WORD $0x4ee0d580 // fsub v0.2d, v12.2d, v0.2d
 	WORD $0x6e62dde2 // fmul v2.2d, v15.2d, v2.2d
 	WORD $0x6e60de00 // fmul v0.2d, v16.2d, v0.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4ee2d4e8 // fsub v8.2d, v7.2d, v2.2d
 	WORD $0x4ee0d4e7 // fsub v7.2d, v7.2d, v0.2d
 	WORD $0x6ee1e484 // fcmgt v4.2d, v4.2d, v1.2d
@@ -21852,166 +26294,166 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4e631c44 // bic v4.16b, v2.16b, v3.16b
 	WORD $0x4e631c03 // bic v3.16b, v0.16b, v3.16b
-	FMOVQ 800(R0), F5
+	FMOVQ 1264(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 816(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 832(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 848(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1328(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1344(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1360(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1392(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1408(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1424(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1440(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F11
+	FMOVQ 1456(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1472(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1024(R0), F11
+	FMOVQ 1488(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1504(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1056(R0), F11
+	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 1536(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1088(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 432(R0), F9
-	FMOVQ 528(R0), F10
+	FMOVQ 896(R0), F9
+	FMOVQ 992(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 544(R0), F13
+	FMOVQ 1008(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 560(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 576(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F13
+	FMOVQ 1088(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F13
+	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F13
+	FMOVQ 1120(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F13
+	FMOVQ 1136(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 688(R0), F13
+	FMOVQ 1152(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 704(R0), F13
+	FMOVQ 1168(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 720(R0), F13
+	FMOVQ 1184(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -22020,14 +26462,14 @@ one:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 736(R0), F5
+	FMOVQ 1200(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e442 // fcmgt v2.2d, v2.2d, v1.2d
@@ -22064,166 +26506,166 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4e631c04 // bic v4.16b, v0.16b, v3.16b
 	WORD $0x4e631c43 // bic v3.16b, v2.16b, v3.16b
-	FMOVQ 800(R0), F5
+	FMOVQ 1264(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 816(R0), F3
+	FMOVQ 1280(R0), F3
 	WORD $0x4e63d4c5 // fadd v5.2d, v6.2d, v3.2d
 	WORD $0x4e63d483 // fadd v3.2d, v4.2d, v3.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x6e65fce5 // fdiv v5.2d, v7.2d, v5.2d
 	WORD $0x6e63fce3 // fdiv v3.2d, v7.2d, v3.2d
-	FMOVQ 832(R0), F7
+	FMOVQ 1296(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc67 // fmul v7.2d, v3.2d, v7.2d
-	FMOVQ 848(R0), F9
+	FMOVQ 1312(R0), F9
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
 	WORD $0x4ee9d4e7 // fsub v7.2d, v7.2d, v9.2d
-	FMOVQ 864(R0), F9
+	FMOVQ 1328(R0), F9
 	WORD $0x6e68dd2a // fmul v10.2d, v9.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 880(R0), F11
+	FMOVQ 1344(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 896(R0), F11
+	FMOVQ 1360(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 912(R0), F11
+	FMOVQ 1376(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 928(R0), F11
+	FMOVQ 1392(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 944(R0), F11
+	FMOVQ 1408(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 960(R0), F11
+	FMOVQ 1424(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 976(R0), F11
+	FMOVQ 1440(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 992(R0), F11
+	FMOVQ 1456(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1008(R0), F11
+	FMOVQ 1472(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1024(R0), F11
+	FMOVQ 1488(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1040(R0), F11
+	FMOVQ 1504(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd4a // fmul v10.2d, v10.2d, v8.2d
 	WORD $0x6e67dd29 // fmul v9.2d, v9.2d, v7.2d
-	FMOVQ 1056(R0), F11
+	FMOVQ 1520(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x6e67dd27 // fmul v7.2d, v9.2d, v7.2d
-	FMOVQ 1072(R0), F9
+	FMOVQ 1536(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
 	WORD $0x6e63dce3 // fmul v3.2d, v7.2d, v3.2d
 	WORD $0x6e66dcc7 // fmul v7.2d, v6.2d, v6.2d
 	WORD $0x6e64dc88 // fmul v8.2d, v4.2d, v4.2d
-	FMOVQ 1088(R0), F9
+	FMOVQ 1552(R0), F9
 	WORD $0x6e69dce7 // fmul v7.2d, v7.2d, v9.2d
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
-	FMOVQ 432(R0), F9
-	FMOVQ 528(R0), F10
+	FMOVQ 896(R0), F9
+	FMOVQ 992(R0), F10
 	WORD $0x6e6adceb // fmul v11.2d, v7.2d, v10.2d
 	WORD $0x6e6add0a // fmul v10.2d, v8.2d, v10.2d
 	WORD $0x4e69d56b // fadd v11.2d, v11.2d, v9.2d
 	WORD $0x4e69d54a // fadd v10.2d, v10.2d, v9.2d
 	WORD $0x4ee9d56c // fsub v12.2d, v11.2d, v9.2d
 	WORD $0x4ee9d549 // fsub v9.2d, v10.2d, v9.2d
-	FMOVQ 544(R0), F13
+	FMOVQ 1008(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed854a // add v10.2d, v10.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
-	FMOVQ 560(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd2d // fmul v13.2d, v9.2d, v13.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eedd508 // fsub v8.2d, v8.2d, v13.2d
-	FMOVQ 576(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddd29 // fmul v9.2d, v9.2d, v13.2d
 	WORD $0x4eecd4e7 // fsub v7.2d, v7.2d, v12.2d
 	WORD $0x4ee9d508 // fsub v8.2d, v8.2d, v9.2d
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F9
 	WORD $0x6e67dd2c // fmul v12.2d, v9.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 608(R0), F13
+	FMOVQ 1072(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 624(R0), F13
+	FMOVQ 1088(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 640(R0), F13
+	FMOVQ 1104(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 656(R0), F13
+	FMOVQ 1120(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 672(R0), F13
+	FMOVQ 1136(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 688(R0), F13
+	FMOVQ 1152(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 704(R0), F13
+	FMOVQ 1168(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 720(R0), F13
+	FMOVQ 1184(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
 	WORD $0x6e68dd29 // fmul v9.2d, v9.2d, v8.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e67dd87 // fmul v7.2d, v12.2d, v7.2d
@@ -22232,14 +26674,14 @@ underone:
 	WORD $0x6e6add08 // fmul v8.2d, v8.2d, v10.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x4e6ad508 // fadd v8.2d, v8.2d, v10.2d
-	FMOVQ 1104(R0), F9
+	FMOVQ 1568(R0), F9
 	WORD $0x6e69dcc6 // fmul v6.2d, v6.2d, v9.2d
 	WORD $0x6e69dc84 // fmul v4.2d, v4.2d, v9.2d
 	WORD $0x4ee6d4a5 // fsub v5.2d, v5.2d, v6.2d
 	WORD $0x4ee4d463 // fsub v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dce4 // fmul v4.2d, v7.2d, v5.2d
 	WORD $0x6e63dd03 // fmul v3.2d, v8.2d, v3.2d
-	FMOVQ 736(R0), F5
+	FMOVQ 1200(R0), F5
 	WORD $0x4ee4d4a6 // fsub v6.2d, v5.2d, v4.2d
 	WORD $0x4ee3d4a5 // fsub v5.2d, v5.2d, v3.2d
 	WORD $0x6ee1e400 // fcmgt v0.2d, v0.2d, v1.2d
@@ -22279,85 +26721,85 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1120(R0), F5
+	FMOVQ 1584(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1136(R0), F5
+	FMOVQ 1600(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1120(R0), F5
+	FMOVQ 1584(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1136(R0), F5
+	FMOVQ 1600(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x6e251d09 // eor v9.16b, v8.16b, v5.16b
 	WORD $0x6e251cc5 // eor v5.16b, v6.16b, v5.16b
-	FMOVQ 752(R0), F11
+	FMOVQ 1216(R0), F11
 	WORD $0x6e2b1d4c // eor v12.16b, v10.16b, v11.16b
 	WORD $0x6e2b1ceb // eor v11.16b, v7.16b, v11.16b
-	FMOVQ 432(R0), F13
-	FMOVQ 528(R0), F14
+	FMOVQ 896(R0), F13
+	FMOVQ 992(R0), F14
 	WORD $0x6e6edd2f // fmul v15.2d, v9.2d, v14.2d
 	WORD $0x6e6edcae // fmul v14.2d, v5.2d, v14.2d
 	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
 	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
 	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
 	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
-	FMOVQ 544(R0), F17
+	FMOVQ 1008(R0), F17
 	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
 	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
-	FMOVQ 560(R0), F17
+	FMOVQ 1024(R0), F17
 	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
 	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
 	WORD $0x4ef2d529 // fsub v9.2d, v9.2d, v18.2d
 	WORD $0x4ef1d4a5 // fsub v5.2d, v5.2d, v17.2d
-	FMOVQ 576(R0), F17
+	FMOVQ 1040(R0), F17
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
 	WORD $0x4ef0d529 // fsub v9.2d, v9.2d, v16.2d
 	WORD $0x4eedd4a5 // fsub v5.2d, v5.2d, v13.2d
-	FMOVQ 432(R0), F13
-	FMOVQ 528(R0), F16
+	FMOVQ 896(R0), F13
+	FMOVQ 992(R0), F16
 	WORD $0x6e70dd91 // fmul v17.2d, v12.2d, v16.2d
 	WORD $0x6e70dd70 // fmul v16.2d, v11.2d, v16.2d
 	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
 	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
 	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
 	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
-	FMOVQ 544(R0), F19
+	FMOVQ 1008(R0), F19
 	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
 	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
 	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
-	FMOVQ 560(R0), F19
+	FMOVQ 1024(R0), F19
 	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
 	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
 	WORD $0x4ef4d58c // fsub v12.2d, v12.2d, v20.2d
 	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
-	FMOVQ 576(R0), F19
+	FMOVQ 1040(R0), F19
 	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
 	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
 	WORD $0x4ef2d58c // fsub v12.2d, v12.2d, v18.2d
 	WORD $0x4eedd56b // fsub v11.2d, v11.2d, v13.2d
-	FMOVQ 592(R0), F13
-	FMOVQ 592(R0), F18
+	FMOVQ 1056(R0), F13
+	FMOVQ 1056(R0), F18
 	WORD $0x6e69ddb3 // fmul v19.2d, v13.2d, v9.2d
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde54 // fmul v20.2d, v18.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 608(R0), F21
+	FMOVQ 1072(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22366,7 +26808,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 624(R0), F21
+	FMOVQ 1088(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22375,7 +26817,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 640(R0), F21
+	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22384,7 +26826,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 656(R0), F21
+	FMOVQ 1120(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22393,7 +26835,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 672(R0), F21
+	FMOVQ 1136(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22402,7 +26844,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 688(R0), F21
+	FMOVQ 1152(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22411,7 +26853,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 704(R0), F21
+	FMOVQ 1168(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22420,7 +26862,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 720(R0), F21
+	FMOVQ 1184(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22429,7 +26871,7 @@ many:
 	WORD $0x6e65ddad // fmul v13.2d, v13.2d, v5.2d
 	WORD $0x6e6cde94 // fmul v20.2d, v20.2d, v12.2d
 	WORD $0x6e6bde52 // fmul v18.2d, v18.2d, v11.2d
-	FMOVQ 736(R0), F21
+	FMOVQ 1200(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -22442,7 +26884,7 @@ many:
 	WORD $0x6e6edca5 // fmul v5.2d, v5.2d, v14.2d
 	WORD $0x4e6fd529 // fadd v9.2d, v9.2d, v15.2d
 	WORD $0x4e6ed4a5 // fadd v5.2d, v5.2d, v14.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
 	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
@@ -22455,7 +26897,7 @@ many:
 	WORD $0x6e70dd66 // fmul v6.2d, v11.2d, v16.2d
 	WORD $0x4e71d4a5 // fadd v5.2d, v5.2d, v17.2d
 	WORD $0x4e70d4c6 // fadd v6.2d, v6.2d, v16.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6ee1e488 // fcmgt v8.2d, v4.2d, v1.2d
@@ -22490,86 +26932,86 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1120(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1136(R0), F3
+	FMOVQ 1600(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 432(R0), F7
-	FMOVQ 528(R0), F8
+	FMOVQ 896(R0), F7
+	FMOVQ 992(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 544(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 560(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 576(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 592(R0), F7
+	FMOVQ 1056(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 688(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 704(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 720(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
@@ -22578,7 +27020,7 @@ one:
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
@@ -22611,86 +27053,86 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1120(R0), F3
+	FMOVQ 1584(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1136(R0), F3
+	FMOVQ 1600(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x6e231cc5 // eor v5.16b, v6.16b, v3.16b
 	WORD $0x6e231c83 // eor v3.16b, v4.16b, v3.16b
-	FMOVQ 432(R0), F7
-	FMOVQ 528(R0), F8
+	FMOVQ 896(R0), F7
+	FMOVQ 992(R0), F8
 	WORD $0x6e68dca9 // fmul v9.2d, v5.2d, v8.2d
 	WORD $0x6e68dc68 // fmul v8.2d, v3.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 544(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 560(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd4a5 // fsub v5.2d, v5.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
-	FMOVQ 576(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee7d463 // fsub v3.2d, v3.2d, v7.2d
-	FMOVQ 592(R0), F7
+	FMOVQ 1056(R0), F7
 	WORD $0x6e65dcea // fmul v10.2d, v7.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 688(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 704(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 720(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e63dce7 // fmul v7.2d, v7.2d, v3.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e65dd45 // fmul v5.2d, v10.2d, v5.2d
@@ -22699,7 +27141,7 @@ underone:
 	WORD $0x6e68dc63 // fmul v3.2d, v3.2d, v8.2d
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e68d463 // fadd v3.2d, v3.2d, v8.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
@@ -22735,85 +27177,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1120(R0), F4
+	FMOVQ 1584(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1136(R0), F0
+	FMOVQ 1600(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1120(R0), F0
+	FMOVQ 1584(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1136(R0), F0
+	FMOVQ 1600(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 752(R0), F0
+	FMOVQ 1216(R0), F0
 	WORD $0x6e201c83 // eor v3.16b, v4.16b, v0.16b
 	WORD $0x6e201ca0 // eor v0.16b, v5.16b, v0.16b
-	FMOVQ 752(R0), F6
+	FMOVQ 1216(R0), F6
 	WORD $0x6e261c47 // eor v7.16b, v2.16b, v6.16b
 	WORD $0x6e261c26 // eor v6.16b, v1.16b, v6.16b
-	FMOVQ 432(R0), F8
-	FMOVQ 528(R0), F9
+	FMOVQ 896(R0), F8
+	FMOVQ 992(R0), F9
 	WORD $0x6e69dc6a // fmul v10.2d, v3.2d, v9.2d
 	WORD $0x6e69dc09 // fmul v9.2d, v0.2d, v9.2d
 	WORD $0x4e68d54a // fadd v10.2d, v10.2d, v8.2d
 	WORD $0x4e68d529 // fadd v9.2d, v9.2d, v8.2d
 	WORD $0x4ee8d54b // fsub v11.2d, v10.2d, v8.2d
 	WORD $0x4ee8d528 // fsub v8.2d, v9.2d, v8.2d
-	FMOVQ 544(R0), F12
+	FMOVQ 1008(R0), F12
 	WORD $0x4eec854a // add v10.2d, v10.2d, v12.2d
 	WORD $0x4eec8529 // add v9.2d, v9.2d, v12.2d
 	WORD $0x4f74554a // shl v10.2d, v10.2d, #52
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
-	FMOVQ 560(R0), F12
+	FMOVQ 1024(R0), F12
 	WORD $0x6e6cdd6d // fmul v13.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd0c // fmul v12.2d, v8.2d, v12.2d
 	WORD $0x4eedd463 // fsub v3.2d, v3.2d, v13.2d
 	WORD $0x4eecd400 // fsub v0.2d, v0.2d, v12.2d
-	FMOVQ 576(R0), F12
+	FMOVQ 1040(R0), F12
 	WORD $0x6e6cdd6b // fmul v11.2d, v11.2d, v12.2d
 	WORD $0x6e6cdd08 // fmul v8.2d, v8.2d, v12.2d
 	WORD $0x4eebd463 // fsub v3.2d, v3.2d, v11.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 432(R0), F8
-	FMOVQ 528(R0), F11
+	FMOVQ 896(R0), F8
+	FMOVQ 992(R0), F11
 	WORD $0x6e6bdcec // fmul v12.2d, v7.2d, v11.2d
 	WORD $0x6e6bdccb // fmul v11.2d, v6.2d, v11.2d
 	WORD $0x4e68d58c // fadd v12.2d, v12.2d, v8.2d
 	WORD $0x4e68d56b // fadd v11.2d, v11.2d, v8.2d
 	WORD $0x4ee8d58d // fsub v13.2d, v12.2d, v8.2d
 	WORD $0x4ee8d568 // fsub v8.2d, v11.2d, v8.2d
-	FMOVQ 544(R0), F14
+	FMOVQ 1008(R0), F14
 	WORD $0x4eee858c // add v12.2d, v12.2d, v14.2d
 	WORD $0x4eee856b // add v11.2d, v11.2d, v14.2d
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
-	FMOVQ 560(R0), F14
+	FMOVQ 1024(R0), F14
 	WORD $0x6e6eddaf // fmul v15.2d, v13.2d, v14.2d
 	WORD $0x6e6edd0e // fmul v14.2d, v8.2d, v14.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eeed4c6 // fsub v6.2d, v6.2d, v14.2d
-	FMOVQ 576(R0), F14
+	FMOVQ 1040(R0), F14
 	WORD $0x6e6eddad // fmul v13.2d, v13.2d, v14.2d
 	WORD $0x6e6edd08 // fmul v8.2d, v8.2d, v14.2d
 	WORD $0x4eedd4e7 // fsub v7.2d, v7.2d, v13.2d
 	WORD $0x4ee8d4c6 // fsub v6.2d, v6.2d, v8.2d
-	FMOVQ 592(R0), F8
-	FMOVQ 592(R0), F13
+	FMOVQ 1056(R0), F8
+	FMOVQ 1056(R0), F13
 	WORD $0x6e63dd0e // fmul v14.2d, v8.2d, v3.2d
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddaf // fmul v15.2d, v13.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 608(R0), F16
+	FMOVQ 1072(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22822,7 +27264,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 624(R0), F16
+	FMOVQ 1088(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22831,7 +27273,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 640(R0), F16
+	FMOVQ 1104(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22840,7 +27282,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 656(R0), F16
+	FMOVQ 1120(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22849,7 +27291,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 672(R0), F16
+	FMOVQ 1136(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22858,7 +27300,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 688(R0), F16
+	FMOVQ 1152(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22867,7 +27309,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 704(R0), F16
+	FMOVQ 1168(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22876,7 +27318,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 720(R0), F16
+	FMOVQ 1184(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22885,7 +27327,7 @@ many:
 	WORD $0x6e60dd08 // fmul v8.2d, v8.2d, v0.2d
 	WORD $0x6e67ddef // fmul v15.2d, v15.2d, v7.2d
 	WORD $0x6e66ddad // fmul v13.2d, v13.2d, v6.2d
-	FMOVQ 736(R0), F16
+	FMOVQ 1200(R0), F16
 	WORD $0x4e70d5ce // fadd v14.2d, v14.2d, v16.2d
 	WORD $0x4e70d508 // fadd v8.2d, v8.2d, v16.2d
 	WORD $0x4e70d5ef // fadd v15.2d, v15.2d, v16.2d
@@ -22894,7 +27336,7 @@ many:
 	WORD $0x6e60dd00 // fmul v0.2d, v8.2d, v0.2d
 	WORD $0x6e67dde7 // fmul v7.2d, v15.2d, v7.2d
 	WORD $0x6e66dda6 // fmul v6.2d, v13.2d, v6.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x6e6adc63 // fmul v3.2d, v3.2d, v10.2d
 	WORD $0x6e69dc00 // fmul v0.2d, v0.2d, v9.2d
 	WORD $0x4e6ad463 // fadd v3.2d, v3.2d, v10.2d
@@ -22911,7 +27353,7 @@ many:
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x6e63dc83 // fmul v3.2d, v4.2d, v3.2d
 	WORD $0x6e60dca0 // fmul v0.2d, v5.2d, v0.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e6cdce5 // fmul v5.2d, v7.2d, v12.2d
 	WORD $0x6e6bdcc6 // fmul v6.2d, v6.2d, v11.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
@@ -22964,91 +27406,91 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1120(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1136(R0), F0
+	FMOVQ 1600(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 752(R0), F0
+	FMOVQ 1216(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 432(R0), F4
-	FMOVQ 528(R0), F5
+	FMOVQ 896(R0), F4
+	FMOVQ 992(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 592(R0), F4
+	FMOVQ 1056(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -23095,91 +27537,91 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1120(R0), F2
+	FMOVQ 1584(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1136(R0), F1
+	FMOVQ 1600(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 752(R0), F0
+	FMOVQ 1216(R0), F0
 	WORD $0x6e201c41 // eor v1.16b, v2.16b, v0.16b
 	WORD $0x6e201c60 // eor v0.16b, v3.16b, v0.16b
-	FMOVQ 432(R0), F4
-	FMOVQ 528(R0), F5
+	FMOVQ 896(R0), F4
+	FMOVQ 992(R0), F5
 	WORD $0x6e65dc26 // fmul v6.2d, v1.2d, v5.2d
 	WORD $0x6e65dc05 // fmul v5.2d, v0.2d, v5.2d
 	WORD $0x4e64d4c6 // fadd v6.2d, v6.2d, v4.2d
 	WORD $0x4e64d4a5 // fadd v5.2d, v5.2d, v4.2d
 	WORD $0x4ee4d4c7 // fsub v7.2d, v6.2d, v4.2d
 	WORD $0x4ee4d4a4 // fsub v4.2d, v5.2d, v4.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee884a5 // add v5.2d, v5.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f7454a5 // shl v5.2d, v5.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc88 // fmul v8.2d, v4.2d, v8.2d
 	WORD $0x4ee9d421 // fsub v1.2d, v1.2d, v9.2d
 	WORD $0x4ee8d400 // fsub v0.2d, v0.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc84 // fmul v4.2d, v4.2d, v8.2d
 	WORD $0x4ee7d421 // fsub v1.2d, v1.2d, v7.2d
 	WORD $0x4ee4d400 // fsub v0.2d, v0.2d, v4.2d
-	FMOVQ 592(R0), F4
+	FMOVQ 1056(R0), F4
 	WORD $0x6e61dc87 // fmul v7.2d, v4.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 608(R0), F8
+	FMOVQ 1072(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 624(R0), F8
+	FMOVQ 1088(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 640(R0), F8
+	FMOVQ 1104(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 656(R0), F8
+	FMOVQ 1120(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 672(R0), F8
+	FMOVQ 1136(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 688(R0), F8
+	FMOVQ 1152(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 704(R0), F8
+	FMOVQ 1168(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 720(R0), F8
+	FMOVQ 1184(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce7 // fmul v7.2d, v7.2d, v1.2d
 	WORD $0x6e60dc84 // fmul v4.2d, v4.2d, v0.2d
-	FMOVQ 736(R0), F8
+	FMOVQ 1200(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d484 // fadd v4.2d, v4.2d, v8.2d
 	WORD $0x6e61dce1 // fmul v1.2d, v7.2d, v1.2d
 	WORD $0x6e60dc80 // fmul v0.2d, v4.2d, v0.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
@@ -23229,99 +27671,99 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1152(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ee5e446 // fcmgt v6.2d, v2.2d, v5.2d
 	WORD $0x6e621ca6 // bsl v6.16b, v5.16b, v2.16b
 	WORD $0x6ee5e407 // fcmgt v7.2d, v0.2d, v5.2d
 	WORD $0x6e601ca7 // bsl v7.16b, v5.16b, v0.16b
-	FMOVQ 1168(R0), F5
+	FMOVQ 1632(R0), F5
 	WORD $0x6ee6e4a8 // fcmgt v8.2d, v5.2d, v6.2d
 	WORD $0x6e661ca8 // bsl v8.16b, v5.16b, v6.16b
 	WORD $0x6ee7e4a6 // fcmgt v6.2d, v5.2d, v7.2d
 	WORD $0x6e671ca6 // bsl v6.16b, v5.16b, v7.16b
-	FMOVQ 1152(R0), F5
+	FMOVQ 1616(R0), F5
 	WORD $0x6ee5e487 // fcmgt v7.2d, v4.2d, v5.2d
 	WORD $0x6e641ca7 // bsl v7.16b, v5.16b, v4.16b
 	WORD $0x6ee5e469 // fcmgt v9.2d, v3.2d, v5.2d
 	WORD $0x6e631ca9 // bsl v9.16b, v5.16b, v3.16b
-	FMOVQ 1168(R0), F5
+	FMOVQ 1632(R0), F5
 	WORD $0x6ee7e4aa // fcmgt v10.2d, v5.2d, v7.2d
 	WORD $0x6e671caa // bsl v10.16b, v5.16b, v7.16b
 	WORD $0x6ee9e4a7 // fcmgt v7.2d, v5.2d, v9.2d
 	WORD $0x6e691ca7 // bsl v7.16b, v5.16b, v9.16b
 	WORD $0x6e68dd05 // fmul v5.2d, v8.2d, v8.2d
 	WORD $0x6e66dcc9 // fmul v9.2d, v6.2d, v6.2d
-	FMOVQ 1184(R0), F11
+	FMOVQ 1648(R0), F11
 	WORD $0x6e6bdca5 // fmul v5.2d, v5.2d, v11.2d
 	WORD $0x6e6bdd29 // fmul v9.2d, v9.2d, v11.2d
-	FMOVQ 1200(R0), F11
+	FMOVQ 1664(R0), F11
 	WORD $0x4e6bd4a5 // fadd v5.2d, v5.2d, v11.2d
 	WORD $0x4e6bd529 // fadd v9.2d, v9.2d, v11.2d
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x6e66dd29 // fmul v9.2d, v9.2d, v6.2d
 	WORD $0x6e6add4b // fmul v11.2d, v10.2d, v10.2d
 	WORD $0x6e67dcec // fmul v12.2d, v7.2d, v7.2d
-	FMOVQ 1184(R0), F13
+	FMOVQ 1648(R0), F13
 	WORD $0x6e6ddd6b // fmul v11.2d, v11.2d, v13.2d
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
-	FMOVQ 1200(R0), F13
+	FMOVQ 1664(R0), F13
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x6e6add6b // fmul v11.2d, v11.2d, v10.2d
 	WORD $0x6e67dd8c // fmul v12.2d, v12.2d, v7.2d
-	FMOVQ 432(R0), F13
-	FMOVQ 528(R0), F14
+	FMOVQ 896(R0), F13
+	FMOVQ 992(R0), F14
 	WORD $0x6e6edcaf // fmul v15.2d, v5.2d, v14.2d
 	WORD $0x6e6edd2e // fmul v14.2d, v9.2d, v14.2d
 	WORD $0x4e6dd5ef // fadd v15.2d, v15.2d, v13.2d
 	WORD $0x4e6dd5ce // fadd v14.2d, v14.2d, v13.2d
 	WORD $0x4eedd5f0 // fsub v16.2d, v15.2d, v13.2d
 	WORD $0x4eedd5cd // fsub v13.2d, v14.2d, v13.2d
-	FMOVQ 544(R0), F17
+	FMOVQ 1008(R0), F17
 	WORD $0x4ef185ef // add v15.2d, v15.2d, v17.2d
 	WORD $0x4ef185ce // add v14.2d, v14.2d, v17.2d
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
-	FMOVQ 560(R0), F17
+	FMOVQ 1024(R0), F17
 	WORD $0x6e71de12 // fmul v18.2d, v16.2d, v17.2d
 	WORD $0x6e71ddb1 // fmul v17.2d, v13.2d, v17.2d
 	WORD $0x4ef2d4a5 // fsub v5.2d, v5.2d, v18.2d
 	WORD $0x4ef1d529 // fsub v9.2d, v9.2d, v17.2d
-	FMOVQ 576(R0), F17
+	FMOVQ 1040(R0), F17
 	WORD $0x6e71de10 // fmul v16.2d, v16.2d, v17.2d
 	WORD $0x6e71ddad // fmul v13.2d, v13.2d, v17.2d
 	WORD $0x4ef0d4a5 // fsub v5.2d, v5.2d, v16.2d
 	WORD $0x4eedd529 // fsub v9.2d, v9.2d, v13.2d
-	FMOVQ 432(R0), F13
-	FMOVQ 528(R0), F16
+	FMOVQ 896(R0), F13
+	FMOVQ 992(R0), F16
 	WORD $0x6e70dd71 // fmul v17.2d, v11.2d, v16.2d
 	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
 	WORD $0x4e6dd631 // fadd v17.2d, v17.2d, v13.2d
 	WORD $0x4e6dd610 // fadd v16.2d, v16.2d, v13.2d
 	WORD $0x4eedd632 // fsub v18.2d, v17.2d, v13.2d
 	WORD $0x4eedd60d // fsub v13.2d, v16.2d, v13.2d
-	FMOVQ 544(R0), F19
+	FMOVQ 1008(R0), F19
 	WORD $0x4ef38631 // add v17.2d, v17.2d, v19.2d
 	WORD $0x4ef38610 // add v16.2d, v16.2d, v19.2d
 	WORD $0x4f745631 // shl v17.2d, v17.2d, #52
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
-	FMOVQ 560(R0), F19
+	FMOVQ 1024(R0), F19
 	WORD $0x6e73de54 // fmul v20.2d, v18.2d, v19.2d
 	WORD $0x6e73ddb3 // fmul v19.2d, v13.2d, v19.2d
 	WORD $0x4ef4d56b // fsub v11.2d, v11.2d, v20.2d
 	WORD $0x4ef3d58c // fsub v12.2d, v12.2d, v19.2d
-	FMOVQ 576(R0), F19
+	FMOVQ 1040(R0), F19
 	WORD $0x6e73de52 // fmul v18.2d, v18.2d, v19.2d
 	WORD $0x6e73ddad // fmul v13.2d, v13.2d, v19.2d
 	WORD $0x4ef2d56b // fsub v11.2d, v11.2d, v18.2d
 	WORD $0x4eedd58c // fsub v12.2d, v12.2d, v13.2d
-	FMOVQ 592(R0), F13
-	FMOVQ 592(R0), F18
+	FMOVQ 1056(R0), F13
+	FMOVQ 1056(R0), F18
 	WORD $0x6e65ddb3 // fmul v19.2d, v13.2d, v5.2d
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde54 // fmul v20.2d, v18.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 608(R0), F21
+	FMOVQ 1072(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23330,7 +27772,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 624(R0), F21
+	FMOVQ 1088(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23339,7 +27781,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 640(R0), F21
+	FMOVQ 1104(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23348,7 +27790,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 656(R0), F21
+	FMOVQ 1120(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23357,7 +27799,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 672(R0), F21
+	FMOVQ 1136(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23366,7 +27808,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 688(R0), F21
+	FMOVQ 1152(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23375,7 +27817,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 704(R0), F21
+	FMOVQ 1168(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23384,7 +27826,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 720(R0), F21
+	FMOVQ 1184(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23393,7 +27835,7 @@ many:
 	WORD $0x6e69ddad // fmul v13.2d, v13.2d, v9.2d
 	WORD $0x6e6bde94 // fmul v20.2d, v20.2d, v11.2d
 	WORD $0x6e6cde52 // fmul v18.2d, v18.2d, v12.2d
-	FMOVQ 736(R0), F21
+	FMOVQ 1200(R0), F21
 	WORD $0x4e75d673 // fadd v19.2d, v19.2d, v21.2d
 	WORD $0x4e75d5ad // fadd v13.2d, v13.2d, v21.2d
 	WORD $0x4e75d694 // fadd v20.2d, v20.2d, v21.2d
@@ -23406,14 +27848,14 @@ many:
 	WORD $0x6e6edd29 // fmul v9.2d, v9.2d, v14.2d
 	WORD $0x4e6fd4a5 // fadd v5.2d, v5.2d, v15.2d
 	WORD $0x4e6ed529 // fadd v9.2d, v9.2d, v14.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd4a5 // fadd v5.2d, v5.2d, v13.2d
 	WORD $0x4e6dd529 // fadd v9.2d, v9.2d, v13.2d
 	WORD $0x6e71dd6b // fmul v11.2d, v11.2d, v17.2d
 	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
 	WORD $0x4e71d56b // fadd v11.2d, v11.2d, v17.2d
 	WORD $0x4e70d58c // fadd v12.2d, v12.2d, v16.2d
-	FMOVQ 736(R0), F13
+	FMOVQ 1200(R0), F13
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
 	WORD $0x4e6dd58c // fadd v12.2d, v12.2d, v13.2d
 	WORD $0x6ee1e44d // fcmgt v13.2d, v2.2d, v1.2d
@@ -23454,93 +27896,93 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1152(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ee3e444 // fcmgt v4.2d, v2.2d, v3.2d
 	WORD $0x6e621c64 // bsl v4.16b, v3.16b, v2.16b
 	WORD $0x6ee3e405 // fcmgt v5.2d, v0.2d, v3.2d
 	WORD $0x6e601c65 // bsl v5.16b, v3.16b, v0.16b
-	FMOVQ 1168(R0), F3
+	FMOVQ 1632(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1184(R0), F7
+	FMOVQ 1648(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1664(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
 	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
-	FMOVQ 432(R0), F7
-	FMOVQ 528(R0), F8
+	FMOVQ 896(R0), F7
+	FMOVQ 992(R0), F8
 	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 544(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 560(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
-	FMOVQ 576(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 592(R0), F7
+	FMOVQ 1056(R0), F7
 	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 688(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 704(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 720(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
@@ -23549,7 +27991,7 @@ one:
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6ee1e447 // fcmgt v7.2d, v2.2d, v1.2d
@@ -23582,93 +28024,93 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1152(R0), F3
+	FMOVQ 1616(R0), F3
 	WORD $0x6ee3e404 // fcmgt v4.2d, v0.2d, v3.2d
 	WORD $0x6e601c64 // bsl v4.16b, v3.16b, v0.16b
 	WORD $0x6ee3e445 // fcmgt v5.2d, v2.2d, v3.2d
 	WORD $0x6e621c65 // bsl v5.16b, v3.16b, v2.16b
-	FMOVQ 1168(R0), F3
+	FMOVQ 1632(R0), F3
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e651c64 // bsl v4.16b, v3.16b, v5.16b
 	WORD $0x6e66dcc3 // fmul v3.2d, v6.2d, v6.2d
 	WORD $0x6e64dc85 // fmul v5.2d, v4.2d, v4.2d
-	FMOVQ 1184(R0), F7
+	FMOVQ 1648(R0), F7
 	WORD $0x6e67dc63 // fmul v3.2d, v3.2d, v7.2d
 	WORD $0x6e67dca5 // fmul v5.2d, v5.2d, v7.2d
-	FMOVQ 1200(R0), F7
+	FMOVQ 1664(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
 	WORD $0x6e64dca5 // fmul v5.2d, v5.2d, v4.2d
-	FMOVQ 432(R0), F7
-	FMOVQ 528(R0), F8
+	FMOVQ 896(R0), F7
+	FMOVQ 992(R0), F8
 	WORD $0x6e68dc69 // fmul v9.2d, v3.2d, v8.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
 	WORD $0x4e67d529 // fadd v9.2d, v9.2d, v7.2d
 	WORD $0x4e67d508 // fadd v8.2d, v8.2d, v7.2d
 	WORD $0x4ee7d52a // fsub v10.2d, v9.2d, v7.2d
 	WORD $0x4ee7d507 // fsub v7.2d, v8.2d, v7.2d
-	FMOVQ 544(R0), F11
+	FMOVQ 1008(R0), F11
 	WORD $0x4eeb8529 // add v9.2d, v9.2d, v11.2d
 	WORD $0x4eeb8508 // add v8.2d, v8.2d, v11.2d
 	WORD $0x4f745529 // shl v9.2d, v9.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 560(R0), F11
+	FMOVQ 1024(R0), F11
 	WORD $0x6e6bdd4c // fmul v12.2d, v10.2d, v11.2d
 	WORD $0x6e6bdceb // fmul v11.2d, v7.2d, v11.2d
 	WORD $0x4eecd463 // fsub v3.2d, v3.2d, v12.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
-	FMOVQ 576(R0), F11
+	FMOVQ 1040(R0), F11
 	WORD $0x6e6bdd4a // fmul v10.2d, v10.2d, v11.2d
 	WORD $0x6e6bdce7 // fmul v7.2d, v7.2d, v11.2d
 	WORD $0x4eead463 // fsub v3.2d, v3.2d, v10.2d
 	WORD $0x4ee7d4a5 // fsub v5.2d, v5.2d, v7.2d
-	FMOVQ 592(R0), F7
+	FMOVQ 1056(R0), F7
 	WORD $0x6e63dcea // fmul v10.2d, v7.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 608(R0), F11
+	FMOVQ 1072(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 624(R0), F11
+	FMOVQ 1088(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 640(R0), F11
+	FMOVQ 1104(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 656(R0), F11
+	FMOVQ 1120(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 672(R0), F11
+	FMOVQ 1136(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 688(R0), F11
+	FMOVQ 1152(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 704(R0), F11
+	FMOVQ 1168(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 720(R0), F11
+	FMOVQ 1184(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd4a // fmul v10.2d, v10.2d, v3.2d
 	WORD $0x6e65dce7 // fmul v7.2d, v7.2d, v5.2d
-	FMOVQ 736(R0), F11
+	FMOVQ 1200(R0), F11
 	WORD $0x4e6bd54a // fadd v10.2d, v10.2d, v11.2d
 	WORD $0x4e6bd4e7 // fadd v7.2d, v7.2d, v11.2d
 	WORD $0x6e63dd43 // fmul v3.2d, v10.2d, v3.2d
@@ -23677,7 +28119,7 @@ underone:
 	WORD $0x6e68dca5 // fmul v5.2d, v5.2d, v8.2d
 	WORD $0x4e69d463 // fadd v3.2d, v3.2d, v9.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
-	FMOVQ 736(R0), F7
+	FMOVQ 1200(R0), F7
 	WORD $0x4e67d463 // fadd v3.2d, v3.2d, v7.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x6ee1e407 // fcmgt v7.2d, v0.2d, v1.2d
@@ -23713,99 +28155,99 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1152(R0), F4
+	FMOVQ 1616(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1168(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 1152(R0), F0
+	FMOVQ 1616(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1168(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6e64dc80 // fmul v0.2d, v4.2d, v4.2d
 	WORD $0x6e65dca3 // fmul v3.2d, v5.2d, v5.2d
-	FMOVQ 1184(R0), F6
+	FMOVQ 1648(R0), F6
 	WORD $0x6e66dc07 // fmul v7.2d, v0.2d, v6.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1200(R0), F8
+	FMOVQ 1664(R0), F8
 	WORD $0x4e68d4e7 // fadd v7.2d, v7.2d, v8.2d
 	WORD $0x4e68d4c6 // fadd v6.2d, v6.2d, v8.2d
 	WORD $0x6e64dce7 // fmul v7.2d, v7.2d, v4.2d
 	WORD $0x6e65dcc6 // fmul v6.2d, v6.2d, v5.2d
 	WORD $0x6e62dc48 // fmul v8.2d, v2.2d, v2.2d
 	WORD $0x6e61dc29 // fmul v9.2d, v1.2d, v1.2d
-	FMOVQ 1184(R0), F10
+	FMOVQ 1648(R0), F10
 	WORD $0x6e6add0b // fmul v11.2d, v8.2d, v10.2d
 	WORD $0x6e6add2a // fmul v10.2d, v9.2d, v10.2d
-	FMOVQ 1200(R0), F12
+	FMOVQ 1664(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd4a // fmul v10.2d, v10.2d, v1.2d
-	FMOVQ 432(R0), F12
-	FMOVQ 528(R0), F13
+	FMOVQ 896(R0), F12
+	FMOVQ 992(R0), F13
 	WORD $0x6e6ddcee // fmul v14.2d, v7.2d, v13.2d
 	WORD $0x6e6ddccd // fmul v13.2d, v6.2d, v13.2d
 	WORD $0x4e6cd5ce // fadd v14.2d, v14.2d, v12.2d
 	WORD $0x4e6cd5ad // fadd v13.2d, v13.2d, v12.2d
 	WORD $0x4eecd5cf // fsub v15.2d, v14.2d, v12.2d
 	WORD $0x4eecd5ac // fsub v12.2d, v13.2d, v12.2d
-	FMOVQ 544(R0), F16
+	FMOVQ 1008(R0), F16
 	WORD $0x4ef085ce // add v14.2d, v14.2d, v16.2d
 	WORD $0x4ef085ad // add v13.2d, v13.2d, v16.2d
 	WORD $0x4f7455ce // shl v14.2d, v14.2d, #52
 	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
-	FMOVQ 560(R0), F16
+	FMOVQ 1024(R0), F16
 	WORD $0x6e70ddf1 // fmul v17.2d, v15.2d, v16.2d
 	WORD $0x6e70dd90 // fmul v16.2d, v12.2d, v16.2d
 	WORD $0x4ef1d4e7 // fsub v7.2d, v7.2d, v17.2d
 	WORD $0x4ef0d4c6 // fsub v6.2d, v6.2d, v16.2d
-	FMOVQ 576(R0), F16
+	FMOVQ 1040(R0), F16
 	WORD $0x6e70ddef // fmul v15.2d, v15.2d, v16.2d
 	WORD $0x6e70dd8c // fmul v12.2d, v12.2d, v16.2d
 	WORD $0x4eefd4e7 // fsub v7.2d, v7.2d, v15.2d
 	WORD $0x4eecd4c6 // fsub v6.2d, v6.2d, v12.2d
-	FMOVQ 432(R0), F12
-	FMOVQ 528(R0), F15
+	FMOVQ 896(R0), F12
+	FMOVQ 992(R0), F15
 	WORD $0x6e6fdd70 // fmul v16.2d, v11.2d, v15.2d
 	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
 	WORD $0x4e6cd610 // fadd v16.2d, v16.2d, v12.2d
 	WORD $0x4e6cd5ef // fadd v15.2d, v15.2d, v12.2d
 	WORD $0x4eecd611 // fsub v17.2d, v16.2d, v12.2d
 	WORD $0x4eecd5ec // fsub v12.2d, v15.2d, v12.2d
-	FMOVQ 544(R0), F18
+	FMOVQ 1008(R0), F18
 	WORD $0x4ef28610 // add v16.2d, v16.2d, v18.2d
 	WORD $0x4ef285ef // add v15.2d, v15.2d, v18.2d
 	WORD $0x4f745610 // shl v16.2d, v16.2d, #52
 	WORD $0x4f7455ef // shl v15.2d, v15.2d, #52
-	FMOVQ 560(R0), F18
+	FMOVQ 1024(R0), F18
 	WORD $0x6e72de33 // fmul v19.2d, v17.2d, v18.2d
 	WORD $0x6e72dd92 // fmul v18.2d, v12.2d, v18.2d
 	WORD $0x4ef3d56b // fsub v11.2d, v11.2d, v19.2d
 	WORD $0x4ef2d54a // fsub v10.2d, v10.2d, v18.2d
-	FMOVQ 576(R0), F18
+	FMOVQ 1040(R0), F18
 	WORD $0x6e72de31 // fmul v17.2d, v17.2d, v18.2d
 	WORD $0x6e72dd8c // fmul v12.2d, v12.2d, v18.2d
 	WORD $0x4ef1d56b // fsub v11.2d, v11.2d, v17.2d
 	WORD $0x4eecd54a // fsub v10.2d, v10.2d, v12.2d
-	FMOVQ 592(R0), F12
-	FMOVQ 592(R0), F17
+	FMOVQ 1056(R0), F12
+	FMOVQ 1056(R0), F17
 	WORD $0x6e67dd92 // fmul v18.2d, v12.2d, v7.2d
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde33 // fmul v19.2d, v17.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 608(R0), F20
+	FMOVQ 1072(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23814,7 +28256,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 624(R0), F20
+	FMOVQ 1088(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23823,7 +28265,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 640(R0), F20
+	FMOVQ 1104(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23832,7 +28274,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 656(R0), F20
+	FMOVQ 1120(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23841,7 +28283,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 672(R0), F20
+	FMOVQ 1136(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23850,7 +28292,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 688(R0), F20
+	FMOVQ 1152(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23859,7 +28301,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 704(R0), F20
+	FMOVQ 1168(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23868,7 +28310,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 720(R0), F20
+	FMOVQ 1184(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23877,7 +28319,7 @@ many:
 	WORD $0x6e66dd8c // fmul v12.2d, v12.2d, v6.2d
 	WORD $0x6e6bde73 // fmul v19.2d, v19.2d, v11.2d
 	WORD $0x6e6ade31 // fmul v17.2d, v17.2d, v10.2d
-	FMOVQ 736(R0), F20
+	FMOVQ 1200(R0), F20
 	WORD $0x4e74d652 // fadd v18.2d, v18.2d, v20.2d
 	WORD $0x4e74d58c // fadd v12.2d, v12.2d, v20.2d
 	WORD $0x4e74d673 // fadd v19.2d, v19.2d, v20.2d
@@ -23890,25 +28332,25 @@ many:
 	WORD $0x6e6ddcc6 // fmul v6.2d, v6.2d, v13.2d
 	WORD $0x4e6ed4e7 // fadd v7.2d, v7.2d, v14.2d
 	WORD $0x4e6dd4c6 // fadd v6.2d, v6.2d, v13.2d
-	FMOVQ 736(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd4e7 // fadd v7.2d, v7.2d, v12.2d
 	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
 	WORD $0x6e70dd6b // fmul v11.2d, v11.2d, v16.2d
 	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
 	WORD $0x4e70d56b // fadd v11.2d, v11.2d, v16.2d
 	WORD $0x4e6fd54a // fadd v10.2d, v10.2d, v15.2d
-	FMOVQ 736(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
-	FMOVQ 1216(R0), F12
+	FMOVQ 1680(R0), F12
 	WORD $0x6e6cdc00 // fmul v0.2d, v0.2d, v12.2d
 	WORD $0x6e6cdc63 // fmul v3.2d, v3.2d, v12.2d
-	FMOVQ 1232(R0), F12
+	FMOVQ 1696(R0), F12
 	WORD $0x4e6cd400 // fadd v0.2d, v0.2d, v12.2d
 	WORD $0x4e6cd463 // fadd v3.2d, v3.2d, v12.2d
 	WORD $0x6e64dc00 // fmul v0.2d, v0.2d, v4.2d
 	WORD $0x6e65dc63 // fmul v3.2d, v3.2d, v5.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e67fc85 // fdiv v5.2d, v4.2d, v7.2d
 	WORD $0x6e66fc86 // fdiv v6.2d, v4.2d, v6.2d
 	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
@@ -23919,15 +28361,15 @@ many:
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dc00 // fmul v0.2d, v0.2d, v5.2d
 	WORD $0x6e66dc63 // fmul v3.2d, v3.2d, v6.2d
-	FMOVQ 1216(R0), F4
+	FMOVQ 1680(R0), F4
 	WORD $0x6e64dd05 // fmul v5.2d, v8.2d, v4.2d
 	WORD $0x6e64dd24 // fmul v4.2d, v9.2d, v4.2d
-	FMOVQ 1232(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e61dc81 // fmul v1.2d, v4.2d, v1.2d
-	FMOVQ 736(R0), F4
+	FMOVQ 1200(R0), F4
 	WORD $0x6e6bfc85 // fdiv v5.2d, v4.2d, v11.2d
 	WORD $0x6e6afc86 // fdiv v6.2d, v4.2d, v10.2d
 	WORD $0x4ee5d487 // fsub v7.2d, v4.2d, v5.2d
@@ -23974,93 +28416,93 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1152(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1168(R0), F0
+	FMOVQ 1632(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1184(R0), F4
+	FMOVQ 1648(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1200(R0), F6
+	FMOVQ 1664(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 432(R0), F6
-	FMOVQ 528(R0), F7
+	FMOVQ 896(R0), F6
+	FMOVQ 992(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
 	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
 	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
-	FMOVQ 544(R0), F10
+	FMOVQ 1008(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 560(R0), F10
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
-	FMOVQ 576(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
 	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
 	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
-	FMOVQ 592(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 608(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 624(R0), F10
+	FMOVQ 1088(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 640(R0), F10
+	FMOVQ 1104(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 656(R0), F10
+	FMOVQ 1120(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 672(R0), F10
+	FMOVQ 1136(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 688(R0), F10
+	FMOVQ 1152(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 704(R0), F10
+	FMOVQ 1168(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 720(R0), F10
+	FMOVQ 1184(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 736(R0), F10
+	FMOVQ 1200(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
@@ -24069,18 +28511,18 @@ one:
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1216(R0), F6
+	FMOVQ 1680(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1232(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
 	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
-	FMOVQ 736(R0), F2
+	FMOVQ 1200(R0), F2
 	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
 	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
 	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
@@ -24121,93 +28563,93 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1152(R0), F2
+	FMOVQ 1616(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1168(R0), F1
+	FMOVQ 1632(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6e62dc40 // fmul v0.2d, v2.2d, v2.2d
 	WORD $0x6e63dc61 // fmul v1.2d, v3.2d, v3.2d
-	FMOVQ 1184(R0), F4
+	FMOVQ 1648(R0), F4
 	WORD $0x6e64dc05 // fmul v5.2d, v0.2d, v4.2d
 	WORD $0x6e64dc24 // fmul v4.2d, v1.2d, v4.2d
-	FMOVQ 1200(R0), F6
+	FMOVQ 1664(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e63dc84 // fmul v4.2d, v4.2d, v3.2d
-	FMOVQ 432(R0), F6
-	FMOVQ 528(R0), F7
+	FMOVQ 896(R0), F6
+	FMOVQ 992(R0), F7
 	WORD $0x6e67dca8 // fmul v8.2d, v5.2d, v7.2d
 	WORD $0x6e67dc87 // fmul v7.2d, v4.2d, v7.2d
 	WORD $0x4e66d508 // fadd v8.2d, v8.2d, v6.2d
 	WORD $0x4e66d4e7 // fadd v7.2d, v7.2d, v6.2d
 	WORD $0x4ee6d509 // fsub v9.2d, v8.2d, v6.2d
 	WORD $0x4ee6d4e6 // fsub v6.2d, v7.2d, v6.2d
-	FMOVQ 544(R0), F10
+	FMOVQ 1008(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 560(R0), F10
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcca // fmul v10.2d, v6.2d, v10.2d
 	WORD $0x4eebd4a5 // fsub v5.2d, v5.2d, v11.2d
 	WORD $0x4eead484 // fsub v4.2d, v4.2d, v10.2d
-	FMOVQ 576(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adcc6 // fmul v6.2d, v6.2d, v10.2d
 	WORD $0x4ee9d4a5 // fsub v5.2d, v5.2d, v9.2d
 	WORD $0x4ee6d484 // fsub v4.2d, v4.2d, v6.2d
-	FMOVQ 592(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e65dcc9 // fmul v9.2d, v6.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 608(R0), F10
+	FMOVQ 1072(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 624(R0), F10
+	FMOVQ 1088(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 640(R0), F10
+	FMOVQ 1104(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 656(R0), F10
+	FMOVQ 1120(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 672(R0), F10
+	FMOVQ 1136(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 688(R0), F10
+	FMOVQ 1152(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 704(R0), F10
+	FMOVQ 1168(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 720(R0), F10
+	FMOVQ 1184(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd29 // fmul v9.2d, v9.2d, v5.2d
 	WORD $0x6e64dcc6 // fmul v6.2d, v6.2d, v4.2d
-	FMOVQ 736(R0), F10
+	FMOVQ 1200(R0), F10
 	WORD $0x4e6ad529 // fadd v9.2d, v9.2d, v10.2d
 	WORD $0x4e6ad4c6 // fadd v6.2d, v6.2d, v10.2d
 	WORD $0x6e65dd25 // fmul v5.2d, v9.2d, v5.2d
@@ -24216,18 +28658,18 @@ underone:
 	WORD $0x6e67dc84 // fmul v4.2d, v4.2d, v7.2d
 	WORD $0x4e68d4a5 // fadd v5.2d, v5.2d, v8.2d
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
-	FMOVQ 1216(R0), F6
+	FMOVQ 1680(R0), F6
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x6e66dc21 // fmul v1.2d, v1.2d, v6.2d
-	FMOVQ 1232(R0), F6
+	FMOVQ 1696(R0), F6
 	WORD $0x4e66d400 // fadd v0.2d, v0.2d, v6.2d
 	WORD $0x4e66d421 // fadd v1.2d, v1.2d, v6.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
 	WORD $0x6e63dc21 // fmul v1.2d, v1.2d, v3.2d
-	FMOVQ 736(R0), F2
+	FMOVQ 1200(R0), F2
 	WORD $0x6e65fc43 // fdiv v3.2d, v2.2d, v5.2d
 	WORD $0x6e64fc44 // fdiv v4.2d, v2.2d, v4.2d
 	WORD $0x4ee3d445 // fsub v5.2d, v2.2d, v3.2d
@@ -24270,7 +28712,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -24302,7 +28744,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edc21 // fmul v1.4s, v1.4s, v30.4s
 	WORD $0x6e3fdc42 // fmul v2.4s, v2.4s, v31.4s
-	FMOVQ 1248(R0), F3
+	FMOVQ 1712(R0), F3
 	WORD $0x4ebed464 // fsub v4.4s, v3.4s, v30.4s
 	WORD $0x4ebfd463 // fsub v3.4s, v3.4s, v31.4s
 	WORD $0x6e24dc3e // fmul v30.4s, v1.4s, v4.4s
@@ -24332,7 +28774,7 @@ loop:
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6e23dc63 // fmul v3.4s, v3.4s, v3.4s
 	WORD $0x6e24dc84 // fmul v4.4s, v4.4s, v4.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
@@ -24364,7 +28806,7 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e3edfc3 // fmul v3.4s, v30.4s, v30.4s
 	WORD $0x6e3fdfe4 // fmul v4.4s, v31.4s, v31.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4ea3d4a3 // fsub v3.4s, v5.4s, v3.4s
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x6e23dc3e // fmul v30.4s, v1.4s, v3.4s
@@ -24444,7 +28886,7 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4e25d466 // fadd v6.4s, v3.4s, v5.4s
 	WORD $0x4e25d485 // fadd v5.4s, v4.4s, v5.4s
 	WORD $0x6e26dc26 // fmul v6.4s, v1.4s, v6.4s
@@ -24479,7 +28921,7 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1248(R0), F3
+	FMOVQ 1712(R0), F3
 	WORD $0x4e23d7c4 // fadd v4.4s, v30.4s, v3.4s
 	WORD $0x4e23d7e3 // fadd v3.4s, v31.4s, v3.4s
 	WORD $0x6e24dc24 // fmul v4.4s, v1.4s, v4.4s
@@ -24506,7 +28948,7 @@ TEXT ·relu6Vec256(SB), $0-48
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R25
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1264(R0), F1
+	FMOVQ 1728(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD x_len+32(FP), R2
 
@@ -24578,7 +29020,7 @@ loop:
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1264(R0), F6
+	FMOVQ 1728(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -24613,7 +29055,7 @@ underloop:
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1264(R0), F4
+	FMOVQ 1728(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -24648,34 +29090,34 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 1280(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e65d400 // fadd v0.2d, v0.2d, v5.2d
 	WORD $0x6ee2e425 // fcmgt v5.2d, v1.2d, v2.2d
 	WORD $0x6e621c25 // bsl v5.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1296(R0), F0
+	FMOVQ 1760(R0), F0
 	WORD $0x6ee0e4a6 // fcmgt v6.2d, v5.2d, v0.2d
 	WORD $0x6e651c06 // bsl v6.16b, v0.16b, v5.16b
 	WORD $0x6ee0e445 // fcmgt v5.2d, v2.2d, v0.2d
 	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
-	FMOVQ 1296(R0), F0
+	FMOVQ 1760(R0), F0
 	WORD $0x6e60fcc2 // fdiv v2.2d, v6.2d, v0.2d
 	WORD $0x6e60fca0 // fdiv v0.2d, v5.2d, v0.2d
-	FMOVQ 1280(R0), F5
+	FMOVQ 1744(R0), F5
 	WORD $0x4e65d484 // fadd v4.2d, v4.2d, v5.2d
 	WORD $0x4e65d463 // fadd v3.2d, v3.2d, v5.2d
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
 	WORD $0x6ee3e424 // fcmgt v4.2d, v1.2d, v3.2d
 	WORD $0x6e631c24 // bsl v4.16b, v1.16b, v3.16b
-	FMOVQ 1296(R0), F1
+	FMOVQ 1760(R0), F1
 	WORD $0x6ee1e4a3 // fcmgt v3.2d, v5.2d, v1.2d
 	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e641c25 // bsl v5.16b, v1.16b, v4.16b
-	FMOVQ 1296(R0), F1
+	FMOVQ 1760(R0), F1
 	WORD $0x6e61fc63 // fdiv v3.2d, v3.2d, v1.2d
 	WORD $0x6e61fca1 // fdiv v1.2d, v5.2d, v1.2d
 	WORD $0x0e616842 // fcvtn v2.2s, v2.2d
@@ -24704,19 +29146,19 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1280(R0), F3
+	FMOVQ 1744(R0), F3
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e621c23 // bsl v3.16b, v1.16b, v2.16b
 	WORD $0x6ee0e422 // fcmgt v2.2d, v1.2d, v0.2d
 	WORD $0x6e601c22 // bsl v2.16b, v1.16b, v0.16b
-	FMOVQ 1296(R0), F0
+	FMOVQ 1760(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 1296(R0), F0
+	FMOVQ 1760(R0), F0
 	WORD $0x6e60fc21 // fdiv v1.2d, v1.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e616821 // fcvtn v1.2s, v1.2d
@@ -24743,19 +29185,19 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 1280(R0), F3
+	FMOVQ 1744(R0), F3
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
 	WORD $0x4e63d442 // fadd v2.2d, v2.2d, v3.2d
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e621c20 // bsl v0.16b, v1.16b, v2.16b
-	FMOVQ 1296(R0), F1
+	FMOVQ 1760(R0), F1
 	WORD $0x6ee1e462 // fcmgt v2.2d, v3.2d, v1.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 1296(R0), F0
+	FMOVQ 1760(R0), F0
 	WORD $0x6e60fc41 // fdiv v1.2d, v2.2d, v0.2d
 	WORD $0x6e60fc60 // fdiv v0.2d, v3.2d, v0.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -24782,11 +29224,11 @@ loop:
 	BLT underloop
 	FLDPQ 0(R25), (F1, F2)
 	FLDPQ 0(R2), (F3, F4)
-	FMOVQ 1264(R0), F5
+	FMOVQ 1728(R0), F5
 	WORD $0x6e25fc21 // fdiv v1.4s, v1.4s, v5.4s
 	WORD $0x6e25fc42 // fdiv v2.4s, v2.4s, v5.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x6ea5e467 // fcmgt v7.4s, v3.4s, v5.4s
 	WORD $0x6ea5e485 // fcmgt v5.4s, v4.4s, v5.4s
 	WORD $0x6ea3e4c3 // fcmgt v3.4s, v6.4s, v3.4s
@@ -24820,11 +29262,11 @@ underloop:
 	VMOV V31.B16, V2.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1264(R0), F3
+	FMOVQ 1728(R0), F3
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	WORD $0x6e23fc42 // fdiv v2.4s, v2.4s, v3.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x6ea3e7c5 // fcmgt v5.4s, v30.4s, v3.4s
 	WORD $0x6ea3e7e3 // fcmgt v3.4s, v31.4s, v3.4s
 	WORD $0x6ebee486 // fcmgt v6.4s, v4.4s, v30.4s
@@ -24858,40 +29300,40 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 1312(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x6ee1e485 // fcmgt v5.2d, v4.2d, v1.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee0e481 // fcmgt v1.2d, v4.2d, v0.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 1280(R0), F0
+	FMOVQ 1744(R0), F0
 	WORD $0x4e60d4a4 // fadd v4.2d, v5.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1296(R0), F6
+	FMOVQ 1760(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e404 // fcmgt v4.2d, v0.2d, v6.2d
 	WORD $0x6e601cc4 // bsl v4.16b, v6.16b, v0.16b
 	WORD $0x6e67dca0 // fmul v0.2d, v5.2d, v7.2d
 	WORD $0x6e64dc21 // fmul v1.2d, v1.2d, v4.2d
-	FMOVQ 1296(R0), F4
+	FMOVQ 1760(R0), F4
 	WORD $0x6e64fc00 // fdiv v0.2d, v0.2d, v4.2d
 	WORD $0x6e64fc21 // fdiv v1.2d, v1.2d, v4.2d
-	FMOVQ 1312(R0), F4
+	FMOVQ 1776(R0), F4
 	WORD $0x6ee3e485 // fcmgt v5.2d, v4.2d, v3.2d
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ee2e483 // fcmgt v3.2d, v4.2d, v2.2d
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1280(R0), F2
+	FMOVQ 1744(R0), F2
 	WORD $0x4e62d4a4 // fadd v4.2d, v5.2d, v2.2d
 	WORD $0x4e62d462 // fadd v2.2d, v3.2d, v2.2d
-	FMOVQ 1296(R0), F6
+	FMOVQ 1760(R0), F6
 	WORD $0x6ee6e487 // fcmgt v7.2d, v4.2d, v6.2d
 	WORD $0x6e641cc7 // bsl v7.16b, v6.16b, v4.16b
 	WORD $0x6ee6e444 // fcmgt v4.2d, v2.2d, v6.2d
 	WORD $0x6e621cc4 // bsl v4.16b, v6.16b, v2.16b
 	WORD $0x6e67dca2 // fmul v2.2d, v5.2d, v7.2d
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
-	FMOVQ 1296(R0), F4
+	FMOVQ 1760(R0), F4
 	WORD $0x6e64fc42 // fdiv v2.2d, v2.2d, v4.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -24919,22 +29361,22 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 1312(R0), F2
+	FMOVQ 1776(R0), F2
 	WORD $0x6ee1e443 // fcmgt v3.2d, v2.2d, v1.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee0e441 // fcmgt v1.2d, v2.2d, v0.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1280(R0), F0
+	FMOVQ 1744(R0), F0
 	WORD $0x4e60d462 // fadd v2.2d, v3.2d, v0.2d
 	WORD $0x4e60d420 // fadd v0.2d, v1.2d, v0.2d
-	FMOVQ 1296(R0), F4
+	FMOVQ 1760(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e402 // fcmgt v2.2d, v0.2d, v4.2d
 	WORD $0x6e601c82 // bsl v2.16b, v4.16b, v0.16b
 	WORD $0x6e65dc60 // fmul v0.2d, v3.2d, v5.2d
 	WORD $0x6e62dc21 // fmul v1.2d, v1.2d, v2.2d
-	FMOVQ 1296(R0), F2
+	FMOVQ 1760(R0), F2
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x0e616800 // fcvtn v0.2s, v0.2d
@@ -24961,22 +29403,22 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 1312(R0), F2
+	FMOVQ 1776(R0), F2
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee1e440 // fcmgt v0.2d, v2.2d, v1.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1280(R0), F1
+	FMOVQ 1744(R0), F1
 	WORD $0x4e61d462 // fadd v2.2d, v3.2d, v1.2d
 	WORD $0x4e61d401 // fadd v1.2d, v0.2d, v1.2d
-	FMOVQ 1296(R0), F4
+	FMOVQ 1760(R0), F4
 	WORD $0x6ee4e445 // fcmgt v5.2d, v2.2d, v4.2d
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ee4e422 // fcmgt v2.2d, v1.2d, v4.2d
 	WORD $0x6e611c82 // bsl v2.16b, v4.16b, v1.16b
 	WORD $0x6e65dc61 // fmul v1.2d, v3.2d, v5.2d
 	WORD $0x6e62dc00 // fmul v0.2d, v0.2d, v2.2d
-	FMOVQ 1296(R0), F2
+	FMOVQ 1760(R0), F2
 	WORD $0x6e62fc21 // fdiv v1.2d, v1.2d, v2.2d
 	WORD $0x6e62fc00 // fdiv v0.2d, v0.2d, v2.2d
 	WORD $0x0e61683e // fcvtn v30.2s, v1.2d
@@ -25012,20 +29454,20 @@ many:
 	WORD $0x4e6178a5 // fcvtl2 v5.2d, v5.4s
 	WORD $0x4e62d447 // fadd v7.2d, v2.2d, v2.2d
 	WORD $0x4e60d408 // fadd v8.2d, v0.2d, v0.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1744(R0), F9
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x6e67dcc7 // fmul v7.2d, v6.2d, v7.2d
 	WORD $0x6e68dca8 // fmul v8.2d, v5.2d, v8.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e69fce7 // fdiv v7.2d, v7.2d, v9.2d
 	WORD $0x6e69fd08 // fdiv v8.2d, v8.2d, v9.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1744(R0), F9
 	WORD $0x6e69e44a // fcmge v10.2d, v2.2d, v9.2d
 	WORD $0x6e69e409 // fcmge v9.2d, v0.2d, v9.2d
 	WORD $0x6eaa1cc7 // bit v7.16b, v6.16b, v10.16b
 	WORD $0x6ea91ca8 // bit v8.16b, v5.16b, v9.16b
-	FMOVQ 1312(R0), F5
+	FMOVQ 1776(R0), F5
 	WORD $0x6e62e4a2 // fcmge v2.2d, v5.2d, v2.2d
 	WORD $0x6e60e4a0 // fcmge v0.2d, v5.2d, v0.2d
 	WORD $0x6ea21c27 // bit v7.16b, v1.16b, v2.16b
@@ -25035,20 +29477,20 @@ many:
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
 	WORD $0x4e64d485 // fadd v5.2d, v4.2d, v4.2d
 	WORD $0x4e63d466 // fadd v6.2d, v3.2d, v3.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1744(R0), F9
 	WORD $0x4e69d4a5 // fadd v5.2d, v5.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dc45 // fmul v5.2d, v2.2d, v5.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
-	FMOVQ 1296(R0), F9
+	FMOVQ 1760(R0), F9
 	WORD $0x6e69fca5 // fdiv v5.2d, v5.2d, v9.2d
 	WORD $0x6e69fcc6 // fdiv v6.2d, v6.2d, v9.2d
-	FMOVQ 1280(R0), F9
+	FMOVQ 1744(R0), F9
 	WORD $0x6e69e48a // fcmge v10.2d, v4.2d, v9.2d
 	WORD $0x6e69e469 // fcmge v9.2d, v3.2d, v9.2d
 	WORD $0x6eaa1c45 // bit v5.16b, v2.16b, v10.16b
 	WORD $0x6ea91c06 // bit v6.16b, v0.16b, v9.16b
-	FMOVQ 1312(R0), F0
+	FMOVQ 1776(R0), F0
 	WORD $0x6e64e402 // fcmge v2.2d, v0.2d, v4.2d
 	WORD $0x6e63e400 // fcmge v0.2d, v0.2d, v3.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -25085,20 +29527,20 @@ one:
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
 	WORD $0x4e62d445 // fadd v5.2d, v2.2d, v2.2d
 	WORD $0x4e60d406 // fadd v6.2d, v0.2d, v0.2d
-	FMOVQ 1280(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc85 // fmul v5.2d, v4.2d, v5.2d
 	WORD $0x6e66dc66 // fmul v6.2d, v3.2d, v6.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1280(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x6e67e448 // fcmge v8.2d, v2.2d, v7.2d
 	WORD $0x6e67e407 // fcmge v7.2d, v0.2d, v7.2d
 	WORD $0x6ea81c85 // bit v5.16b, v4.16b, v8.16b
 	WORD $0x6ea71c66 // bit v6.16b, v3.16b, v7.16b
-	FMOVQ 1312(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6ea21c25 // bit v5.16b, v1.16b, v2.16b
@@ -25134,20 +29576,20 @@ underone:
 	WORD $0x4e617bc4 // fcvtl2 v4.2d, v30.4s
 	WORD $0x4e60d405 // fadd v5.2d, v0.2d, v0.2d
 	WORD $0x4e62d446 // fadd v6.2d, v2.2d, v2.2d
-	FMOVQ 1280(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e65dc65 // fmul v5.2d, v3.2d, v5.2d
 	WORD $0x6e66dc86 // fmul v6.2d, v4.2d, v6.2d
-	FMOVQ 1296(R0), F7
+	FMOVQ 1760(R0), F7
 	WORD $0x6e67fca5 // fdiv v5.2d, v5.2d, v7.2d
 	WORD $0x6e67fcc6 // fdiv v6.2d, v6.2d, v7.2d
-	FMOVQ 1280(R0), F7
+	FMOVQ 1744(R0), F7
 	WORD $0x6e67e408 // fcmge v8.2d, v0.2d, v7.2d
 	WORD $0x6e67e447 // fcmge v7.2d, v2.2d, v7.2d
 	WORD $0x6ea81c65 // bit v5.16b, v3.16b, v8.16b
 	WORD $0x6ea71c86 // bit v6.16b, v4.16b, v7.16b
-	FMOVQ 1312(R0), F3
+	FMOVQ 1776(R0), F3
 	WORD $0x6e60e460 // fcmge v0.2d, v3.2d, v0.2d
 	WORD $0x6e62e462 // fcmge v2.2d, v3.2d, v2.2d
 	WORD $0x6ea01c25 // bit v5.16b, v1.16b, v0.16b
@@ -25179,85 +29621,85 @@ many:
 	FMOVQ 16(R25), F3
 	WORD $0x0e617864 // fcvtl v4.2d, v3.2s
 	WORD $0x4e617863 // fcvtl2 v3.2d, v3.4s
-	FMOVQ 752(R0), F5
+	FMOVQ 1216(R0), F5
 	WORD $0x4ea51c46 // orr v6.16b, v2.16b, v5.16b
 	WORD $0x4ea51c05 // orr v5.16b, v0.16b, v5.16b
-	FMOVQ 752(R0), F7
+	FMOVQ 1216(R0), F7
 	WORD $0x4ea71c88 // orr v8.16b, v4.16b, v7.16b
 	WORD $0x4ea71c67 // orr v7.16b, v3.16b, v7.16b
-	FMOVQ 496(R0), F9
+	FMOVQ 960(R0), F9
 	WORD $0x6ee9e4ca // fcmgt v10.2d, v6.2d, v9.2d
 	WORD $0x6e661d2a // bsl v10.16b, v9.16b, v6.16b
 	WORD $0x6ee9e4a6 // fcmgt v6.2d, v5.2d, v9.2d
 	WORD $0x6e651d26 // bsl v6.16b, v9.16b, v5.16b
-	FMOVQ 512(R0), F5
+	FMOVQ 976(R0), F5
 	WORD $0x6eeae4a9 // fcmgt v9.2d, v5.2d, v10.2d
 	WORD $0x6e6a1ca9 // bsl v9.16b, v5.16b, v10.16b
 	WORD $0x6ee6e4aa // fcmgt v10.2d, v5.2d, v6.2d
 	WORD $0x6e661caa // bsl v10.16b, v5.16b, v6.16b
-	FMOVQ 496(R0), F5
+	FMOVQ 960(R0), F5
 	WORD $0x6ee5e506 // fcmgt v6.2d, v8.2d, v5.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
 	WORD $0x6ee5e4e8 // fcmgt v8.2d, v7.2d, v5.2d
 	WORD $0x6e671ca8 // bsl v8.16b, v5.16b, v7.16b
-	FMOVQ 512(R0), F5
+	FMOVQ 976(R0), F5
 	WORD $0x6ee6e4a7 // fcmgt v7.2d, v5.2d, v6.2d
 	WORD $0x6e661ca7 // bsl v7.16b, v5.16b, v6.16b
 	WORD $0x6ee8e4a6 // fcmgt v6.2d, v5.2d, v8.2d
 	WORD $0x6e681ca6 // bsl v6.16b, v5.16b, v8.16b
-	FMOVQ 432(R0), F5
-	FMOVQ 528(R0), F8
+	FMOVQ 896(R0), F5
+	FMOVQ 992(R0), F8
 	WORD $0x6e68dd2b // fmul v11.2d, v9.2d, v8.2d
 	WORD $0x6e68dd48 // fmul v8.2d, v10.2d, v8.2d
 	WORD $0x4e65d56b // fadd v11.2d, v11.2d, v5.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4ee5d56c // fsub v12.2d, v11.2d, v5.2d
 	WORD $0x4ee5d505 // fsub v5.2d, v8.2d, v5.2d
-	FMOVQ 544(R0), F13
+	FMOVQ 1008(R0), F13
 	WORD $0x4eed856b // add v11.2d, v11.2d, v13.2d
 	WORD $0x4eed8508 // add v8.2d, v8.2d, v13.2d
 	WORD $0x4f74556b // shl v11.2d, v11.2d, #52
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
-	FMOVQ 560(R0), F13
+	FMOVQ 1024(R0), F13
 	WORD $0x6e6ddd8e // fmul v14.2d, v12.2d, v13.2d
 	WORD $0x6e6ddcad // fmul v13.2d, v5.2d, v13.2d
 	WORD $0x4eeed529 // fsub v9.2d, v9.2d, v14.2d
 	WORD $0x4eedd54a // fsub v10.2d, v10.2d, v13.2d
-	FMOVQ 576(R0), F13
+	FMOVQ 1040(R0), F13
 	WORD $0x6e6ddd8c // fmul v12.2d, v12.2d, v13.2d
 	WORD $0x6e6ddca5 // fmul v5.2d, v5.2d, v13.2d
 	WORD $0x4eecd529 // fsub v9.2d, v9.2d, v12.2d
 	WORD $0x4ee5d545 // fsub v5.2d, v10.2d, v5.2d
-	FMOVQ 432(R0), F10
-	FMOVQ 528(R0), F12
+	FMOVQ 896(R0), F10
+	FMOVQ 992(R0), F12
 	WORD $0x6e6cdced // fmul v13.2d, v7.2d, v12.2d
 	WORD $0x6e6cdccc // fmul v12.2d, v6.2d, v12.2d
 	WORD $0x4e6ad5ad // fadd v13.2d, v13.2d, v10.2d
 	WORD $0x4e6ad58c // fadd v12.2d, v12.2d, v10.2d
 	WORD $0x4eead5ae // fsub v14.2d, v13.2d, v10.2d
 	WORD $0x4eead58a // fsub v10.2d, v12.2d, v10.2d
-	FMOVQ 544(R0), F15
+	FMOVQ 1008(R0), F15
 	WORD $0x4eef85ad // add v13.2d, v13.2d, v15.2d
 	WORD $0x4eef858c // add v12.2d, v12.2d, v15.2d
 	WORD $0x4f7455ad // shl v13.2d, v13.2d, #52
 	WORD $0x4f74558c // shl v12.2d, v12.2d, #52
-	FMOVQ 560(R0), F15
+	FMOVQ 1024(R0), F15
 	WORD $0x6e6fddd0 // fmul v16.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4f // fmul v15.2d, v10.2d, v15.2d
 	WORD $0x4ef0d4e7 // fsub v7.2d, v7.2d, v16.2d
 	WORD $0x4eefd4c6 // fsub v6.2d, v6.2d, v15.2d
-	FMOVQ 576(R0), F15
+	FMOVQ 1040(R0), F15
 	WORD $0x6e6fddce // fmul v14.2d, v14.2d, v15.2d
 	WORD $0x6e6fdd4a // fmul v10.2d, v10.2d, v15.2d
 	WORD $0x4eeed4e7 // fsub v7.2d, v7.2d, v14.2d
 	WORD $0x4eead4c6 // fsub v6.2d, v6.2d, v10.2d
-	FMOVQ 592(R0), F10
-	FMOVQ 592(R0), F14
+	FMOVQ 1056(R0), F10
+	FMOVQ 1056(R0), F14
 	WORD $0x6e69dd4f // fmul v15.2d, v10.2d, v9.2d
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67ddd0 // fmul v16.2d, v14.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 608(R0), F17
+	FMOVQ 1072(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25266,7 +29708,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 624(R0), F17
+	FMOVQ 1088(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25275,7 +29717,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 640(R0), F17
+	FMOVQ 1104(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25284,7 +29726,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 656(R0), F17
+	FMOVQ 1120(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25293,7 +29735,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 672(R0), F17
+	FMOVQ 1136(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25302,7 +29744,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 688(R0), F17
+	FMOVQ 1152(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25311,7 +29753,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 704(R0), F17
+	FMOVQ 1168(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25320,7 +29762,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 720(R0), F17
+	FMOVQ 1184(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25329,7 +29771,7 @@ many:
 	WORD $0x6e65dd4a // fmul v10.2d, v10.2d, v5.2d
 	WORD $0x6e67de10 // fmul v16.2d, v16.2d, v7.2d
 	WORD $0x6e66ddce // fmul v14.2d, v14.2d, v6.2d
-	FMOVQ 736(R0), F17
+	FMOVQ 1200(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d54a // fadd v10.2d, v10.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25346,27 +29788,27 @@ many:
 	WORD $0x6e6cdcc6 // fmul v6.2d, v6.2d, v12.2d
 	WORD $0x4e6dd4e7 // fadd v7.2d, v7.2d, v13.2d
 	WORD $0x4e6cd4c6 // fadd v6.2d, v6.2d, v12.2d
-	FMOVQ 784(R0), F8
+	FMOVQ 1248(R0), F8
 	WORD $0x4e68d52a // fadd v10.2d, v9.2d, v8.2d
 	WORD $0x4e68d4a8 // fadd v8.2d, v5.2d, v8.2d
 	WORD $0x6e6afd29 // fdiv v9.2d, v9.2d, v10.2d
 	WORD $0x6e68fca5 // fdiv v5.2d, v5.2d, v8.2d
 	WORD $0x6e69dd28 // fmul v8.2d, v9.2d, v9.2d
 	WORD $0x6e65dcaa // fmul v10.2d, v5.2d, v5.2d
-	FMOVQ 784(R0), F11
+	FMOVQ 1248(R0), F11
 	WORD $0x4e6bd4ec // fadd v12.2d, v7.2d, v11.2d
 	WORD $0x4e6bd4cb // fadd v11.2d, v6.2d, v11.2d
 	WORD $0x6e6cfce7 // fdiv v7.2d, v7.2d, v12.2d
 	WORD $0x6e6bfcc6 // fdiv v6.2d, v6.2d, v11.2d
 	WORD $0x6e67dceb // fmul v11.2d, v7.2d, v7.2d
 	WORD $0x6e66dccc // fmul v12.2d, v6.2d, v6.2d
-	FMOVQ 1328(R0), F13
-	FMOVQ 1328(R0), F14
+	FMOVQ 1792(R0), F13
+	FMOVQ 1792(R0), F14
 	WORD $0x6e68ddaf // fmul v15.2d, v13.2d, v8.2d
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bddd0 // fmul v16.2d, v14.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1344(R0), F17
+	FMOVQ 1808(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25375,7 +29817,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1360(R0), F17
+	FMOVQ 1824(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25384,7 +29826,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1376(R0), F17
+	FMOVQ 1840(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25393,7 +29835,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1392(R0), F17
+	FMOVQ 1856(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25402,7 +29844,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1408(R0), F17
+	FMOVQ 1872(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25411,7 +29853,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1424(R0), F17
+	FMOVQ 1888(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25420,7 +29862,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1440(R0), F17
+	FMOVQ 1904(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25429,7 +29871,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1456(R0), F17
+	FMOVQ 1920(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25438,7 +29880,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1472(R0), F17
+	FMOVQ 1936(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25447,7 +29889,7 @@ many:
 	WORD $0x6e6addad // fmul v13.2d, v13.2d, v10.2d
 	WORD $0x6e6bde10 // fmul v16.2d, v16.2d, v11.2d
 	WORD $0x6e6cddce // fmul v14.2d, v14.2d, v12.2d
-	FMOVQ 1488(R0), F17
+	FMOVQ 1952(R0), F17
 	WORD $0x4e71d5ef // fadd v15.2d, v15.2d, v17.2d
 	WORD $0x4e71d5ad // fadd v13.2d, v13.2d, v17.2d
 	WORD $0x4e71d610 // fadd v16.2d, v16.2d, v17.2d
@@ -25456,7 +29898,7 @@ many:
 	WORD $0x6e6addaa // fmul v10.2d, v13.2d, v10.2d
 	WORD $0x6e6bde0b // fmul v11.2d, v16.2d, v11.2d
 	WORD $0x6e6cddcc // fmul v12.2d, v14.2d, v12.2d
-	FMOVQ 784(R0), F13
+	FMOVQ 1248(R0), F13
 	WORD $0x4e6dd508 // fadd v8.2d, v8.2d, v13.2d
 	WORD $0x4e6dd54a // fadd v10.2d, v10.2d, v13.2d
 	WORD $0x4e6dd56b // fadd v11.2d, v11.2d, v13.2d
@@ -25503,86 +29945,86 @@ one:
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	WORD $0x0e617802 // fcvtl v2.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4ea31c44 // orr v4.16b, v2.16b, v3.16b
 	WORD $0x4ea31c03 // orr v3.16b, v0.16b, v3.16b
-	FMOVQ 496(R0), F5
+	FMOVQ 960(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 512(R0), F3
+	FMOVQ 976(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 432(R0), F3
-	FMOVQ 528(R0), F4
+	FMOVQ 896(R0), F3
+	FMOVQ 992(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 544(R0), F9
+	FMOVQ 1008(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 560(R0), F9
+	FMOVQ 1024(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 1040(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 592(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 608(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 624(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 640(R0), F9
+	FMOVQ 1104(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 656(R0), F9
+	FMOVQ 1120(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 672(R0), F9
+	FMOVQ 1136(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 688(R0), F9
+	FMOVQ 1152(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 704(R0), F9
+	FMOVQ 1168(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 720(R0), F9
+	FMOVQ 1184(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 736(R0), F9
+	FMOVQ 1200(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
@@ -25591,67 +30033,67 @@ one:
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 784(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1328(R0), F7
+	FMOVQ 1792(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1344(R0), F9
+	FMOVQ 1808(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1360(R0), F9
+	FMOVQ 1824(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1376(R0), F9
+	FMOVQ 1840(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1856(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1408(R0), F9
+	FMOVQ 1872(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1424(R0), F9
+	FMOVQ 1888(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1440(R0), F9
+	FMOVQ 1904(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1456(R0), F9
+	FMOVQ 1920(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1472(R0), F9
+	FMOVQ 1936(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1952(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 784(R0), F7
+	FMOVQ 1248(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -25686,86 +30128,86 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc2 // fcvtl2 v2.2d, v30.4s
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x4ea31c04 // orr v4.16b, v0.16b, v3.16b
 	WORD $0x4ea31c43 // orr v3.16b, v2.16b, v3.16b
-	FMOVQ 496(R0), F5
+	FMOVQ 960(R0), F5
 	WORD $0x6ee5e486 // fcmgt v6.2d, v4.2d, v5.2d
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
 	WORD $0x6ee5e464 // fcmgt v4.2d, v3.2d, v5.2d
 	WORD $0x6e631ca4 // bsl v4.16b, v5.16b, v3.16b
-	FMOVQ 512(R0), F3
+	FMOVQ 976(R0), F3
 	WORD $0x6ee6e465 // fcmgt v5.2d, v3.2d, v6.2d
 	WORD $0x6e661c65 // bsl v5.16b, v3.16b, v6.16b
 	WORD $0x6ee4e466 // fcmgt v6.2d, v3.2d, v4.2d
 	WORD $0x6e641c66 // bsl v6.16b, v3.16b, v4.16b
-	FMOVQ 432(R0), F3
-	FMOVQ 528(R0), F4
+	FMOVQ 896(R0), F3
+	FMOVQ 992(R0), F4
 	WORD $0x6e64dca7 // fmul v7.2d, v5.2d, v4.2d
 	WORD $0x6e64dcc4 // fmul v4.2d, v6.2d, v4.2d
 	WORD $0x4e63d4e7 // fadd v7.2d, v7.2d, v3.2d
 	WORD $0x4e63d484 // fadd v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d4e8 // fsub v8.2d, v7.2d, v3.2d
 	WORD $0x4ee3d483 // fsub v3.2d, v4.2d, v3.2d
-	FMOVQ 544(R0), F9
+	FMOVQ 1008(R0), F9
 	WORD $0x4ee984e7 // add v7.2d, v7.2d, v9.2d
 	WORD $0x4ee98484 // add v4.2d, v4.2d, v9.2d
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
-	FMOVQ 560(R0), F9
+	FMOVQ 1024(R0), F9
 	WORD $0x6e69dd0a // fmul v10.2d, v8.2d, v9.2d
 	WORD $0x6e69dc69 // fmul v9.2d, v3.2d, v9.2d
 	WORD $0x4eead4a5 // fsub v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d4c6 // fsub v6.2d, v6.2d, v9.2d
-	FMOVQ 576(R0), F9
+	FMOVQ 1040(R0), F9
 	WORD $0x6e69dd08 // fmul v8.2d, v8.2d, v9.2d
 	WORD $0x6e69dc63 // fmul v3.2d, v3.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
 	WORD $0x4ee3d4c3 // fsub v3.2d, v6.2d, v3.2d
-	FMOVQ 592(R0), F6
+	FMOVQ 1056(R0), F6
 	WORD $0x6e65dcc8 // fmul v8.2d, v6.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 608(R0), F9
+	FMOVQ 1072(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 624(R0), F9
+	FMOVQ 1088(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 640(R0), F9
+	FMOVQ 1104(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 656(R0), F9
+	FMOVQ 1120(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 672(R0), F9
+	FMOVQ 1136(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 688(R0), F9
+	FMOVQ 1152(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 704(R0), F9
+	FMOVQ 1168(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 720(R0), F9
+	FMOVQ 1184(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd08 // fmul v8.2d, v8.2d, v5.2d
 	WORD $0x6e63dcc6 // fmul v6.2d, v6.2d, v3.2d
-	FMOVQ 736(R0), F9
+	FMOVQ 1200(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4c6 // fadd v6.2d, v6.2d, v9.2d
 	WORD $0x6e65dd05 // fmul v5.2d, v8.2d, v5.2d
@@ -25774,67 +30216,67 @@ underone:
 	WORD $0x6e64dc63 // fmul v3.2d, v3.2d, v4.2d
 	WORD $0x4e67d4a5 // fadd v5.2d, v5.2d, v7.2d
 	WORD $0x4e64d463 // fadd v3.2d, v3.2d, v4.2d
-	FMOVQ 784(R0), F4
+	FMOVQ 1248(R0), F4
 	WORD $0x4e64d4a6 // fadd v6.2d, v5.2d, v4.2d
 	WORD $0x4e64d464 // fadd v4.2d, v3.2d, v4.2d
 	WORD $0x6e66fca5 // fdiv v5.2d, v5.2d, v6.2d
 	WORD $0x6e64fc63 // fdiv v3.2d, v3.2d, v4.2d
 	WORD $0x6e65dca4 // fmul v4.2d, v5.2d, v5.2d
 	WORD $0x6e63dc66 // fmul v6.2d, v3.2d, v3.2d
-	FMOVQ 1328(R0), F7
+	FMOVQ 1792(R0), F7
 	WORD $0x6e64dce8 // fmul v8.2d, v7.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1344(R0), F9
+	FMOVQ 1808(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1360(R0), F9
+	FMOVQ 1824(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1376(R0), F9
+	FMOVQ 1840(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1392(R0), F9
+	FMOVQ 1856(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1408(R0), F9
+	FMOVQ 1872(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1424(R0), F9
+	FMOVQ 1888(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1440(R0), F9
+	FMOVQ 1904(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1456(R0), F9
+	FMOVQ 1920(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1472(R0), F9
+	FMOVQ 1936(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd08 // fmul v8.2d, v8.2d, v4.2d
 	WORD $0x6e66dce7 // fmul v7.2d, v7.2d, v6.2d
-	FMOVQ 1488(R0), F9
+	FMOVQ 1952(R0), F9
 	WORD $0x4e69d508 // fadd v8.2d, v8.2d, v9.2d
 	WORD $0x4e69d4e7 // fadd v7.2d, v7.2d, v9.2d
 	WORD $0x6e64dd04 // fmul v4.2d, v8.2d, v4.2d
 	WORD $0x6e66dce6 // fmul v6.2d, v7.2d, v6.2d
-	FMOVQ 784(R0), F7
+	FMOVQ 1248(R0), F7
 	WORD $0x4e67d484 // fadd v4.2d, v4.2d, v7.2d
 	WORD $0x4e67d4c6 // fadd v6.2d, v6.2d, v7.2d
 	WORD $0x6e64dca4 // fmul v4.2d, v5.2d, v4.2d
@@ -25872,85 +30314,85 @@ many:
 	FMOVQ 16(R25), F2
 	WORD $0x0e617843 // fcvtl v3.2d, v2.2s
 	WORD $0x4e617842 // fcvtl2 v2.2d, v2.4s
-	FMOVQ 752(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x6e241c21 // eor v1.16b, v1.16b, v4.16b
 	WORD $0x6e241c00 // eor v0.16b, v0.16b, v4.16b
-	FMOVQ 752(R0), F4
+	FMOVQ 1216(R0), F4
 	WORD $0x6e241c63 // eor v3.16b, v3.16b, v4.16b
 	WORD $0x6e241c42 // eor v2.16b, v2.16b, v4.16b
-	FMOVQ 496(R0), F4
+	FMOVQ 960(R0), F4
 	WORD $0x6ee4e425 // fcmgt v5.2d, v1.2d, v4.2d
 	WORD $0x6e611c85 // bsl v5.16b, v4.16b, v1.16b
 	WORD $0x6ee4e401 // fcmgt v1.2d, v0.2d, v4.2d
 	WORD $0x6e601c81 // bsl v1.16b, v4.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee5e404 // fcmgt v4.2d, v0.2d, v5.2d
 	WORD $0x6e651c04 // bsl v4.16b, v0.16b, v5.16b
 	WORD $0x6ee1e405 // fcmgt v5.2d, v0.2d, v1.2d
 	WORD $0x6e611c05 // bsl v5.16b, v0.16b, v1.16b
-	FMOVQ 496(R0), F0
+	FMOVQ 960(R0), F0
 	WORD $0x6ee0e461 // fcmgt v1.2d, v3.2d, v0.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
 	WORD $0x6ee0e443 // fcmgt v3.2d, v2.2d, v0.2d
 	WORD $0x6e621c03 // bsl v3.16b, v0.16b, v2.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee1e402 // fcmgt v2.2d, v0.2d, v1.2d
 	WORD $0x6e611c02 // bsl v2.16b, v0.16b, v1.16b
 	WORD $0x6ee3e401 // fcmgt v1.2d, v0.2d, v3.2d
 	WORD $0x6e631c01 // bsl v1.16b, v0.16b, v3.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F3
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F3
 	WORD $0x6e63dc86 // fmul v6.2d, v4.2d, v3.2d
 	WORD $0x6e63dca3 // fmul v3.2d, v5.2d, v3.2d
 	WORD $0x4e60d4c6 // fadd v6.2d, v6.2d, v0.2d
 	WORD $0x4e60d463 // fadd v3.2d, v3.2d, v0.2d
 	WORD $0x4ee0d4c7 // fsub v7.2d, v6.2d, v0.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 544(R0), F8
+	FMOVQ 1008(R0), F8
 	WORD $0x4ee884c6 // add v6.2d, v6.2d, v8.2d
 	WORD $0x4ee88463 // add v3.2d, v3.2d, v8.2d
 	WORD $0x4f7454c6 // shl v6.2d, v6.2d, #52
 	WORD $0x4f745463 // shl v3.2d, v3.2d, #52
-	FMOVQ 560(R0), F8
+	FMOVQ 1024(R0), F8
 	WORD $0x6e68dce9 // fmul v9.2d, v7.2d, v8.2d
 	WORD $0x6e68dc08 // fmul v8.2d, v0.2d, v8.2d
 	WORD $0x4ee9d484 // fsub v4.2d, v4.2d, v9.2d
 	WORD $0x4ee8d4a5 // fsub v5.2d, v5.2d, v8.2d
-	FMOVQ 576(R0), F8
+	FMOVQ 1040(R0), F8
 	WORD $0x6e68dce7 // fmul v7.2d, v7.2d, v8.2d
 	WORD $0x6e68dc00 // fmul v0.2d, v0.2d, v8.2d
 	WORD $0x4ee7d484 // fsub v4.2d, v4.2d, v7.2d
 	WORD $0x4ee0d4a0 // fsub v0.2d, v5.2d, v0.2d
-	FMOVQ 432(R0), F5
-	FMOVQ 528(R0), F7
+	FMOVQ 896(R0), F5
+	FMOVQ 992(R0), F7
 	WORD $0x6e67dc48 // fmul v8.2d, v2.2d, v7.2d
 	WORD $0x6e67dc27 // fmul v7.2d, v1.2d, v7.2d
 	WORD $0x4e65d508 // fadd v8.2d, v8.2d, v5.2d
 	WORD $0x4e65d4e7 // fadd v7.2d, v7.2d, v5.2d
 	WORD $0x4ee5d509 // fsub v9.2d, v8.2d, v5.2d
 	WORD $0x4ee5d4e5 // fsub v5.2d, v7.2d, v5.2d
-	FMOVQ 544(R0), F10
+	FMOVQ 1008(R0), F10
 	WORD $0x4eea8508 // add v8.2d, v8.2d, v10.2d
 	WORD $0x4eea84e7 // add v7.2d, v7.2d, v10.2d
 	WORD $0x4f745508 // shl v8.2d, v8.2d, #52
 	WORD $0x4f7454e7 // shl v7.2d, v7.2d, #52
-	FMOVQ 560(R0), F10
+	FMOVQ 1024(R0), F10
 	WORD $0x6e6add2b // fmul v11.2d, v9.2d, v10.2d
 	WORD $0x6e6adcaa // fmul v10.2d, v5.2d, v10.2d
 	WORD $0x4eebd442 // fsub v2.2d, v2.2d, v11.2d
 	WORD $0x4eead421 // fsub v1.2d, v1.2d, v10.2d
-	FMOVQ 576(R0), F10
+	FMOVQ 1040(R0), F10
 	WORD $0x6e6add29 // fmul v9.2d, v9.2d, v10.2d
 	WORD $0x6e6adca5 // fmul v5.2d, v5.2d, v10.2d
 	WORD $0x4ee9d442 // fsub v2.2d, v2.2d, v9.2d
 	WORD $0x4ee5d421 // fsub v1.2d, v1.2d, v5.2d
-	FMOVQ 592(R0), F5
-	FMOVQ 592(R0), F9
+	FMOVQ 1056(R0), F5
+	FMOVQ 1056(R0), F9
 	WORD $0x6e64dcaa // fmul v10.2d, v5.2d, v4.2d
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd2b // fmul v11.2d, v9.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 608(R0), F12
+	FMOVQ 1072(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -25959,7 +30401,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 624(R0), F12
+	FMOVQ 1088(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -25968,7 +30410,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 640(R0), F12
+	FMOVQ 1104(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -25977,7 +30419,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 656(R0), F12
+	FMOVQ 1120(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -25986,7 +30428,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 672(R0), F12
+	FMOVQ 1136(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -25995,7 +30437,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 688(R0), F12
+	FMOVQ 1152(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -26004,7 +30446,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 704(R0), F12
+	FMOVQ 1168(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -26013,7 +30455,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 720(R0), F12
+	FMOVQ 1184(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -26022,7 +30464,7 @@ many:
 	WORD $0x6e60dca5 // fmul v5.2d, v5.2d, v0.2d
 	WORD $0x6e62dd6b // fmul v11.2d, v11.2d, v2.2d
 	WORD $0x6e61dd29 // fmul v9.2d, v9.2d, v1.2d
-	FMOVQ 736(R0), F12
+	FMOVQ 1200(R0), F12
 	WORD $0x4e6cd54a // fadd v10.2d, v10.2d, v12.2d
 	WORD $0x4e6cd4a5 // fadd v5.2d, v5.2d, v12.2d
 	WORD $0x4e6cd56b // fadd v11.2d, v11.2d, v12.2d
@@ -26033,22 +30475,22 @@ many:
 	WORD $0x6e61dd21 // fmul v1.2d, v9.2d, v1.2d
 	WORD $0x6e66dc84 // fmul v4.2d, v4.2d, v6.2d
 	WORD $0x6e63dc00 // fmul v0.2d, v0.2d, v3.2d
-	FMOVQ 736(R0), F5
+	FMOVQ 1200(R0), F5
 	WORD $0x4ee5d4c6 // fsub v6.2d, v6.2d, v5.2d
 	WORD $0x4ee5d463 // fsub v3.2d, v3.2d, v5.2d
 	WORD $0x4e66d484 // fadd v4.2d, v4.2d, v6.2d
 	WORD $0x4e63d400 // fadd v0.2d, v0.2d, v3.2d
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x6e68dc42 // fmul v2.2d, v2.2d, v8.2d
 	WORD $0x6e67dc21 // fmul v1.2d, v1.2d, v7.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x4ee3d505 // fsub v5.2d, v8.2d, v3.2d
 	WORD $0x4ee3d4e3 // fsub v3.2d, v7.2d, v3.2d
 	WORD $0x4e65d442 // fadd v2.2d, v2.2d, v5.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
-	FMOVQ 752(R0), F3
+	FMOVQ 1216(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x6e231c21 // eor v1.16b, v1.16b, v3.16b
 	FMOVQ 0(R2), F3
@@ -26087,98 +30529,98 @@ one:
 	FMOVQ 0(R25), F0
 	WORD $0x0e617801 // fcvtl v1.2d, v0.2s
 	WORD $0x4e617800 // fcvtl2 v0.2d, v0.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e423 // fcmgt v3.2d, v1.2d, v2.2d
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ee2e401 // fcmgt v1.2d, v0.2d, v2.2d
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 512(R0), F0
+	FMOVQ 976(R0), F0
 	WORD $0x6ee3e402 // fcmgt v2.2d, v0.2d, v3.2d
 	WORD $0x6e631c02 // bsl v2.16b, v0.16b, v3.16b
 	WORD $0x6ee1e403 // fcmgt v3.2d, v0.2d, v1.2d
 	WORD $0x6e611c03 // bsl v3.16b, v0.16b, v1.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 752(R0), F1
+	FMOVQ 1216(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	FMOVQ 0(R2), F1
@@ -26211,98 +30653,98 @@ underone:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x0e617bc0 // fcvtl v0.2d, v30.2s
 	WORD $0x4e617bc1 // fcvtl2 v1.2d, v30.4s
-	FMOVQ 752(R0), F2
+	FMOVQ 1216(R0), F2
 	WORD $0x6e221c00 // eor v0.16b, v0.16b, v2.16b
 	WORD $0x6e221c21 // eor v1.16b, v1.16b, v2.16b
-	FMOVQ 496(R0), F2
+	FMOVQ 960(R0), F2
 	WORD $0x6ee2e403 // fcmgt v3.2d, v0.2d, v2.2d
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ee2e420 // fcmgt v0.2d, v1.2d, v2.2d
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 512(R0), F1
+	FMOVQ 976(R0), F1
 	WORD $0x6ee3e422 // fcmgt v2.2d, v1.2d, v3.2d
 	WORD $0x6e631c22 // bsl v2.16b, v1.16b, v3.16b
 	WORD $0x6ee0e423 // fcmgt v3.2d, v1.2d, v0.2d
 	WORD $0x6e601c23 // bsl v3.16b, v1.16b, v0.16b
-	FMOVQ 432(R0), F0
-	FMOVQ 528(R0), F1
+	FMOVQ 896(R0), F0
+	FMOVQ 992(R0), F1
 	WORD $0x6e61dc44 // fmul v4.2d, v2.2d, v1.2d
 	WORD $0x6e61dc61 // fmul v1.2d, v3.2d, v1.2d
 	WORD $0x4e60d484 // fadd v4.2d, v4.2d, v0.2d
 	WORD $0x4e60d421 // fadd v1.2d, v1.2d, v0.2d
 	WORD $0x4ee0d485 // fsub v5.2d, v4.2d, v0.2d
 	WORD $0x4ee0d420 // fsub v0.2d, v1.2d, v0.2d
-	FMOVQ 544(R0), F6
+	FMOVQ 1008(R0), F6
 	WORD $0x4ee68484 // add v4.2d, v4.2d, v6.2d
 	WORD $0x4ee68421 // add v1.2d, v1.2d, v6.2d
 	WORD $0x4f745484 // shl v4.2d, v4.2d, #52
 	WORD $0x4f745421 // shl v1.2d, v1.2d, #52
-	FMOVQ 560(R0), F6
+	FMOVQ 1024(R0), F6
 	WORD $0x6e66dca7 // fmul v7.2d, v5.2d, v6.2d
 	WORD $0x6e66dc06 // fmul v6.2d, v0.2d, v6.2d
 	WORD $0x4ee7d442 // fsub v2.2d, v2.2d, v7.2d
 	WORD $0x4ee6d463 // fsub v3.2d, v3.2d, v6.2d
-	FMOVQ 576(R0), F6
+	FMOVQ 1040(R0), F6
 	WORD $0x6e66dca5 // fmul v5.2d, v5.2d, v6.2d
 	WORD $0x6e66dc00 // fmul v0.2d, v0.2d, v6.2d
 	WORD $0x4ee5d442 // fsub v2.2d, v2.2d, v5.2d
 	WORD $0x4ee0d460 // fsub v0.2d, v3.2d, v0.2d
-	FMOVQ 592(R0), F3
+	FMOVQ 1056(R0), F3
 	WORD $0x6e62dc65 // fmul v5.2d, v3.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 608(R0), F6
+	FMOVQ 1072(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 624(R0), F6
+	FMOVQ 1088(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 640(R0), F6
+	FMOVQ 1104(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 656(R0), F6
+	FMOVQ 1120(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 672(R0), F6
+	FMOVQ 1136(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 688(R0), F6
+	FMOVQ 1152(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 704(R0), F6
+	FMOVQ 1168(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 720(R0), F6
+	FMOVQ 1184(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca5 // fmul v5.2d, v5.2d, v2.2d
 	WORD $0x6e60dc63 // fmul v3.2d, v3.2d, v0.2d
-	FMOVQ 736(R0), F6
+	FMOVQ 1200(R0), F6
 	WORD $0x4e66d4a5 // fadd v5.2d, v5.2d, v6.2d
 	WORD $0x4e66d463 // fadd v3.2d, v3.2d, v6.2d
 	WORD $0x6e62dca2 // fmul v2.2d, v5.2d, v2.2d
 	WORD $0x6e60dc60 // fmul v0.2d, v3.2d, v0.2d
 	WORD $0x6e64dc42 // fmul v2.2d, v2.2d, v4.2d
 	WORD $0x6e61dc00 // fmul v0.2d, v0.2d, v1.2d
-	FMOVQ 736(R0), F3
+	FMOVQ 1200(R0), F3
 	WORD $0x4ee3d484 // fsub v4.2d, v4.2d, v3.2d
 	WORD $0x4ee3d421 // fsub v1.2d, v1.2d, v3.2d
 	WORD $0x4e64d442 // fadd v2.2d, v2.2d, v4.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 752(R0), F1
+	FMOVQ 1216(R0), F1
 	WORD $0x6e211c42 // eor v2.16b, v2.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
 	MOVD R2, R25
@@ -26862,10 +31304,10 @@ TEXT ·maxKeyVec256(SB), $0-28
 	MOVD x_base+0(FP), R1
 	MOVD x_len+8(FP), R2
 	FMOVQ 64(R0), F0
-	FMOVQ 400(R0), F1
-	FMOVQ 1504(R0), F2
+	FMOVQ 864(R0), F1
+	FMOVQ 80(R0), F2
 	VMOV V2.B16, V3.B16
-	FMOVQ 1504(R0), F4
+	FMOVQ 80(R0), F4
 	VMOV V4.B16, V5.B16
 
 loop:
@@ -26905,10 +31347,10 @@ underloop:
 	WORD $0x4ea46440 // smax v0.4s, v2.4s, v4.4s
 	WORD $0x4ea56461 // smax v1.4s, v3.4s, v5.4s
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
-	FMOVQ 448(R0), F1
+	FMOVQ 912(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4ea16400 // smax v0.4s, v0.4s, v1.4s
 	FMOVS F0, R0
@@ -26927,7 +31369,7 @@ block:
 	MOVD R4, R5
 	CMP $128, R4
 	BLT slow
-	FMOVQ 1520(R0), F0
+	FMOVQ 1968(R0), F0
 	FMOVQ 0(R0), F1
 	VMOV V1.B16, V2.B16
 	FMOVQ 0(R0), F3
@@ -26982,21 +31424,21 @@ test:
 	CMP $512, R5
 	BLT test
 	WORD $0x6f00e400 // movi v0.2d, #0x0
-	FMOVQ 1536(R0), F7
+	FMOVQ 1984(R0), F7
 	WORD $0x6ea76c28 // umin v8.4s, v1.4s, v7.4s
 	WORD $0x6ea76c47 // umin v7.4s, v2.4s, v7.4s
 	WORD $0x6ea88c21 // cmeq v1.4s, v1.4s, v8.4s
 	WORD $0x6ea78c42 // cmeq v2.4s, v2.4s, v7.4s
 	WORD $0x4ea11c01 // orr v1.16b, v0.16b, v1.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1552(R0), F2
+	FMOVQ 2000(R0), F2
 	WORD $0x6ea26c67 // umin v7.4s, v3.4s, v2.4s
 	WORD $0x6ea26c82 // umin v2.4s, v4.4s, v2.4s
 	WORD $0x6ea78c63 // cmeq v3.4s, v3.4s, v7.4s
 	WORD $0x6ea28c82 // cmeq v2.4s, v4.4s, v2.4s
 	WORD $0x4ea31c21 // orr v1.16b, v1.16b, v3.16b
 	WORD $0x4ea21c00 // orr v0.16b, v0.16b, v2.16b
-	FMOVQ 1568(R0), F2
+	FMOVQ 2016(R0), F2
 	WORD $0x6ea26ca3 // umin v3.4s, v5.4s, v2.4s
 	WORD $0x6ea26cc2 // umin v2.4s, v6.4s, v2.4s
 	WORD $0x6ea38ca3 // cmeq v3.4s, v5.4s, v3.4s
@@ -27012,11 +31454,11 @@ test:
 slow:
 	SUB R5, R4, R4
 	FMOVQ 64(R0), F0
-	FMOVQ 1520(R0), F1
-	FMOVQ 1536(R0), F2
-	FMOVQ 1552(R0), F3
-	FMOVQ 1520(R0), F4
-	FMOVQ 1552(R0), F5
+	FMOVQ 1968(R0), F1
+	FMOVQ 1984(R0), F2
+	FMOVQ 2000(R0), F3
+	FMOVQ 1968(R0), F4
+	FMOVQ 2000(R0), F5
 
 vector:
 	CMP $8, R5
@@ -28029,32 +32471,32 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R3), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 2032(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 2048(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x4e611c47 // bic v7.16b, v2.16b, v1.16b
 	WORD $0x4e611c68 // bic v8.16b, v3.16b, v1.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
 	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
-	FMOVQ 1616(R0), F3
+	FMOVQ 2064(R0), F3
 	WORD $0x6ea3e4e9 // fcmgt v9.4s, v7.4s, v3.4s
 	WORD $0x6e671c69 // bsl v9.16b, v3.16b, v7.16b
 	WORD $0x6ea3e507 // fcmgt v7.4s, v8.4s, v3.4s
 	WORD $0x6e681c67 // bsl v7.16b, v3.16b, v8.16b
 	WORD $0x4e29d523 // fadd v3.4s, v9.4s, v9.4s
 	WORD $0x4e27d4e7 // fadd v7.4s, v7.4s, v7.4s
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 2080(R0), F8
+	FMOVQ 2080(R0), F9
+	FMOVQ 2096(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28062,16 +32504,16 @@ loop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 2112(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 2128(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 2144(R0), F8
+	FMOVQ 2080(R0), F10
+	FMOVQ 2080(R0), F12
+	FMOVQ 2096(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcc6e // fmla v14.4s, v3.4s, v13.4s
 	WORD $0x4e2dccec // fmla v12.4s, v7.4s, v13.4s
@@ -28079,14 +32521,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 2112(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 2128(R0), F15
 	WORD $0x4eafcda3 // fmls v3.4s, v13.4s, v15.4s
 	WORD $0x4eafcd47 // fmls v7.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cd0f // fmla v15.4s, v8.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -28094,7 +32536,7 @@ loop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e23cd48 // fmla v8.4s, v10.4s, v3.4s
 	WORD $0x4e27cd4d // fmla v13.4s, v10.4s, v7.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -28102,7 +32544,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e23cd10 // fmla v16.4s, v8.4s, v3.4s
 	WORD $0x4e27cdaa // fmla v10.4s, v13.4s, v7.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V8.B16, V17.B16
@@ -28110,7 +32552,7 @@ loop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e23ce0f // fmla v15.4s, v16.4s, v3.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -28126,7 +32568,7 @@ loop:
 	WORD $0x6e27dd4a // fmul v10.4s, v10.4s, v7.4s
 	WORD $0x4e23cd03 // fmla v3.4s, v8.4s, v3.4s
 	WORD $0x4e27cd47 // fmla v7.4s, v10.4s, v7.4s
-	FMOVQ 1248(R0), F8
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V8.B16, V6.B16
@@ -28142,17 +32584,17 @@ loop:
 	WORD $0x4e24e488 // fcmeq v8.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca0 // bif v0.16b, v5.16b, v6.16b
 	WORD $0x6ee81ca4 // bif v4.16b, v5.16b, v8.16b
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4ea5d5c6 // fsub v6.4s, v14.4s, v5.4s
 	WORD $0x4ea5d588 // fsub v8.4s, v12.4s, v5.4s
 	WORD $0x4e2ecc66 // fmla v6.4s, v3.4s, v14.4s
 	WORD $0x4e2ccce8 // fmla v8.4s, v7.4s, v12.4s
-	FMOVQ 1776(R0), F3
+	FMOVQ 2224(R0), F3
 	WORD $0x4e23d4c7 // fadd v7.4s, v6.4s, v3.4s
 	WORD $0x4e23d503 // fadd v3.4s, v8.4s, v3.4s
 	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
 	WORD $0x6e23fd03 // fdiv v3.4s, v8.4s, v3.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 2208(R0), F9
 	WORD $0x6e29dcca // fmul v10.4s, v6.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea6e4a6 // fcmgt v6.4s, v5.4s, v6.4s
@@ -28174,31 +32616,31 @@ loop:
 	WORD $0x6e21dc81 // fmul v1.4s, v4.4s, v1.4s
 	FLDPQ 0(R2), (F2, F3)
 	FLDPQ 0(R4), (F4, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 2032(R0), F6
 	WORD $0x6ea2e4c7 // fcmgt v7.4s, v6.4s, v2.4s
 	WORD $0x6ea3e4c6 // fcmgt v6.4s, v6.4s, v3.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 2032(R0), F3
 	WORD $0x6ea4e469 // fcmgt v9.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1600(R0), F10
+	FMOVQ 2048(R0), F10
 	WORD $0x6eaae48b // fcmgt v11.4s, v4.4s, v10.4s
 	WORD $0x6e641d4b // bsl v11.16b, v10.16b, v4.16b
 	WORD $0x6eaae4a4 // fcmgt v4.4s, v5.4s, v10.4s
 	WORD $0x6e651d44 // bsl v4.16b, v10.16b, v5.16b
-	FMOVQ 1504(R0), F5
+	FMOVQ 80(R0), F5
 	WORD $0x6e251d6a // eor v10.16b, v11.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F11
-	FMOVQ 1648(R0), F12
+	FMOVQ 2080(R0), F5
+	FMOVQ 2080(R0), F11
+	FMOVQ 2096(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccd0d // fmla v13.4s, v8.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -28206,16 +32648,16 @@ loop:
 	WORD $0x4ea5d565 // fsub v5.4s, v11.4s, v5.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1664(R0), F14
+	FMOVQ 2112(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1680(R0), F14
+	FMOVQ 2128(R0), F14
 	WORD $0x4eaecd88 // fmls v8.4s, v12.4s, v14.4s
 	WORD $0x4eaecca2 // fmls v2.4s, v5.4s, v14.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1632(R0), F12
-	FMOVQ 1632(R0), F14
-	FMOVQ 1648(R0), F15
+	FMOVQ 2144(R0), F5
+	FMOVQ 2080(R0), F12
+	FMOVQ 2080(R0), F14
+	FMOVQ 2096(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd50 // fmla v16.4s, v10.4s, v15.4s
 	WORD $0x4e2fcc8e // fmla v14.4s, v4.4s, v15.4s
@@ -28223,14 +32665,14 @@ loop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1664(R0), F17
+	FMOVQ 2112(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1680(R0), F17
+	FMOVQ 2128(R0), F17
 	WORD $0x4eb1cdea // fmls v10.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd84 // fmls v4.4s, v12.4s, v17.4s
-	FMOVQ 1696(R0), F12
-	FMOVQ 1712(R0), F15
+	FMOVQ 2144(R0), F12
+	FMOVQ 2160(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e28ccb1 // fmla v17.4s, v5.4s, v8.4s
 	VMOV V15.B16, V18.B16
@@ -28238,7 +32680,7 @@ loop:
 	VMOV V15.B16, V5.B16
 	WORD $0x4e2acd85 // fmla v5.4s, v12.4s, v10.4s
 	WORD $0x4e24cd8f // fmla v15.4s, v12.4s, v4.4s
-	FMOVQ 1728(R0), F12
+	FMOVQ 2176(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e28ce33 // fmla v19.4s, v17.4s, v8.4s
 	VMOV V12.B16, V17.B16
@@ -28246,7 +32688,7 @@ loop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e2accb2 // fmla v18.4s, v5.4s, v10.4s
 	WORD $0x4e24cdec // fmla v12.4s, v15.4s, v4.4s
-	FMOVQ 1744(R0), F5
+	FMOVQ 2192(R0), F5
 	VMOV V5.B16, V15.B16
 	WORD $0x4e28ce6f // fmla v15.4s, v19.4s, v8.4s
 	VMOV V5.B16, V19.B16
@@ -28254,7 +32696,7 @@ loop:
 	VMOV V5.B16, V17.B16
 	WORD $0x4e2ace51 // fmla v17.4s, v18.4s, v10.4s
 	WORD $0x4e24cd85 // fmla v5.4s, v12.4s, v4.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 2208(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e28cdf2 // fmla v18.4s, v15.4s, v8.4s
 	VMOV V12.B16, V15.B16
@@ -28270,7 +32712,7 @@ loop:
 	WORD $0x6e24dd8c // fmul v12.4s, v12.4s, v4.4s
 	WORD $0x4e2accaa // fmla v10.4s, v5.4s, v10.4s
 	WORD $0x4e24cd84 // fmla v4.4s, v12.4s, v4.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	VMOV V5.B16, V12.B16
 	WORD $0x4e2dcd0c // fmla v12.4s, v8.4s, v13.4s
 	VMOV V5.B16, V8.B16
@@ -28286,7 +32728,7 @@ loop:
 	WORD $0x4e25e4a8 // fcmeq v8.4s, v5.4s, v5.4s
 	WORD $0x6ee71cc2 // bif v2.16b, v6.16b, v7.16b
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e30cd47 // fmla v7.4s, v10.4s, v16.4s
 	VMOV V6.B16, V8.B16
@@ -28315,21 +32757,21 @@ loop:
 	WORD $0x6ee51c40 // bif v0.16b, v2.16b, v5.16b
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 0(R6)
-	FMOVQ 1504(R0), F2
+	FMOVQ 80(R0), F2
 	WORD $0x4e621c05 // bic v5.16b, v0.16b, v2.16b
 	WORD $0x4e621c26 // bic v6.16b, v1.16b, v2.16b
 	WORD $0x4e201c40 // and v0.16b, v2.16b, v0.16b
 	WORD $0x4e211c41 // and v1.16b, v2.16b, v1.16b
-	FMOVQ 1616(R0), F2
+	FMOVQ 2064(R0), F2
 	WORD $0x6ea2e4a7 // fcmgt v7.4s, v5.4s, v2.4s
 	WORD $0x6e651c47 // bsl v7.16b, v2.16b, v5.16b
 	WORD $0x6ea2e4c5 // fcmgt v5.4s, v6.4s, v2.4s
 	WORD $0x6e661c45 // bsl v5.16b, v2.16b, v6.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 2080(R0), F6
+	FMOVQ 2080(R0), F7
+	FMOVQ 2096(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -28337,26 +32779,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 2112(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 2128(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 2144(R0), F6
+	FMOVQ 2160(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccca // fmla v10.4s, v6.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 2176(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -28364,17 +32806,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F2
+	FMOVQ 2224(R0), F2
 	WORD $0x4e22d505 // fadd v5.4s, v8.4s, v2.4s
 	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e22fd42 // fdiv v2.4s, v10.4s, v2.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 2208(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -28425,32 +32867,32 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R3, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 2048(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x4e611fc5 // bic v5.16b, v30.16b, v1.16b
 	WORD $0x4e611fe6 // bic v6.16b, v31.16b, v1.16b
 	WORD $0x4e3e1c27 // and v7.16b, v1.16b, v30.16b
 	WORD $0x4e3f1c21 // and v1.16b, v1.16b, v31.16b
-	FMOVQ 1616(R0), F8
+	FMOVQ 2064(R0), F8
 	WORD $0x6ea8e4a9 // fcmgt v9.4s, v5.4s, v8.4s
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
 	WORD $0x6ea8e4c5 // fcmgt v5.4s, v6.4s, v8.4s
 	WORD $0x6e661d05 // bsl v5.16b, v8.16b, v6.16b
 	WORD $0x4e29d526 // fadd v6.4s, v9.4s, v9.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 2080(R0), F8
+	FMOVQ 2080(R0), F9
+	FMOVQ 2096(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -28458,16 +32900,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 2112(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 2128(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 2144(R0), F8
+	FMOVQ 2080(R0), F10
+	FMOVQ 2080(R0), F12
+	FMOVQ 2096(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccce // fmla v14.4s, v6.4s, v13.4s
 	WORD $0x4e2dccac // fmla v12.4s, v5.4s, v13.4s
@@ -28475,14 +32917,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 2112(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 2128(R0), F15
 	WORD $0x4eafcda6 // fmls v6.4s, v13.4s, v15.4s
 	WORD $0x4eafcd45 // fmls v5.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -28490,7 +32932,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
 	WORD $0x4e25cd4d // fmla v13.4s, v10.4s, v5.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -28498,7 +32940,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cd10 // fmla v16.4s, v8.4s, v6.4s
 	WORD $0x4e25cdaa // fmla v10.4s, v13.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -28506,7 +32948,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e26ce0f // fmla v15.4s, v16.4s, v6.4s
 	WORD $0x4e25cd48 // fmla v8.4s, v10.4s, v5.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -28522,7 +32964,7 @@ underloop:
 	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
 	WORD $0x4e26cd06 // fmla v6.4s, v8.4s, v6.4s
 	WORD $0x4e25cd45 // fmla v5.4s, v10.4s, v5.4s
-	FMOVQ 1248(R0), F8
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -28538,17 +32980,17 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1248(R0), F3
+	FMOVQ 1712(R0), F3
 	WORD $0x4ea3d5c4 // fsub v4.4s, v14.4s, v3.4s
 	WORD $0x4ea3d588 // fsub v8.4s, v12.4s, v3.4s
 	WORD $0x4e2eccc4 // fmla v4.4s, v6.4s, v14.4s
 	WORD $0x4e2ccca8 // fmla v8.4s, v5.4s, v12.4s
-	FMOVQ 1776(R0), F5
+	FMOVQ 2224(R0), F5
 	WORD $0x4e25d486 // fadd v6.4s, v4.4s, v5.4s
 	WORD $0x4e25d505 // fadd v5.4s, v8.4s, v5.4s
 	WORD $0x6e26fc86 // fdiv v6.4s, v4.4s, v6.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 2208(R0), F9
 	WORD $0x6e29dc8a // fmul v10.4s, v4.4s, v9.4s
 	WORD $0x6e29dd09 // fmul v9.4s, v8.4s, v9.4s
 	WORD $0x6ea4e464 // fcmgt v4.4s, v3.4s, v4.4s
@@ -28580,31 +33022,31 @@ underloop:
 	VMOV V31.B16, V3.B16
 	MOVD R4, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F4
+	FMOVQ 2032(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6ea3e484 // fcmgt v4.4s, v4.4s, v3.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 2048(R0), F6
 	WORD $0x6ea6e447 // fcmgt v7.4s, v2.4s, v6.4s
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
 	WORD $0x6ea6e462 // fcmgt v2.4s, v3.4s, v6.4s
 	WORD $0x6e631cc2 // bsl v2.16b, v6.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 80(R0), F3
 	WORD $0x6e231ce6 // eor v6.16b, v7.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 2032(R0), F3
 	WORD $0x6ebee467 // fcmgt v7.4s, v3.4s, v30.4s
 	WORD $0x6ebfe463 // fcmgt v3.4s, v3.4s, v31.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e7c9 // fcmgt v9.4s, v30.4s, v8.4s
 	WORD $0x6e7e1d09 // bsl v9.16b, v8.16b, v30.16b
 	WORD $0x6ea8e7ea // fcmgt v10.4s, v31.4s, v8.4s
 	WORD $0x6e7f1d0a // bsl v10.16b, v8.16b, v31.16b
-	FMOVQ 1504(R0), F8
+	FMOVQ 80(R0), F8
 	WORD $0x6e281d29 // eor v9.16b, v9.16b, v8.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F11
-	FMOVQ 1648(R0), F12
+	FMOVQ 2080(R0), F10
+	FMOVQ 2080(R0), F11
+	FMOVQ 2096(R0), F12
 	VMOV V11.B16, V13.B16
 	WORD $0x4e2ccccd // fmla v13.4s, v6.4s, v12.4s
 	WORD $0x4e2ccc4b // fmla v11.4s, v2.4s, v12.4s
@@ -28612,16 +33054,16 @@ underloop:
 	WORD $0x4eaad56a // fsub v10.4s, v11.4s, v10.4s
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
-	FMOVQ 1664(R0), F14
+	FMOVQ 2112(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1680(R0), F14
+	FMOVQ 2128(R0), F14
 	WORD $0x4eaecd86 // fmls v6.4s, v12.4s, v14.4s
 	WORD $0x4eaecd42 // fmls v2.4s, v10.4s, v14.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1632(R0), F14
-	FMOVQ 1648(R0), F15
+	FMOVQ 2144(R0), F10
+	FMOVQ 2080(R0), F12
+	FMOVQ 2080(R0), F14
+	FMOVQ 2096(R0), F15
 	VMOV V14.B16, V16.B16
 	WORD $0x4e2fcd30 // fmla v16.4s, v9.4s, v15.4s
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
@@ -28629,14 +33071,14 @@ underloop:
 	WORD $0x4eacd5cc // fsub v12.4s, v14.4s, v12.4s
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
-	FMOVQ 1664(R0), F17
+	FMOVQ 2112(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1680(R0), F17
+	FMOVQ 2128(R0), F17
 	WORD $0x4eb1cde9 // fmls v9.4s, v15.4s, v17.4s
 	WORD $0x4eb1cd88 // fmls v8.4s, v12.4s, v17.4s
-	FMOVQ 1696(R0), F12
-	FMOVQ 1712(R0), F15
+	FMOVQ 2144(R0), F12
+	FMOVQ 2160(R0), F15
 	VMOV V15.B16, V17.B16
 	WORD $0x4e26cd51 // fmla v17.4s, v10.4s, v6.4s
 	VMOV V15.B16, V18.B16
@@ -28644,7 +33086,7 @@ underloop:
 	VMOV V15.B16, V10.B16
 	WORD $0x4e29cd8a // fmla v10.4s, v12.4s, v9.4s
 	WORD $0x4e28cd8f // fmla v15.4s, v12.4s, v8.4s
-	FMOVQ 1728(R0), F12
+	FMOVQ 2176(R0), F12
 	VMOV V12.B16, V19.B16
 	WORD $0x4e26ce33 // fmla v19.4s, v17.4s, v6.4s
 	VMOV V12.B16, V17.B16
@@ -28652,7 +33094,7 @@ underloop:
 	VMOV V12.B16, V18.B16
 	WORD $0x4e29cd52 // fmla v18.4s, v10.4s, v9.4s
 	WORD $0x4e28cdec // fmla v12.4s, v15.4s, v8.4s
-	FMOVQ 1744(R0), F10
+	FMOVQ 2192(R0), F10
 	VMOV V10.B16, V15.B16
 	WORD $0x4e26ce6f // fmla v15.4s, v19.4s, v6.4s
 	VMOV V10.B16, V19.B16
@@ -28660,7 +33102,7 @@ underloop:
 	VMOV V10.B16, V17.B16
 	WORD $0x4e29ce51 // fmla v17.4s, v18.4s, v9.4s
 	WORD $0x4e28cd8a // fmla v10.4s, v12.4s, v8.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 2208(R0), F12
 	VMOV V12.B16, V18.B16
 	WORD $0x4e26cdf2 // fmla v18.4s, v15.4s, v6.4s
 	VMOV V12.B16, V15.B16
@@ -28676,7 +33118,7 @@ underloop:
 	WORD $0x6e28dd8c // fmul v12.4s, v12.4s, v8.4s
 	WORD $0x4e29cd49 // fmla v9.4s, v10.4s, v9.4s
 	WORD $0x4e28cd88 // fmla v8.4s, v12.4s, v8.4s
-	FMOVQ 1248(R0), F10
+	FMOVQ 1712(R0), F10
 	VMOV V10.B16, V12.B16
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
 	VMOV V10.B16, V6.B16
@@ -28692,7 +33134,7 @@ underloop:
 	WORD $0x4e24e48a // fcmeq v10.4s, v4.4s, v4.4s
 	WORD $0x6ee61ca2 // bif v2.16b, v5.16b, v6.16b
 	WORD $0x6eea1ca4 // bif v4.16b, v5.16b, v10.16b
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	VMOV V5.B16, V6.B16
 	WORD $0x4e30cd26 // fmla v6.4s, v9.4s, v16.4s
 	VMOV V5.B16, V9.B16
@@ -28729,21 +33171,21 @@ underloop:
 	WORD $0x6ee21c1f // bif v31.16b, v0.16b, v2.16b
 	MOVD R6, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1504(R0), F0
+	FMOVQ 80(R0), F0
 	WORD $0x4e601fc1 // bic v1.16b, v30.16b, v0.16b
 	WORD $0x4e601fe2 // bic v2.16b, v31.16b, v0.16b
 	WORD $0x4e3e1c04 // and v4.16b, v0.16b, v30.16b
 	WORD $0x4e3f1c00 // and v0.16b, v0.16b, v31.16b
-	FMOVQ 1616(R0), F5
+	FMOVQ 2064(R0), F5
 	WORD $0x6ea5e427 // fcmgt v7.4s, v1.4s, v5.4s
 	WORD $0x6e611ca7 // bsl v7.16b, v5.16b, v1.16b
 	WORD $0x6ea5e441 // fcmgt v1.4s, v2.4s, v5.4s
 	WORD $0x6e621ca1 // bsl v1.16b, v5.16b, v2.16b
 	WORD $0x4e27d4e2 // fadd v2.4s, v7.4s, v7.4s
 	WORD $0x4e21d421 // fadd v1.4s, v1.4s, v1.4s
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 2080(R0), F5
+	FMOVQ 2080(R0), F7
+	FMOVQ 2096(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc49 // fmla v9.4s, v2.4s, v8.4s
 	WORD $0x4e28cc27 // fmla v7.4s, v1.4s, v8.4s
@@ -28751,26 +33193,26 @@ underloop:
 	WORD $0x4ea5d4e5 // fsub v5.4s, v7.4s, v5.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 2112(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 2128(R0), F10
 	WORD $0x4eaacd02 // fmls v2.4s, v8.4s, v10.4s
 	WORD $0x4eaacca1 // fmls v1.4s, v5.4s, v10.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1712(R0), F8
+	FMOVQ 2144(R0), F5
+	FMOVQ 2160(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22ccaa // fmla v10.4s, v5.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1728(R0), F5
+	FMOVQ 2176(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e22cd6a // fmla v10.4s, v11.4s, v2.4s
 	WORD $0x4e21cca8 // fmla v8.4s, v5.4s, v1.4s
-	FMOVQ 1760(R0), F5
+	FMOVQ 2208(R0), F5
 	VMOV V5.B16, V11.B16
 	WORD $0x4e22cd4b // fmla v11.4s, v10.4s, v2.4s
 	WORD $0x4e21cd05 // fmla v5.4s, v8.4s, v1.4s
@@ -28778,17 +33220,17 @@ underloop:
 	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
 	WORD $0x4e22cd02 // fmla v2.4s, v8.4s, v2.4s
 	WORD $0x4e21cca1 // fmla v1.4s, v5.4s, v1.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x4ea5d528 // fsub v8.4s, v9.4s, v5.4s
 	WORD $0x4ea5d4ea // fsub v10.4s, v7.4s, v5.4s
 	WORD $0x4e29cc48 // fmla v8.4s, v2.4s, v9.4s
 	WORD $0x4e27cc2a // fmla v10.4s, v1.4s, v7.4s
-	FMOVQ 1776(R0), F1
+	FMOVQ 2224(R0), F1
 	WORD $0x4e21d502 // fadd v2.4s, v8.4s, v1.4s
 	WORD $0x4e21d541 // fadd v1.4s, v10.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e21fd41 // fdiv v1.4s, v10.4s, v1.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 2208(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4a8 // fcmgt v8.4s, v5.4s, v8.4s
@@ -28829,8 +33271,8 @@ TEXT ·lstmBackwardVec256(SB), $0-192
 	MOVD squashed_base+120(FP), R6
 	MOVD dh_base+144(FP), R25
 	MOVD dc_base+168(FP), R7
-	FMOVQ 1248(R0), F0
-	FMOVQ 1792(R0), F1
+	FMOVQ 1712(R0), F0
+	FMOVQ 2240(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD c_len+104(FP), R8
 
@@ -28856,7 +33298,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 400(R0), F7
+	FMOVQ 864(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -28883,7 +33325,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 400(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -28901,7 +33343,7 @@ loop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 400(R0), F7
+	FMOVQ 864(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -28923,7 +33365,7 @@ loop:
 	WORD $0x4ea6d40a // fsub v10.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 400(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -28937,7 +33379,7 @@ loop:
 	FSTPQ (F7, F8), 0(R2)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 400(R0), F5
+	FMOVQ 864(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -28994,7 +33436,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dce5 // fmul v5.4s, v7.4s, v5.4s
 	WORD $0x6e26dd06 // fmul v6.4s, v8.4s, v6.4s
-	FMOVQ 400(R0), F7
+	FMOVQ 864(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -29029,7 +33471,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
 	WORD $0x6e26dd46 // fmul v6.4s, v10.4s, v6.4s
-	FMOVQ 400(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e291caa // and v10.16b, v5.16b, v9.16b
 	WORD $0x4e291cc9 // and v9.16b, v6.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -29048,7 +33490,7 @@ underloop:
 	WORD $0x4ea6d406 // fsub v6.4s, v0.4s, v6.4s
 	WORD $0x6e25dd65 // fmul v5.4s, v11.4s, v5.4s
 	WORD $0x6e26dd86 // fmul v6.4s, v12.4s, v6.4s
-	FMOVQ 400(R0), F7
+	FMOVQ 864(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -29075,7 +33517,7 @@ underloop:
 	WORD $0x4ea6d400 // fsub v0.4s, v0.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e20dd00 // fmul v0.4s, v8.4s, v0.4s
-	FMOVQ 400(R0), F8
+	FMOVQ 864(R0), F8
 	WORD $0x4e281ce9 // and v9.16b, v7.16b, v8.16b
 	WORD $0x4e281c08 // and v8.16b, v0.16b, v8.16b
 	WORD $0x6ea9e429 // fcmgt v9.4s, v1.4s, v9.4s
@@ -29090,7 +33532,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc60 // fmul v0.4s, v3.4s, v5.4s
 	WORD $0x6e26dc83 // fmul v3.4s, v4.4s, v6.4s
-	FMOVQ 400(R0), F4
+	FMOVQ 864(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -29122,31 +33564,31 @@ loop:
 	BLT underloop
 	FLDPQ 0(R1), (F0, F1)
 	FLDPQ 0(R2), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 2032(R0), F4
 	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
 	WORD $0x6ea1e484 // fcmgt v4.4s, v4.4s, v1.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 2048(R0), F6
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea6e420 // fcmgt v0.4s, v1.4s, v6.4s
 	WORD $0x6e611cc0 // bsl v0.16b, v6.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ce6 // eor v6.16b, v7.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 2032(R0), F1
 	WORD $0x6ea2e427 // fcmgt v7.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
 	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
 	WORD $0x6ea8e462 // fcmgt v2.4s, v3.4s, v8.4s
 	WORD $0x6e631d02 // bsl v2.16b, v8.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 80(R0), F3
 	WORD $0x6e231d28 // eor v8.16b, v9.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1632(R0), F3
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 2080(R0), F3
+	FMOVQ 2080(R0), F9
+	FMOVQ 2096(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acccb // fmla v11.4s, v6.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -29154,16 +33596,16 @@ loop:
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 2112(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 2128(R0), F12
 	WORD $0x4eaccd46 // fmls v6.4s, v10.4s, v12.4s
 	WORD $0x4eaccc60 // fmls v0.4s, v3.4s, v12.4s
-	FMOVQ 1696(R0), F3
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 2144(R0), F3
+	FMOVQ 2080(R0), F10
+	FMOVQ 2080(R0), F12
+	FMOVQ 2096(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dcd0e // fmla v14.4s, v8.4s, v13.4s
 	WORD $0x4e2dcc4c // fmla v12.4s, v2.4s, v13.4s
@@ -29171,14 +33613,14 @@ loop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 2112(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 2128(R0), F15
 	WORD $0x4eafcda8 // fmls v8.4s, v13.4s, v15.4s
 	WORD $0x4eafcd42 // fmls v2.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e26cc6f // fmla v15.4s, v3.4s, v6.4s
 	VMOV V13.B16, V16.B16
@@ -29186,7 +33628,7 @@ loop:
 	VMOV V13.B16, V3.B16
 	WORD $0x4e28cd43 // fmla v3.4s, v10.4s, v8.4s
 	WORD $0x4e22cd4d // fmla v13.4s, v10.4s, v2.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e26cdf1 // fmla v17.4s, v15.4s, v6.4s
 	VMOV V10.B16, V15.B16
@@ -29194,7 +33636,7 @@ loop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e28cc70 // fmla v16.4s, v3.4s, v8.4s
 	WORD $0x4e22cdaa // fmla v10.4s, v13.4s, v2.4s
-	FMOVQ 1744(R0), F3
+	FMOVQ 2192(R0), F3
 	VMOV V3.B16, V13.B16
 	WORD $0x4e26ce2d // fmla v13.4s, v17.4s, v6.4s
 	VMOV V3.B16, V17.B16
@@ -29202,7 +33644,7 @@ loop:
 	VMOV V3.B16, V15.B16
 	WORD $0x4e28ce0f // fmla v15.4s, v16.4s, v8.4s
 	WORD $0x4e22cd43 // fmla v3.4s, v10.4s, v2.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e26cdb0 // fmla v16.4s, v13.4s, v6.4s
 	VMOV V10.B16, V13.B16
@@ -29218,7 +33660,7 @@ loop:
 	WORD $0x6e22dd4a // fmul v10.4s, v10.4s, v2.4s
 	WORD $0x4e28cc68 // fmla v8.4s, v3.4s, v8.4s
 	WORD $0x4e22cd42 // fmla v2.4s, v10.4s, v2.4s
-	FMOVQ 1248(R0), F3
+	FMOVQ 1712(R0), F3
 	VMOV V3.B16, V10.B16
 	WORD $0x4e2bccca // fmla v10.4s, v6.4s, v11.4s
 	VMOV V3.B16, V6.B16
@@ -29234,7 +33676,7 @@ loop:
 	WORD $0x4e23e466 // fcmeq v6.4s, v3.4s, v3.4s
 	WORD $0x6ee51c80 // bif v0.16b, v4.16b, v5.16b
 	WORD $0x6ee61c83 // bif v3.16b, v4.16b, v6.16b
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	VMOV V4.B16, V5.B16
 	WORD $0x4e2ecd05 // fmla v5.4s, v8.4s, v14.4s
 	VMOV V4.B16, V6.B16
@@ -29258,21 +33700,21 @@ loop:
 	FLDPQ 0(R3), (F4, F5)
 	WORD $0x4e24d442 // fadd v2.4s, v2.4s, v4.4s
 	WORD $0x4e25d421 // fadd v1.4s, v1.4s, v5.4s
-	FMOVQ 1504(R0), F4
+	FMOVQ 80(R0), F4
 	WORD $0x4e641c45 // bic v5.16b, v2.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e221c82 // and v2.16b, v4.16b, v2.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1616(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 2080(R0), F6
+	FMOVQ 2080(R0), F7
+	FMOVQ 2096(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -29280,26 +33722,26 @@ loop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 2112(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 2128(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 2144(R0), F6
+	FMOVQ 2160(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 2176(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -29307,17 +33749,17 @@ loop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F4
+	FMOVQ 2224(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 2208(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -29334,7 +33776,7 @@ loop:
 	WORD $0x6ee51c82 // bif v2.16b, v4.16b, v5.16b
 	WORD $0x6ee61c81 // bif v1.16b, v4.16b, v6.16b
 	FSTPQ (F2, F1), 0(R3)
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x4ea0d485 // fsub v5.4s, v4.4s, v0.4s
 	WORD $0x4ea3d484 // fsub v4.4s, v4.4s, v3.4s
 	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
@@ -29374,31 +33816,31 @@ underloop:
 	VMOV V31.B16, V1.B16
 	MOVD R2, R25
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 2048(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 2032(R0), F1
 	WORD $0x6ebee425 // fcmgt v5.4s, v1.4s, v30.4s
 	WORD $0x6ebfe421 // fcmgt v1.4s, v1.4s, v31.4s
-	FMOVQ 1600(R0), F6
+	FMOVQ 2048(R0), F6
 	WORD $0x6ea6e7c7 // fcmgt v7.4s, v30.4s, v6.4s
 	WORD $0x6e7e1cc7 // bsl v7.16b, v6.16b, v30.16b
 	WORD $0x6ea6e7e8 // fcmgt v8.4s, v31.4s, v6.4s
 	WORD $0x6e7f1cc8 // bsl v8.16b, v6.16b, v31.16b
-	FMOVQ 1504(R0), F6
+	FMOVQ 80(R0), F6
 	WORD $0x6e261ce7 // eor v7.16b, v7.16b, v6.16b
 	WORD $0x6e261d06 // eor v6.16b, v8.16b, v6.16b
-	FMOVQ 1632(R0), F8
-	FMOVQ 1632(R0), F9
-	FMOVQ 1648(R0), F10
+	FMOVQ 2080(R0), F8
+	FMOVQ 2080(R0), F9
+	FMOVQ 2096(R0), F10
 	VMOV V9.B16, V11.B16
 	WORD $0x4e2acc8b // fmla v11.4s, v4.4s, v10.4s
 	WORD $0x4e2acc09 // fmla v9.4s, v0.4s, v10.4s
@@ -29406,16 +33848,16 @@ underloop:
 	WORD $0x4ea8d528 // fsub v8.4s, v9.4s, v8.4s
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
-	FMOVQ 1664(R0), F12
+	FMOVQ 2112(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1680(R0), F12
+	FMOVQ 2128(R0), F12
 	WORD $0x4eaccd44 // fmls v4.4s, v10.4s, v12.4s
 	WORD $0x4eaccd00 // fmls v0.4s, v8.4s, v12.4s
-	FMOVQ 1696(R0), F8
-	FMOVQ 1632(R0), F10
-	FMOVQ 1632(R0), F12
-	FMOVQ 1648(R0), F13
+	FMOVQ 2144(R0), F8
+	FMOVQ 2080(R0), F10
+	FMOVQ 2080(R0), F12
+	FMOVQ 2096(R0), F13
 	VMOV V12.B16, V14.B16
 	WORD $0x4e2dccee // fmla v14.4s, v7.4s, v13.4s
 	WORD $0x4e2dcccc // fmla v12.4s, v6.4s, v13.4s
@@ -29423,14 +33865,14 @@ underloop:
 	WORD $0x4eaad58a // fsub v10.4s, v12.4s, v10.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
-	FMOVQ 1664(R0), F15
+	FMOVQ 2112(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1680(R0), F15
+	FMOVQ 2128(R0), F15
 	WORD $0x4eafcda7 // fmls v7.4s, v13.4s, v15.4s
 	WORD $0x4eafcd46 // fmls v6.4s, v10.4s, v15.4s
-	FMOVQ 1696(R0), F10
-	FMOVQ 1712(R0), F13
+	FMOVQ 2144(R0), F10
+	FMOVQ 2160(R0), F13
 	VMOV V13.B16, V15.B16
 	WORD $0x4e24cd0f // fmla v15.4s, v8.4s, v4.4s
 	VMOV V13.B16, V16.B16
@@ -29438,7 +33880,7 @@ underloop:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
 	WORD $0x4e26cd4d // fmla v13.4s, v10.4s, v6.4s
-	FMOVQ 1728(R0), F10
+	FMOVQ 2176(R0), F10
 	VMOV V10.B16, V17.B16
 	WORD $0x4e24cdf1 // fmla v17.4s, v15.4s, v4.4s
 	VMOV V10.B16, V15.B16
@@ -29446,7 +33888,7 @@ underloop:
 	VMOV V10.B16, V16.B16
 	WORD $0x4e27cd10 // fmla v16.4s, v8.4s, v7.4s
 	WORD $0x4e26cdaa // fmla v10.4s, v13.4s, v6.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V13.B16
 	WORD $0x4e24ce2d // fmla v13.4s, v17.4s, v4.4s
 	VMOV V8.B16, V17.B16
@@ -29454,7 +33896,7 @@ underloop:
 	VMOV V8.B16, V15.B16
 	WORD $0x4e27ce0f // fmla v15.4s, v16.4s, v7.4s
 	WORD $0x4e26cd48 // fmla v8.4s, v10.4s, v6.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 2208(R0), F10
 	VMOV V10.B16, V16.B16
 	WORD $0x4e24cdb0 // fmla v16.4s, v13.4s, v4.4s
 	VMOV V10.B16, V13.B16
@@ -29470,7 +33912,7 @@ underloop:
 	WORD $0x6e26dd4a // fmul v10.4s, v10.4s, v6.4s
 	WORD $0x4e27cd07 // fmla v7.4s, v8.4s, v7.4s
 	WORD $0x4e26cd46 // fmla v6.4s, v10.4s, v6.4s
-	FMOVQ 1248(R0), F8
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e2bcc8a // fmla v10.4s, v4.4s, v11.4s
 	VMOV V8.B16, V4.B16
@@ -29486,7 +33928,7 @@ underloop:
 	WORD $0x4e22e448 // fcmeq v8.4s, v2.4s, v2.4s
 	WORD $0x6ee41c60 // bif v0.16b, v3.16b, v4.16b
 	WORD $0x6ee81c62 // bif v2.16b, v3.16b, v8.16b
-	FMOVQ 1248(R0), F3
+	FMOVQ 1712(R0), F3
 	VMOV V3.B16, V4.B16
 	WORD $0x4e2ecce4 // fmla v4.4s, v7.4s, v14.4s
 	VMOV V3.B16, V7.B16
@@ -29518,21 +33960,21 @@ underloop:
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x4e3ed463 // fadd v3.4s, v3.4s, v30.4s
 	WORD $0x4e3fd421 // fadd v1.4s, v1.4s, v31.4s
-	FMOVQ 1504(R0), F4
+	FMOVQ 80(R0), F4
 	WORD $0x4e641c65 // bic v5.16b, v3.16b, v4.16b
 	WORD $0x4e641c26 // bic v6.16b, v1.16b, v4.16b
 	WORD $0x4e231c83 // and v3.16b, v4.16b, v3.16b
 	WORD $0x4e211c81 // and v1.16b, v4.16b, v1.16b
-	FMOVQ 1616(R0), F4
+	FMOVQ 2064(R0), F4
 	WORD $0x6ea4e4a7 // fcmgt v7.4s, v5.4s, v4.4s
 	WORD $0x6e651c87 // bsl v7.16b, v4.16b, v5.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e661c85 // bsl v5.16b, v4.16b, v6.16b
 	WORD $0x4e27d4e4 // fadd v4.4s, v7.4s, v7.4s
 	WORD $0x4e25d4a5 // fadd v5.4s, v5.4s, v5.4s
-	FMOVQ 1632(R0), F6
-	FMOVQ 1632(R0), F7
-	FMOVQ 1648(R0), F8
+	FMOVQ 2080(R0), F6
+	FMOVQ 2080(R0), F7
+	FMOVQ 2096(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cca7 // fmla v7.4s, v5.4s, v8.4s
@@ -29540,26 +33982,26 @@ underloop:
 	WORD $0x4ea6d4e6 // fsub v6.4s, v7.4s, v6.4s
 	WORD $0x4f375529 // shl v9.4s, v9.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
-	FMOVQ 1664(R0), F10
+	FMOVQ 2112(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1680(R0), F10
+	FMOVQ 2128(R0), F10
 	WORD $0x4eaacd04 // fmls v4.4s, v8.4s, v10.4s
 	WORD $0x4eaaccc5 // fmls v5.4s, v6.4s, v10.4s
-	FMOVQ 1696(R0), F6
-	FMOVQ 1712(R0), F8
+	FMOVQ 2144(R0), F6
+	FMOVQ 2160(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24ccca // fmla v10.4s, v6.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1728(R0), F6
+	FMOVQ 2176(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1744(R0), F8
+	FMOVQ 2192(R0), F8
 	VMOV V8.B16, V10.B16
 	WORD $0x4e24cd6a // fmla v10.4s, v11.4s, v4.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 2208(R0), F6
 	VMOV V6.B16, V11.B16
 	WORD $0x4e24cd4b // fmla v11.4s, v10.4s, v4.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -29567,17 +34009,17 @@ underloop:
 	WORD $0x6e25dcc6 // fmul v6.4s, v6.4s, v5.4s
 	WORD $0x4e24cd04 // fmla v4.4s, v8.4s, v4.4s
 	WORD $0x4e25ccc5 // fmla v5.4s, v6.4s, v5.4s
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	WORD $0x4ea6d528 // fsub v8.4s, v9.4s, v6.4s
 	WORD $0x4ea6d4ea // fsub v10.4s, v7.4s, v6.4s
 	WORD $0x4e29cc88 // fmla v8.4s, v4.4s, v9.4s
 	WORD $0x4e27ccaa // fmla v10.4s, v5.4s, v7.4s
-	FMOVQ 1776(R0), F4
+	FMOVQ 2224(R0), F4
 	WORD $0x4e24d505 // fadd v5.4s, v8.4s, v4.4s
 	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
 	WORD $0x6e25fd05 // fdiv v5.4s, v8.4s, v5.4s
 	WORD $0x6e24fd44 // fdiv v4.4s, v10.4s, v4.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 2208(R0), F7
 	WORD $0x6e27dd09 // fmul v9.4s, v8.4s, v7.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
 	WORD $0x6ea8e4c8 // fcmgt v8.4s, v6.4s, v8.4s
@@ -29595,7 +34037,7 @@ underloop:
 	WORD $0x6ee41c3f // bif v31.16b, v1.16b, v4.16b
 	MOVD R3, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1248(R0), F1
+	FMOVQ 1712(R0), F1
 	WORD $0x4ea0d423 // fsub v3.4s, v1.4s, v0.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	WORD $0x6e3edc63 // fmul v3.4s, v3.4s, v30.4s
@@ -29625,8 +34067,8 @@ TEXT ·gruBackwardVec256(SB), $0-144
 	MOVD b_base+72(FP), R4
 	MOVD h_base+96(FP), R5
 	MOVD dh_base+120(FP), R6
-	FMOVQ 1248(R0), F0
-	FMOVQ 1792(R0), F1
+	FMOVQ 1712(R0), F0
+	FMOVQ 2240(R0), F1
 	FMOVQ 64(R0), F2
 	MOVD h_len+104(FP), R7
 
@@ -29655,7 +34097,7 @@ loop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 400(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -29669,7 +34111,7 @@ loop:
 	FSTPQ (F7, F8), 0(R1)
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 400(R0), F5
+	FMOVQ 864(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -29691,7 +34133,7 @@ loop:
 	WORD $0x4ea4d408 // fsub v8.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
-	FMOVQ 400(R0), F7
+	FMOVQ 864(R0), F7
 	WORD $0x4e271ca8 // and v8.16b, v5.16b, v7.16b
 	WORD $0x4e271cc7 // and v7.16b, v6.16b, v7.16b
 	WORD $0x6ea8e428 // fcmgt v8.4s, v1.4s, v8.4s
@@ -29705,7 +34147,7 @@ loop:
 	FSTPQ (F5, F6), 0(R2)
 	WORD $0x6e2bdc63 // fmul v3.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc84 // fmul v4.4s, v4.4s, v12.4s
-	FMOVQ 400(R0), F5
+	FMOVQ 864(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -29717,7 +34159,7 @@ loop:
 	WORD $0x6ee51c43 // bif v3.16b, v2.16b, v5.16b
 	WORD $0x6ee61c44 // bif v4.16b, v2.16b, v6.16b
 	FSTPQ (F3, F4), 0(R4)
-	FMOVQ 400(R0), F3
+	FMOVQ 864(R0), F3
 	WORD $0x4e231d64 // and v4.16b, v11.16b, v3.16b
 	WORD $0x4e231d83 // and v3.16b, v12.16b, v3.16b
 	WORD $0x6ea4e424 // fcmgt v4.4s, v1.4s, v4.4s
@@ -29779,7 +34221,7 @@ underloop:
 	WORD $0x6e26dd08 // fmul v8.4s, v8.4s, v6.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
-	FMOVQ 400(R0), F9
+	FMOVQ 864(R0), F9
 	WORD $0x4e291cea // and v10.16b, v7.16b, v9.16b
 	WORD $0x4e291d09 // and v9.16b, v8.16b, v9.16b
 	WORD $0x6eaae42a // fcmgt v10.4s, v1.4s, v10.4s
@@ -29794,7 +34236,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e25dc63 // fmul v3.4s, v3.4s, v5.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
-	FMOVQ 400(R0), F5
+	FMOVQ 864(R0), F5
 	WORD $0x4e251c66 // and v6.16b, v3.16b, v5.16b
 	WORD $0x4e251c85 // and v5.16b, v4.16b, v5.16b
 	WORD $0x6ea6e426 // fcmgt v6.4s, v1.4s, v6.4s
@@ -29821,7 +34263,7 @@ underloop:
 	WORD $0x4ea4d400 // fsub v0.4s, v0.4s, v4.4s
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
-	FMOVQ 400(R0), F6
+	FMOVQ 864(R0), F6
 	WORD $0x4e261ca7 // and v7.16b, v5.16b, v6.16b
 	WORD $0x4e261c06 // and v6.16b, v0.16b, v6.16b
 	WORD $0x6ea7e427 // fcmgt v7.4s, v1.4s, v7.4s
@@ -29836,7 +34278,7 @@ underloop:
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
 	WORD $0x6e2bdc60 // fmul v0.4s, v3.4s, v11.4s
 	WORD $0x6e2cdc83 // fmul v3.4s, v4.4s, v12.4s
-	FMOVQ 400(R0), F4
+	FMOVQ 864(R0), F4
 	WORD $0x4e241c05 // and v5.16b, v0.16b, v4.16b
 	WORD $0x4e241c64 // and v4.16b, v3.16b, v4.16b
 	WORD $0x6ea5e425 // fcmgt v5.4s, v1.4s, v5.4s
@@ -29849,7 +34291,7 @@ underloop:
 	WORD $0x6ee31c5f // bif v31.16b, v2.16b, v3.16b
 	MOVD R4, R25
 	CALL storeFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 400(R0), F0
+	FMOVQ 864(R0), F0
 	WORD $0x4e201d63 // and v3.16b, v11.16b, v0.16b
 	WORD $0x4e201d80 // and v0.16b, v12.16b, v0.16b
 	WORD $0x6ea3e423 // fcmgt v3.4s, v1.4s, v3.4s
@@ -29902,7 +34344,7 @@ begin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD R7, R11
@@ -29980,7 +34422,7 @@ tailbegin:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	MOVD w_kh+80(FP), R10
@@ -30061,7 +34503,7 @@ loop:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -30128,7 +34570,7 @@ tail:
 	FMOVS w_first+144(FP), F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	VMOV V4.B16, V5.B16
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	FMOVS w_skip+148(FP), F7
 	WORD $0x4e0404e7 // dup v7.4s, v7.s[0]
 	FMOVQ 64(R0), F8
@@ -37018,7 +41460,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+32(FP)
@@ -37029,7 +41471,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, square+40(FP)
@@ -37557,7 +41999,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, sum+136(FP)
@@ -37568,7 +42010,7 @@ done:
 	WORD $0x4e62d400 // fadd v0.2d, v0.2d, v2.2d
 	WORD $0x4e63d421 // fadd v1.2d, v1.2d, v3.2d
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x4e61d400 // fadd v0.2d, v0.2d, v1.2d
 	FMOVD F0, dot+144(FP)
@@ -38017,56 +42459,56 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 400(R0), F2
+	FMOVQ 864(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1808(R0), F4
+	FMOVQ 2256(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1824(R0), F2
+	FMOVQ 2272(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1248(R0), F7
+	FMOVQ 1712(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1840(R0), F7
-	FMOVQ 1856(R0), F8
+	FMOVQ 2288(R0), F7
+	FMOVQ 2304(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1872(R0), F8
-	FMOVQ 1888(R0), F10
+	FMOVQ 2320(R0), F8
+	FMOVQ 2336(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1904(R0), F8
+	FMOVQ 2352(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1920(R0), F10
+	FMOVQ 2368(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1936(R0), F8
+	FMOVQ 2384(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2400(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2416(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1984(R0), F10
+	FMOVQ 2432(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2448(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -38074,12 +42516,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2016(R0), F9
+	FMOVQ 2464(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2032(R0), F9
-	FMOVQ 2048(R0), F10
-	FMOVQ 2064(R0), F11
+	FMOVQ 2480(R0), F9
+	FMOVQ 2496(R0), F10
+	FMOVQ 2512(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -38090,27 +42532,27 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2528(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2096(R0), F11
+	FMOVQ 2544(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2112(R0), F10
+	FMOVQ 2560(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2128(R0), F11
+	FMOVQ 2576(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1248(R0), F10
+	FMOVQ 1712(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2144(R0), F7
+	FMOVQ 2592(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
@@ -38146,56 +42588,56 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 400(R0), F0
+	FMOVQ 864(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1808(R0), F2
+	FMOVQ 2256(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1824(R0), F0
+	FMOVQ 2272(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1840(R0), F5
-	FMOVQ 1856(R0), F6
+	FMOVQ 2288(R0), F5
+	FMOVQ 2304(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1872(R0), F6
-	FMOVQ 1888(R0), F8
+	FMOVQ 2320(R0), F6
+	FMOVQ 2336(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1904(R0), F6
+	FMOVQ 2352(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1920(R0), F8
+	FMOVQ 2368(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1936(R0), F6
+	FMOVQ 2384(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2400(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2416(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1984(R0), F8
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2000(R0), F6
+	FMOVQ 2448(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -38203,12 +42645,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2016(R0), F7
+	FMOVQ 2464(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2032(R0), F7
-	FMOVQ 2048(R0), F8
-	FMOVQ 2064(R0), F9
+	FMOVQ 2480(R0), F7
+	FMOVQ 2496(R0), F8
+	FMOVQ 2512(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -38219,27 +42661,27 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2528(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2096(R0), F9
+	FMOVQ 2544(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2112(R0), F8
+	FMOVQ 2560(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2128(R0), F9
+	FMOVQ 2576(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1248(R0), F8
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2592(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
@@ -38276,56 +42718,56 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 400(R0), F2
+	FMOVQ 864(R0), F2
 	WORD $0x4e221c03 // and v3.16b, v0.16b, v2.16b
 	WORD $0x4e221c22 // and v2.16b, v1.16b, v2.16b
-	FMOVQ 1808(R0), F4
+	FMOVQ 2256(R0), F4
 	WORD $0x6ea4e465 // fcmgt v5.4s, v3.4s, v4.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x6e631c85 // bsl v5.16b, v4.16b, v3.16b
 	WORD $0x6ea4e443 // fcmgt v3.4s, v2.4s, v4.4s
 	WORD $0x6e621c83 // bsl v3.16b, v4.16b, v2.16b
-	FMOVQ 1824(R0), F2
+	FMOVQ 2272(R0), F2
 	WORD $0x4e22d4a4 // fadd v4.4s, v5.4s, v2.4s
 	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
-	FMOVQ 1248(R0), F7
+	FMOVQ 1712(R0), F7
 	WORD $0x6e24fce4 // fdiv v4.4s, v7.4s, v4.4s
 	WORD $0x6e22fce2 // fdiv v2.4s, v7.4s, v2.4s
-	FMOVQ 1840(R0), F7
-	FMOVQ 1856(R0), F8
+	FMOVQ 2288(R0), F7
+	FMOVQ 2304(R0), F8
 	VMOV V7.B16, V9.B16
 	WORD $0x4e28cc89 // fmla v9.4s, v4.4s, v8.4s
 	WORD $0x4e28cc47 // fmla v7.4s, v2.4s, v8.4s
-	FMOVQ 1872(R0), F8
-	FMOVQ 1888(R0), F10
+	FMOVQ 2320(R0), F8
+	FMOVQ 2336(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd0b // fmla v11.4s, v8.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1904(R0), F8
+	FMOVQ 2352(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1920(R0), F10
+	FMOVQ 2368(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1936(R0), F8
+	FMOVQ 2384(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1952(R0), F10
+	FMOVQ 2400(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 1968(R0), F8
+	FMOVQ 2416(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
-	FMOVQ 1984(R0), F10
+	FMOVQ 2432(R0), F10
 	VMOV V10.B16, V11.B16
 	WORD $0x4e29cd8b // fmla v11.4s, v12.4s, v9.4s
 	WORD $0x4e27cd0a // fmla v10.4s, v8.4s, v7.4s
-	FMOVQ 2000(R0), F8
+	FMOVQ 2448(R0), F8
 	VMOV V8.B16, V12.B16
 	WORD $0x4e29cd6c // fmla v12.4s, v11.4s, v9.4s
 	WORD $0x4e27cd48 // fmla v8.4s, v10.4s, v7.4s
@@ -38333,12 +42775,12 @@ loop:
 	WORD $0x6e22dd02 // fmul v2.4s, v8.4s, v2.4s
 	WORD $0x6e25dca7 // fmul v7.4s, v5.4s, v5.4s
 	WORD $0x6e23dc68 // fmul v8.4s, v3.4s, v3.4s
-	FMOVQ 2016(R0), F9
+	FMOVQ 2464(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dd08 // fmul v8.4s, v8.4s, v9.4s
-	FMOVQ 2032(R0), F9
-	FMOVQ 2048(R0), F10
-	FMOVQ 2064(R0), F11
+	FMOVQ 2480(R0), F9
+	FMOVQ 2496(R0), F10
+	FMOVQ 2512(R0), F11
 	WORD $0x6ea7e52c // fcmgt v12.4s, v9.4s, v7.4s
 	WORD $0x6e671d2c // bsl v12.16b, v9.16b, v7.16b
 	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
@@ -38349,39 +42791,39 @@ loop:
 	WORD $0x4eaad52a // fsub v10.4s, v9.4s, v10.4s
 	WORD $0x4eadd58c // fsub v12.4s, v12.4s, v13.4s
 	WORD $0x4eaad4e7 // fsub v7.4s, v7.4s, v10.4s
-	FMOVQ 2080(R0), F10
+	FMOVQ 2528(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccd6d // fmla v13.4s, v11.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2096(R0), F11
+	FMOVQ 2544(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 2112(R0), F10
+	FMOVQ 2560(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2128(R0), F11
+	FMOVQ 2576(R0), F11
 	VMOV V11.B16, V14.B16
 	WORD $0x4e2ccdae // fmla v14.4s, v13.4s, v12.4s
 	WORD $0x4e27cd4b // fmla v11.4s, v10.4s, v7.4s
-	FMOVQ 1248(R0), F10
+	FMOVQ 1712(R0), F10
 	VMOV V10.B16, V13.B16
 	WORD $0x4e2ccdcd // fmla v13.4s, v14.4s, v12.4s
 	WORD $0x4e27cd6a // fmla v10.4s, v11.4s, v7.4s
-	FMOVQ 2144(R0), F7
+	FMOVQ 2592(R0), F7
 	WORD $0x4ea78508 // add v8.4s, v8.4s, v7.4s
 	WORD $0x4ea78527 // add v7.4s, v9.4s, v7.4s
 	WORD $0x4f375508 // shl v8.4s, v8.4s, #23
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x6e28dda8 // fmul v8.4s, v13.4s, v8.4s
 	WORD $0x6e27dd47 // fmul v7.4s, v10.4s, v7.4s
-	FMOVQ 2160(R0), F9
+	FMOVQ 2608(R0), F9
 	WORD $0x4ea9cca4 // fmls v4.4s, v5.4s, v9.4s
 	WORD $0x4ea9cc62 // fmls v2.4s, v3.4s, v9.4s
 	WORD $0x6e24dd03 // fmul v3.4s, v8.4s, v4.4s
 	WORD $0x6e22dce2 // fmul v2.4s, v7.4s, v2.4s
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	WORD $0x4ea3d485 // fsub v5.4s, v4.4s, v3.4s
 	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
 	WORD $0x6ea6e400 // fcmgt v0.4s, v0.4s, v6.4s
@@ -38413,56 +42855,56 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 400(R0), F0
+	FMOVQ 864(R0), F0
 	WORD $0x4e201fc1 // and v1.16b, v30.16b, v0.16b
 	WORD $0x4e201fe0 // and v0.16b, v31.16b, v0.16b
-	FMOVQ 1808(R0), F2
+	FMOVQ 2256(R0), F2
 	WORD $0x6ea2e423 // fcmgt v3.4s, v1.4s, v2.4s
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x6e611c43 // bsl v3.16b, v2.16b, v1.16b
 	WORD $0x6ea2e401 // fcmgt v1.4s, v0.4s, v2.4s
 	WORD $0x6e601c41 // bsl v1.16b, v2.16b, v0.16b
-	FMOVQ 1824(R0), F0
+	FMOVQ 2272(R0), F0
 	WORD $0x4e20d462 // fadd v2.4s, v3.4s, v0.4s
 	WORD $0x4e20d420 // fadd v0.4s, v1.4s, v0.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	WORD $0x6e22fca2 // fdiv v2.4s, v5.4s, v2.4s
 	WORD $0x6e20fca0 // fdiv v0.4s, v5.4s, v0.4s
-	FMOVQ 1840(R0), F5
-	FMOVQ 1856(R0), F6
+	FMOVQ 2288(R0), F5
+	FMOVQ 2304(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc47 // fmla v7.4s, v2.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
-	FMOVQ 1872(R0), F6
-	FMOVQ 1888(R0), F8
+	FMOVQ 2320(R0), F6
+	FMOVQ 2336(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27ccc9 // fmla v9.4s, v6.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1904(R0), F6
+	FMOVQ 2352(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1920(R0), F8
+	FMOVQ 2368(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1936(R0), F6
+	FMOVQ 2384(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1952(R0), F8
+	FMOVQ 2400(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 1968(R0), F6
+	FMOVQ 2416(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
-	FMOVQ 1984(R0), F8
+	FMOVQ 2432(R0), F8
 	VMOV V8.B16, V9.B16
 	WORD $0x4e27cd49 // fmla v9.4s, v10.4s, v7.4s
 	WORD $0x4e25ccc8 // fmla v8.4s, v6.4s, v5.4s
-	FMOVQ 2000(R0), F6
+	FMOVQ 2448(R0), F6
 	VMOV V6.B16, V10.B16
 	WORD $0x4e27cd2a // fmla v10.4s, v9.4s, v7.4s
 	WORD $0x4e25cd06 // fmla v6.4s, v8.4s, v5.4s
@@ -38470,12 +42912,12 @@ underloop:
 	WORD $0x6e20dcc0 // fmul v0.4s, v6.4s, v0.4s
 	WORD $0x6e23dc65 // fmul v5.4s, v3.4s, v3.4s
 	WORD $0x6e21dc26 // fmul v6.4s, v1.4s, v1.4s
-	FMOVQ 2016(R0), F7
+	FMOVQ 2464(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
-	FMOVQ 2032(R0), F7
-	FMOVQ 2048(R0), F8
-	FMOVQ 2064(R0), F9
+	FMOVQ 2480(R0), F7
+	FMOVQ 2496(R0), F8
+	FMOVQ 2512(R0), F9
 	WORD $0x6ea5e4ea // fcmgt v10.4s, v7.4s, v5.4s
 	WORD $0x6e651cea // bsl v10.16b, v7.16b, v5.16b
 	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
@@ -38486,39 +42928,39 @@ underloop:
 	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
 	WORD $0x4eabd54a // fsub v10.4s, v10.4s, v11.4s
 	WORD $0x4ea8d4a5 // fsub v5.4s, v5.4s, v8.4s
-	FMOVQ 2080(R0), F8
+	FMOVQ 2528(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd2b // fmla v11.4s, v9.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2096(R0), F9
+	FMOVQ 2544(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 2112(R0), F8
+	FMOVQ 2560(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2128(R0), F9
+	FMOVQ 2576(R0), F9
 	VMOV V9.B16, V12.B16
 	WORD $0x4e2acd6c // fmla v12.4s, v11.4s, v10.4s
 	WORD $0x4e25cd09 // fmla v9.4s, v8.4s, v5.4s
-	FMOVQ 1248(R0), F8
+	FMOVQ 1712(R0), F8
 	VMOV V8.B16, V11.B16
 	WORD $0x4e2acd8b // fmla v11.4s, v12.4s, v10.4s
 	WORD $0x4e25cd28 // fmla v8.4s, v9.4s, v5.4s
-	FMOVQ 2144(R0), F5
+	FMOVQ 2592(R0), F5
 	WORD $0x4ea584c6 // add v6.4s, v6.4s, v5.4s
 	WORD $0x4ea584e5 // add v5.4s, v7.4s, v5.4s
 	WORD $0x4f3754c6 // shl v6.4s, v6.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
 	WORD $0x6e26dd66 // fmul v6.4s, v11.4s, v6.4s
 	WORD $0x6e25dd05 // fmul v5.4s, v8.4s, v5.4s
-	FMOVQ 2160(R0), F7
+	FMOVQ 2608(R0), F7
 	WORD $0x4ea7cc62 // fmls v2.4s, v3.4s, v7.4s
 	WORD $0x4ea7cc20 // fmls v0.4s, v1.4s, v7.4s
 	WORD $0x6e22dcc1 // fmul v1.4s, v6.4s, v2.4s
 	WORD $0x6e20dca0 // fmul v0.4s, v5.4s, v0.4s
-	FMOVQ 1248(R0), F2
+	FMOVQ 1712(R0), F2
 	WORD $0x4ea1d443 // fsub v3.4s, v2.4s, v1.4s
 	WORD $0x4ea0d442 // fsub v2.4s, v2.4s, v0.4s
 	WORD $0x6ea4e7c5 // fcmgt v5.4s, v30.4s, v4.4s
@@ -38552,42 +42994,42 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 2032(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
 	WORD $0x6e611d00 // bsl v0.16b, v8.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 2032(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1600(R0), F10
+	FMOVQ 2048(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
 	WORD $0x6e631d42 // bsl v2.16b, v10.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 2032(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1600(R0), F12
+	FMOVQ 2048(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
 	WORD $0x6e651d84 // bsl v4.16b, v12.16b, v5.16b
-	FMOVQ 1504(R0), F5
+	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F13
-	FMOVQ 1648(R0), F14
+	FMOVQ 2080(R0), F5
+	FMOVQ 2080(R0), F13
+	FMOVQ 2096(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -38595,16 +43037,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
-	FMOVQ 1664(R0), F16
+	FMOVQ 2112(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 1680(R0), F16
+	FMOVQ 2128(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1632(R0), F14
-	FMOVQ 1632(R0), F16
-	FMOVQ 1648(R0), F17
+	FMOVQ 2144(R0), F5
+	FMOVQ 2080(R0), F14
+	FMOVQ 2080(R0), F16
+	FMOVQ 2096(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -38612,16 +43054,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
-	FMOVQ 1664(R0), F19
+	FMOVQ 2112(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 1680(R0), F19
+	FMOVQ 2128(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 1696(R0), F14
-	FMOVQ 1632(R0), F17
-	FMOVQ 1632(R0), F19
-	FMOVQ 1648(R0), F20
+	FMOVQ 2144(R0), F14
+	FMOVQ 2080(R0), F17
+	FMOVQ 2080(R0), F19
+	FMOVQ 2096(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -38629,14 +43071,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 1664(R0), F22
+	FMOVQ 2112(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 1680(R0), F22
+	FMOVQ 2128(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 1696(R0), F17
-	FMOVQ 1712(R0), F20
+	FMOVQ 2144(R0), F17
+	FMOVQ 2160(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -38648,7 +43090,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 1728(R0), F17
+	FMOVQ 2176(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -38660,7 +43102,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 1744(R0), F14
+	FMOVQ 2192(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -38672,7 +43114,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 1760(R0), F17
+	FMOVQ 2208(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -38696,7 +43138,7 @@ several:
 	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
 	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
 	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	VMOV V5.B16, V14.B16
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
 	VMOV V5.B16, V8.B16
@@ -38707,7 +43149,7 @@ several:
 	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
 	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
 	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
 	VMOV V6.B16, V8.B16
@@ -38718,7 +43160,7 @@ several:
 	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
 	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
 	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
 	VMOV V6.B16, V8.B16
@@ -38730,7 +43172,7 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 1584(R0), F8
+	FMOVQ 2032(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
@@ -38744,7 +43186,7 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 2032(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
@@ -38758,7 +43200,7 @@ several:
 	WORD $0x6ee61c20 // bif v0.16b, v1.16b, v6.16b
 	FSTPQ (F2, F0), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
@@ -38782,20 +43224,20 @@ loop:
 	CMP $8, R2
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 2048(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1632(R0), F1
-	FMOVQ 1632(R0), F5
-	FMOVQ 1648(R0), F6
+	FMOVQ 2080(R0), F1
+	FMOVQ 2080(R0), F5
+	FMOVQ 2096(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -38803,26 +43245,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 1664(R0), F8
+	FMOVQ 2112(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 2128(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 1696(R0), F1
-	FMOVQ 1712(R0), F6
+	FMOVQ 2144(R0), F1
+	FMOVQ 2160(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 1728(R0), F1
+	FMOVQ 2176(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 1744(R0), F6
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 1760(R0), F1
+	FMOVQ 2208(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -38830,7 +43272,7 @@ loop:
 	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
 	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
 	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
-	FMOVQ 1248(R0), F1
+	FMOVQ 1712(R0), F1
 	VMOV V1.B16, V6.B16
 	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
 	VMOV V1.B16, V4.B16
@@ -38842,7 +43284,7 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 2032(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
@@ -38870,20 +43312,20 @@ underloop:
 	FMOVS F0, R2
 	NEGW R2, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F0
+	FMOVQ 2032(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 1600(R0), F2
+	FMOVQ 2048(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
 	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
-	FMOVQ 1504(R0), F2
+	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 1632(R0), F4
-	FMOVQ 1632(R0), F5
-	FMOVQ 1648(R0), F6
+	FMOVQ 2080(R0), F4
+	FMOVQ 2080(R0), F5
+	FMOVQ 2096(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -38891,26 +43333,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 1664(R0), F8
+	FMOVQ 2112(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 2128(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 1696(R0), F4
-	FMOVQ 1712(R0), F6
+	FMOVQ 2144(R0), F4
+	FMOVQ 2160(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 1728(R0), F4
+	FMOVQ 2176(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 1744(R0), F6
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 1760(R0), F4
+	FMOVQ 2208(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -38918,7 +43360,7 @@ underloop:
 	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
 	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
 	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	VMOV V4.B16, V6.B16
 	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
 	VMOV V4.B16, V3.B16
@@ -38930,7 +43372,7 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
@@ -38961,42 +43403,42 @@ several:
 	FLDPQ 0(R25), (F0, F1)
 	FLDPQ 32(R25), (F2, F3)
 	FLDPQ 64(R25), (F4, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 2032(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6ea1e4c6 // fcmgt v6.4s, v6.4s, v1.4s
-	FMOVQ 1600(R0), F8
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e420 // fcmgt v0.4s, v1.4s, v8.4s
 	WORD $0x6e611d00 // bsl v0.16b, v8.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211d28 // eor v8.16b, v9.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1584(R0), F1
+	FMOVQ 2032(R0), F1
 	WORD $0x6ea2e429 // fcmgt v9.4s, v1.4s, v2.4s
 	WORD $0x6ea3e421 // fcmgt v1.4s, v1.4s, v3.4s
-	FMOVQ 1600(R0), F10
+	FMOVQ 2048(R0), F10
 	WORD $0x6eaae44b // fcmgt v11.4s, v2.4s, v10.4s
 	WORD $0x6e621d4b // bsl v11.16b, v10.16b, v2.16b
 	WORD $0x6eaae462 // fcmgt v2.4s, v3.4s, v10.4s
 	WORD $0x6e631d42 // bsl v2.16b, v10.16b, v3.16b
-	FMOVQ 1504(R0), F3
+	FMOVQ 80(R0), F3
 	WORD $0x6e231d6a // eor v10.16b, v11.16b, v3.16b
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
-	FMOVQ 1584(R0), F3
+	FMOVQ 2032(R0), F3
 	WORD $0x6ea4e46b // fcmgt v11.4s, v3.4s, v4.4s
 	WORD $0x6ea5e463 // fcmgt v3.4s, v3.4s, v5.4s
-	FMOVQ 1600(R0), F12
+	FMOVQ 2048(R0), F12
 	WORD $0x6eace48d // fcmgt v13.4s, v4.4s, v12.4s
 	WORD $0x6e641d8d // bsl v13.16b, v12.16b, v4.16b
 	WORD $0x6eace4a4 // fcmgt v4.4s, v5.4s, v12.4s
 	WORD $0x6e651d84 // bsl v4.16b, v12.16b, v5.16b
-	FMOVQ 1504(R0), F5
+	FMOVQ 80(R0), F5
 	WORD $0x6e251dac // eor v12.16b, v13.16b, v5.16b
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
-	FMOVQ 1632(R0), F5
-	FMOVQ 1632(R0), F13
-	FMOVQ 1648(R0), F14
+	FMOVQ 2080(R0), F5
+	FMOVQ 2080(R0), F13
+	FMOVQ 2096(R0), F14
 	VMOV V13.B16, V15.B16
 	WORD $0x4e2ecd0f // fmla v15.4s, v8.4s, v14.4s
 	WORD $0x4e2ecc0d // fmla v13.4s, v0.4s, v14.4s
@@ -39004,16 +43446,16 @@ several:
 	WORD $0x4ea5d5a5 // fsub v5.4s, v13.4s, v5.4s
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x4f3755ad // shl v13.4s, v13.4s, #23
-	FMOVQ 1664(R0), F16
+	FMOVQ 2112(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 1680(R0), F16
+	FMOVQ 2128(R0), F16
 	WORD $0x4eb0cdc8 // fmls v8.4s, v14.4s, v16.4s
 	WORD $0x4eb0cca0 // fmls v0.4s, v5.4s, v16.4s
-	FMOVQ 1696(R0), F5
-	FMOVQ 1632(R0), F14
-	FMOVQ 1632(R0), F16
-	FMOVQ 1648(R0), F17
+	FMOVQ 2144(R0), F5
+	FMOVQ 2080(R0), F14
+	FMOVQ 2080(R0), F16
+	FMOVQ 2096(R0), F17
 	VMOV V16.B16, V18.B16
 	WORD $0x4e31cd52 // fmla v18.4s, v10.4s, v17.4s
 	WORD $0x4e31cc50 // fmla v16.4s, v2.4s, v17.4s
@@ -39021,16 +43463,16 @@ several:
 	WORD $0x4eaed60e // fsub v14.4s, v16.4s, v14.4s
 	WORD $0x4f375652 // shl v18.4s, v18.4s, #23
 	WORD $0x4f375610 // shl v16.4s, v16.4s, #23
-	FMOVQ 1664(R0), F19
+	FMOVQ 2112(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 1680(R0), F19
+	FMOVQ 2128(R0), F19
 	WORD $0x4eb3ce2a // fmls v10.4s, v17.4s, v19.4s
 	WORD $0x4eb3cdc2 // fmls v2.4s, v14.4s, v19.4s
-	FMOVQ 1696(R0), F14
-	FMOVQ 1632(R0), F17
-	FMOVQ 1632(R0), F19
-	FMOVQ 1648(R0), F20
+	FMOVQ 2144(R0), F14
+	FMOVQ 2080(R0), F17
+	FMOVQ 2080(R0), F19
+	FMOVQ 2096(R0), F20
 	VMOV V19.B16, V21.B16
 	WORD $0x4e34cd95 // fmla v21.4s, v12.4s, v20.4s
 	WORD $0x4e34cc93 // fmla v19.4s, v4.4s, v20.4s
@@ -39038,14 +43480,14 @@ several:
 	WORD $0x4eb1d671 // fsub v17.4s, v19.4s, v17.4s
 	WORD $0x4f3756b5 // shl v21.4s, v21.4s, #23
 	WORD $0x4f375673 // shl v19.4s, v19.4s, #23
-	FMOVQ 1664(R0), F22
+	FMOVQ 2112(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 1680(R0), F22
+	FMOVQ 2128(R0), F22
 	WORD $0x4eb6ce8c // fmls v12.4s, v20.4s, v22.4s
 	WORD $0x4eb6ce24 // fmls v4.4s, v17.4s, v22.4s
-	FMOVQ 1696(R0), F17
-	FMOVQ 1712(R0), F20
+	FMOVQ 2144(R0), F17
+	FMOVQ 2160(R0), F20
 	VMOV V20.B16, V22.B16
 	WORD $0x4e28ccb6 // fmla v22.4s, v5.4s, v8.4s
 	VMOV V20.B16, V23.B16
@@ -39057,7 +43499,7 @@ several:
 	VMOV V20.B16, V14.B16
 	WORD $0x4e2cce2e // fmla v14.4s, v17.4s, v12.4s
 	WORD $0x4e24ce34 // fmla v20.4s, v17.4s, v4.4s
-	FMOVQ 1728(R0), F17
+	FMOVQ 2176(R0), F17
 	VMOV V17.B16, V25.B16
 	WORD $0x4e28ced9 // fmla v25.4s, v22.4s, v8.4s
 	VMOV V17.B16, V22.B16
@@ -39069,7 +43511,7 @@ several:
 	VMOV V17.B16, V24.B16
 	WORD $0x4e2ccdd8 // fmla v24.4s, v14.4s, v12.4s
 	WORD $0x4e24ce91 // fmla v17.4s, v20.4s, v4.4s
-	FMOVQ 1744(R0), F14
+	FMOVQ 2192(R0), F14
 	VMOV V14.B16, V20.B16
 	WORD $0x4e28cf34 // fmla v20.4s, v25.4s, v8.4s
 	VMOV V14.B16, V25.B16
@@ -39081,7 +43523,7 @@ several:
 	VMOV V14.B16, V5.B16
 	WORD $0x4e2ccf05 // fmla v5.4s, v24.4s, v12.4s
 	WORD $0x4e24ce2e // fmla v14.4s, v17.4s, v4.4s
-	FMOVQ 1760(R0), F17
+	FMOVQ 2208(R0), F17
 	VMOV V17.B16, V24.B16
 	WORD $0x4e28ce98 // fmla v24.4s, v20.4s, v8.4s
 	VMOV V17.B16, V20.B16
@@ -39105,7 +43547,7 @@ several:
 	WORD $0x6e24de2e // fmul v14.4s, v17.4s, v4.4s
 	WORD $0x4e2cccac // fmla v12.4s, v5.4s, v12.4s
 	WORD $0x4e24cdc4 // fmla v4.4s, v14.4s, v4.4s
-	FMOVQ 1248(R0), F5
+	FMOVQ 1712(R0), F5
 	VMOV V5.B16, V14.B16
 	WORD $0x4e2fcd0e // fmla v14.4s, v8.4s, v15.4s
 	VMOV V5.B16, V8.B16
@@ -39116,7 +43558,7 @@ several:
 	WORD $0x6e28fca5 // fdiv v5.4s, v5.4s, v8.4s
 	WORD $0x4e671c00 // bic v0.16b, v0.16b, v7.16b
 	WORD $0x4e661ca5 // bic v5.16b, v5.16b, v6.16b
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e32cd47 // fmla v7.4s, v10.4s, v18.4s
 	VMOV V6.B16, V8.B16
@@ -39127,7 +43569,7 @@ several:
 	WORD $0x6e27fcc6 // fdiv v6.4s, v6.4s, v7.4s
 	WORD $0x4e691c42 // bic v2.16b, v2.16b, v9.16b
 	WORD $0x4e611cc1 // bic v1.16b, v6.16b, v1.16b
-	FMOVQ 1248(R0), F6
+	FMOVQ 1712(R0), F6
 	VMOV V6.B16, V7.B16
 	WORD $0x4e35cd87 // fmla v7.4s, v12.4s, v21.4s
 	VMOV V6.B16, V8.B16
@@ -39139,13 +43581,13 @@ several:
 	WORD $0x4e6b1c84 // bic v4.16b, v4.16b, v11.16b
 	WORD $0x4e631cc3 // bic v3.16b, v6.16b, v3.16b
 	FLDPQ 0(R25), (F6, F7)
-	FMOVQ 1584(R0), F8
+	FMOVQ 2032(R0), F8
 	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
 	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
 	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
 	WORD $0x6e671d06 // bsl v6.16b, v8.16b, v7.16b
-	FMOVQ 1248(R0), F7
-	FMOVQ 1600(R0), F8
+	FMOVQ 1712(R0), F7
+	FMOVQ 2048(R0), F8
 	WORD $0x6ea8e52a // fcmgt v10.4s, v9.4s, v8.4s
 	WORD $0x6e691d0a // bsl v10.16b, v8.16b, v9.16b
 	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
@@ -39167,13 +43609,13 @@ several:
 	WORD $0x6ee81cc5 // bif v5.16b, v6.16b, v8.16b
 	FSTPQ (F0, F5), 0(R1)
 	FLDPQ 32(R25), (F0, F5)
-	FMOVQ 1584(R0), F6
+	FMOVQ 2032(R0), F6
 	WORD $0x6ea0e4c7 // fcmgt v7.4s, v6.4s, v0.4s
 	WORD $0x6e601cc7 // bsl v7.16b, v6.16b, v0.16b
 	WORD $0x6ea5e4c0 // fcmgt v0.4s, v6.4s, v5.4s
 	WORD $0x6e651cc0 // bsl v0.16b, v6.16b, v5.16b
-	FMOVQ 1248(R0), F5
-	FMOVQ 1600(R0), F6
+	FMOVQ 1712(R0), F5
+	FMOVQ 2048(R0), F6
 	WORD $0x6ea6e4e8 // fcmgt v8.4s, v7.4s, v6.4s
 	WORD $0x6e671cc8 // bsl v8.16b, v6.16b, v7.16b
 	WORD $0x6ea6e407 // fcmgt v7.4s, v0.4s, v6.4s
@@ -39195,13 +43637,13 @@ several:
 	WORD $0x6ee61c41 // bif v1.16b, v2.16b, v6.16b
 	FSTPQ (F0, F1), 32(R1)
 	FLDPQ 64(R25), (F0, F1)
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
 	WORD $0x6e601c45 // bsl v5.16b, v2.16b, v0.16b
 	WORD $0x6ea1e440 // fcmgt v0.4s, v2.4s, v1.4s
 	WORD $0x6e611c40 // bsl v0.16b, v2.16b, v1.16b
-	FMOVQ 1248(R0), F1
-	FMOVQ 1600(R0), F2
+	FMOVQ 1712(R0), F1
+	FMOVQ 2048(R0), F2
 	WORD $0x6ea2e4a6 // fcmgt v6.4s, v5.4s, v2.4s
 	WORD $0x6e651c46 // bsl v6.16b, v2.16b, v5.16b
 	WORD $0x6ea2e405 // fcmgt v5.4s, v0.4s, v2.4s
@@ -39234,20 +43676,20 @@ loop:
 	CMP $8, R3
 	BLT underloop
 	FLDPQ 0(R25), (F0, F1)
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
 	WORD $0x6ea1e442 // fcmgt v2.4s, v2.4s, v1.4s
-	FMOVQ 1600(R0), F4
+	FMOVQ 2048(R0), F4
 	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
 	WORD $0x6e601c85 // bsl v5.16b, v4.16b, v0.16b
 	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
 	WORD $0x6e611c80 // bsl v0.16b, v4.16b, v1.16b
-	FMOVQ 1504(R0), F1
+	FMOVQ 80(R0), F1
 	WORD $0x6e211ca4 // eor v4.16b, v5.16b, v1.16b
 	WORD $0x6e211c00 // eor v0.16b, v0.16b, v1.16b
-	FMOVQ 1632(R0), F1
-	FMOVQ 1632(R0), F5
-	FMOVQ 1648(R0), F6
+	FMOVQ 2080(R0), F1
+	FMOVQ 2080(R0), F5
+	FMOVQ 2096(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc87 // fmla v7.4s, v4.4s, v6.4s
 	WORD $0x4e26cc05 // fmla v5.4s, v0.4s, v6.4s
@@ -39255,26 +43697,26 @@ loop:
 	WORD $0x4ea1d4a1 // fsub v1.4s, v5.4s, v1.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 1664(R0), F8
+	FMOVQ 2112(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 2128(R0), F8
 	WORD $0x4ea8ccc4 // fmls v4.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc20 // fmls v0.4s, v1.4s, v8.4s
-	FMOVQ 1696(R0), F1
-	FMOVQ 1712(R0), F6
+	FMOVQ 2144(R0), F1
+	FMOVQ 2160(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cc28 // fmla v8.4s, v1.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 1728(R0), F1
+	FMOVQ 2176(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
-	FMOVQ 1744(R0), F6
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e24cd28 // fmla v8.4s, v9.4s, v4.4s
 	WORD $0x4e20cc26 // fmla v6.4s, v1.4s, v0.4s
-	FMOVQ 1760(R0), F1
+	FMOVQ 2208(R0), F1
 	VMOV V1.B16, V9.B16
 	WORD $0x4e24cd09 // fmla v9.4s, v8.4s, v4.4s
 	WORD $0x4e20ccc1 // fmla v1.4s, v6.4s, v0.4s
@@ -39282,7 +43724,7 @@ loop:
 	WORD $0x6e20dc21 // fmul v1.4s, v1.4s, v0.4s
 	WORD $0x4e24ccc4 // fmla v4.4s, v6.4s, v4.4s
 	WORD $0x4e20cc20 // fmla v0.4s, v1.4s, v0.4s
-	FMOVQ 1248(R0), F1
+	FMOVQ 1712(R0), F1
 	VMOV V1.B16, V6.B16
 	WORD $0x4e27cc86 // fmla v6.4s, v4.4s, v7.4s
 	VMOV V1.B16, V4.B16
@@ -39294,13 +43736,13 @@ loop:
 	WORD $0x4e631c00 // bic v0.16b, v0.16b, v3.16b
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	FLDPQ 0(R25), (F2, F3)
-	FMOVQ 1584(R0), F4
+	FMOVQ 2032(R0), F4
 	WORD $0x6ea2e485 // fcmgt v5.4s, v4.4s, v2.4s
 	WORD $0x6e621c85 // bsl v5.16b, v4.16b, v2.16b
 	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
 	WORD $0x6e631c82 // bsl v2.16b, v4.16b, v3.16b
-	FMOVQ 1248(R0), F3
-	FMOVQ 1600(R0), F4
+	FMOVQ 1712(R0), F3
+	FMOVQ 2048(R0), F4
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e651c86 // bsl v6.16b, v4.16b, v5.16b
 	WORD $0x6ea4e445 // fcmgt v5.4s, v2.4s, v4.4s
@@ -39337,20 +43779,20 @@ underloop:
 	FMOVS F0, R3
 	NEGW R3, R26
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F0
+	FMOVQ 2032(R0), F0
 	WORD $0x6ebee401 // fcmgt v1.4s, v0.4s, v30.4s
 	WORD $0x6ebfe400 // fcmgt v0.4s, v0.4s, v31.4s
-	FMOVQ 1600(R0), F2
+	FMOVQ 2048(R0), F2
 	WORD $0x6ea2e7c3 // fcmgt v3.4s, v30.4s, v2.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ea2e7e4 // fcmgt v4.4s, v31.4s, v2.4s
 	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
-	FMOVQ 1504(R0), F2
+	FMOVQ 80(R0), F2
 	WORD $0x6e221c63 // eor v3.16b, v3.16b, v2.16b
 	WORD $0x6e221c82 // eor v2.16b, v4.16b, v2.16b
-	FMOVQ 1632(R0), F4
-	FMOVQ 1632(R0), F5
-	FMOVQ 1648(R0), F6
+	FMOVQ 2080(R0), F4
+	FMOVQ 2080(R0), F5
+	FMOVQ 2096(R0), F6
 	VMOV V5.B16, V7.B16
 	WORD $0x4e26cc67 // fmla v7.4s, v3.4s, v6.4s
 	WORD $0x4e26cc45 // fmla v5.4s, v2.4s, v6.4s
@@ -39358,26 +43800,26 @@ underloop:
 	WORD $0x4ea4d4a4 // fsub v4.4s, v5.4s, v4.4s
 	WORD $0x4f3754e7 // shl v7.4s, v7.4s, #23
 	WORD $0x4f3754a5 // shl v5.4s, v5.4s, #23
-	FMOVQ 1664(R0), F8
+	FMOVQ 2112(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 1680(R0), F8
+	FMOVQ 2128(R0), F8
 	WORD $0x4ea8ccc3 // fmls v3.4s, v6.4s, v8.4s
 	WORD $0x4ea8cc82 // fmls v2.4s, v4.4s, v8.4s
-	FMOVQ 1696(R0), F4
-	FMOVQ 1712(R0), F6
+	FMOVQ 2144(R0), F4
+	FMOVQ 2160(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cc88 // fmla v8.4s, v4.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 1728(R0), F4
+	FMOVQ 2176(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
-	FMOVQ 1744(R0), F6
+	FMOVQ 2192(R0), F6
 	VMOV V6.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
 	WORD $0x4e22cc86 // fmla v6.4s, v4.4s, v2.4s
-	FMOVQ 1760(R0), F4
+	FMOVQ 2208(R0), F4
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd09 // fmla v9.4s, v8.4s, v3.4s
 	WORD $0x4e22ccc4 // fmla v4.4s, v6.4s, v2.4s
@@ -39385,7 +43827,7 @@ underloop:
 	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
 	WORD $0x4e23ccc3 // fmla v3.4s, v6.4s, v3.4s
 	WORD $0x4e22cc82 // fmla v2.4s, v4.4s, v2.4s
-	FMOVQ 1248(R0), F4
+	FMOVQ 1712(R0), F4
 	VMOV V4.B16, V6.B16
 	WORD $0x4e27cc66 // fmla v6.4s, v3.4s, v7.4s
 	VMOV V4.B16, V3.B16
@@ -39397,13 +43839,13 @@ underloop:
 	WORD $0x4e611c41 // bic v1.16b, v2.16b, v1.16b
 	WORD $0x4e601c60 // bic v0.16b, v3.16b, v0.16b
 	CALL loadFirst<>(SB) // R25, R26, V30, V31
-	FMOVQ 1584(R0), F2
+	FMOVQ 2032(R0), F2
 	WORD $0x6ebee443 // fcmgt v3.4s, v2.4s, v30.4s
 	WORD $0x6e7e1c43 // bsl v3.16b, v2.16b, v30.16b
 	WORD $0x6ebfe444 // fcmgt v4.4s, v2.4s, v31.4s
 	WORD $0x6e7f1c44 // bsl v4.16b, v2.16b, v31.16b
-	FMOVQ 1248(R0), F2
-	FMOVQ 1600(R0), F5
+	FMOVQ 1712(R0), F2
+	FMOVQ 2048(R0), F5
 	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
 	WORD $0x6e631ca6 // bsl v6.16b, v5.16b, v3.16b
 	WORD $0x6ea5e483 // fcmgt v3.4s, v4.4s, v5.4s
@@ -39536,10 +43978,10 @@ TEXT ·softmaxRowsVec256(SB), $0-92
 	LSL $2, R3, R3
 	FMOVS scale+88(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2032(R0), F1
-	FMOVQ 2048(R0), F2
+	FMOVQ 2480(R0), F1
+	FMOVQ 2496(R0), F2
 	MOVD stats_base+24(FP), R4
-	FMOVQ 2176(R0), F3
+	FMOVQ 2624(R0), F3
 
 row:
 	VMOV V3.B16, V4.B16
@@ -39615,11 +44057,11 @@ topend:
 	WORD $0x6e671ca4 // bsl v4.16b, v5.16b, v7.16b
 	WORD $0x6ea4e505 // fcmgt v5.4s, v8.4s, v4.4s
 	WORD $0x6e641d05 // bsl v5.16b, v8.16b, v4.16b
-	FMOVQ 384(R0), F4
+	FMOVQ 848(R0), F4
 	WORD $0x4e0400a4 // tbl v4.16b, {v5.16b}, v4.16b
 	WORD $0x6ea4e4a6 // fcmgt v6.4s, v5.4s, v4.4s
 	WORD $0x6e641ca6 // bsl v6.16b, v5.16b, v4.16b
-	FMOVQ 448(R0), F4
+	FMOVQ 912(R0), F4
 	WORD $0x4e0400c4 // tbl v4.16b, {v6.16b}, v4.16b
 	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
 	WORD $0x6e641cc5 // bsl v5.16b, v6.16b, v4.16b
@@ -39647,14 +44089,14 @@ power:
 	WORD $0x4ea4d58c // fsub v12.4s, v12.4s, v4.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2064(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x6ea8e42e // fcmgt v14.4s, v1.4s, v8.4s
 	WORD $0x6e681c2e // bsl v14.16b, v1.16b, v8.16b
 	WORD $0x6eaae428 // fcmgt v8.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c28 // bsl v8.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d50f // fadd v15.4s, v8.4s, v2.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2512(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -39669,7 +44111,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2080(R0), F19
+	FMOVQ 2528(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -39677,7 +44119,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2096(R0), F16
+	FMOVQ 2544(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -39685,7 +44127,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2112(R0), F13
+	FMOVQ 2560(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -39693,7 +44135,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2128(R0), F16
+	FMOVQ 2576(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -39701,7 +44143,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1248(R0), F13
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -39709,14 +44151,14 @@ power:
 	VMOV V13.B16, V8.B16
 	WORD $0x4e31cec8 // fmla v8.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2144(R0), F11
+	FMOVQ 2592(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2144(R0), F14
+	FMOVQ 2592(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -39756,14 +44198,14 @@ powerrest:
 	WORD $0x4ea4d604 // fsub v4.4s, v16.4s, v4.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2512(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2064(R0), F19
+	FMOVQ 2512(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea4e42f // fcmgt v15.4s, v1.4s, v4.4s
@@ -39778,7 +44220,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2080(R0), F22
+	FMOVQ 2528(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -39786,7 +44228,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2096(R0), F19
+	FMOVQ 2544(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -39794,7 +44236,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2112(R0), F16
+	FMOVQ 2560(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -39802,7 +44244,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2128(R0), F19
+	FMOVQ 2576(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -39810,7 +44252,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1248(R0), F16
+	FMOVQ 1712(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -39818,14 +44260,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2144(R0), F15
+	FMOVQ 2592(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2144(R0), F17
+	FMOVQ 2592(R0), F17
 	WORD $0x4eb18484 // add v4.4s, v4.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375484 // shl v4.4s, v4.4s, #23
@@ -39861,13 +44303,13 @@ clearend:
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 384(R0), F5
+	FMOVQ 848(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 448(R0), F5
+	FMOVQ 912(R0), F5
 	WORD $0x4e050085 // tbl v5.16b, {v4.16b}, v5.16b
 	WORD $0x4e25d484 // fadd v4.4s, v4.4s, v5.4s
-	FMOVQ 2192(R0), F5
+	FMOVQ 2640(R0), F5
 	WORD $0x6e24fca7 // fdiv v7.4s, v5.4s, v4.4s
 	VMOV V7.S[0], V5.S[0]
 	WORD $0x4e26e486 // fcmeq v6.4s, v4.4s, v6.4s
@@ -39896,8 +44338,8 @@ TEXT ·softmaxRowsGradVec256(SB), $0-120
 	LSL $2, R4, R4
 	FMOVS scale+112(FP), F0
 	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	FMOVQ 2032(R0), F1
-	FMOVQ 2048(R0), F2
+	FMOVQ 2480(R0), F1
+	FMOVQ 2496(R0), F2
 	MOVD stats_base+48(FP), R5
 
 row:
@@ -39926,14 +44368,14 @@ power:
 	WORD $0x4ea3d58c // fsub v12.4s, v12.4s, v3.4s
 	WORD $0x6e20dd6b // fmul v11.4s, v11.4s, v0.4s
 	WORD $0x6e20dd8c // fmul v12.4s, v12.4s, v0.4s
-	FMOVQ 2064(R0), F13
+	FMOVQ 2512(R0), F13
 	WORD $0x6ea9e42e // fcmgt v14.4s, v1.4s, v9.4s
 	WORD $0x6e691c2e // bsl v14.16b, v1.16b, v9.16b
 	WORD $0x6eaae429 // fcmgt v9.4s, v1.4s, v10.4s
 	WORD $0x6e6a1c29 // bsl v9.16b, v1.16b, v10.16b
 	WORD $0x4e22d5ca // fadd v10.4s, v14.4s, v2.4s
 	WORD $0x4e22d52f // fadd v15.4s, v9.4s, v2.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2512(R0), F16
 	WORD $0x6eabe431 // fcmgt v17.4s, v1.4s, v11.4s
 	WORD $0x6e6b1c31 // bsl v17.16b, v1.16b, v11.16b
 	WORD $0x6eace42b // fcmgt v11.4s, v1.4s, v12.4s
@@ -39948,7 +44390,7 @@ power:
 	WORD $0x4ea2d654 // fsub v20.4s, v18.4s, v2.4s
 	WORD $0x4eb3d631 // fsub v17.4s, v17.4s, v19.4s
 	WORD $0x4eb4d56b // fsub v11.4s, v11.4s, v20.4s
-	FMOVQ 2080(R0), F19
+	FMOVQ 2528(R0), F19
 	VMOV V19.B16, V20.B16
 	WORD $0x4e2ecdb4 // fmla v20.4s, v13.4s, v14.4s
 	VMOV V19.B16, V21.B16
@@ -39956,7 +44398,7 @@ power:
 	VMOV V19.B16, V13.B16
 	WORD $0x4e31ce0d // fmla v13.4s, v16.4s, v17.4s
 	WORD $0x4e2bce13 // fmla v19.4s, v16.4s, v11.4s
-	FMOVQ 2096(R0), F16
+	FMOVQ 2544(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e2ece96 // fmla v22.4s, v20.4s, v14.4s
 	VMOV V16.B16, V20.B16
@@ -39964,7 +44406,7 @@ power:
 	VMOV V16.B16, V21.B16
 	WORD $0x4e31cdb5 // fmla v21.4s, v13.4s, v17.4s
 	WORD $0x4e2bce70 // fmla v16.4s, v19.4s, v11.4s
-	FMOVQ 2112(R0), F13
+	FMOVQ 2560(R0), F13
 	VMOV V13.B16, V19.B16
 	WORD $0x4e2eced3 // fmla v19.4s, v22.4s, v14.4s
 	VMOV V13.B16, V22.B16
@@ -39972,7 +44414,7 @@ power:
 	VMOV V13.B16, V20.B16
 	WORD $0x4e31ceb4 // fmla v20.4s, v21.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2128(R0), F16
+	FMOVQ 2576(R0), F16
 	VMOV V16.B16, V21.B16
 	WORD $0x4e2ece75 // fmla v21.4s, v19.4s, v14.4s
 	VMOV V16.B16, V19.B16
@@ -39980,7 +44422,7 @@ power:
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31ce96 // fmla v22.4s, v20.4s, v17.4s
 	WORD $0x4e2bcdb0 // fmla v16.4s, v13.4s, v11.4s
-	FMOVQ 1248(R0), F13
+	FMOVQ 1712(R0), F13
 	VMOV V13.B16, V20.B16
 	WORD $0x4e2eceb4 // fmla v20.4s, v21.4s, v14.4s
 	VMOV V13.B16, V14.B16
@@ -39988,14 +44430,14 @@ power:
 	VMOV V13.B16, V9.B16
 	WORD $0x4e31cec9 // fmla v9.4s, v22.4s, v17.4s
 	WORD $0x4e2bce0d // fmla v13.4s, v16.4s, v11.4s
-	FMOVQ 2144(R0), F11
+	FMOVQ 2592(R0), F11
 	WORD $0x4eab854a // add v10.4s, v10.4s, v11.4s
 	WORD $0x4eab85eb // add v11.4s, v15.4s, v11.4s
 	WORD $0x4f37554a // shl v10.4s, v10.4s, #23
 	WORD $0x4f37556b // shl v11.4s, v11.4s, #23
 	WORD $0x6e2ade8a // fmul v10.4s, v20.4s, v10.4s
 	WORD $0x6e2bddcb // fmul v11.4s, v14.4s, v11.4s
-	FMOVQ 2144(R0), F14
+	FMOVQ 2592(R0), F14
 	WORD $0x4eae858c // add v12.4s, v12.4s, v14.4s
 	WORD $0x4eae864e // add v14.4s, v18.4s, v14.4s
 	WORD $0x4f37558c // shl v12.4s, v12.4s, #23
@@ -40050,14 +44492,14 @@ powerrest:
 	WORD $0x4ea3d603 // fsub v3.4s, v16.4s, v3.4s
 	WORD $0x6e20ddef // fmul v15.4s, v15.4s, v0.4s
 	WORD $0x6e20dc63 // fmul v3.4s, v3.4s, v0.4s
-	FMOVQ 2064(R0), F16
+	FMOVQ 2512(R0), F16
 	WORD $0x6eade431 // fcmgt v17.4s, v1.4s, v13.4s
 	WORD $0x6e6d1c31 // bsl v17.16b, v1.16b, v13.16b
 	WORD $0x6eaee42d // fcmgt v13.4s, v1.4s, v14.4s
 	WORD $0x6e6e1c2d // bsl v13.16b, v1.16b, v14.16b
 	WORD $0x4e22d62e // fadd v14.4s, v17.4s, v2.4s
 	WORD $0x4e22d5b2 // fadd v18.4s, v13.4s, v2.4s
-	FMOVQ 2064(R0), F19
+	FMOVQ 2512(R0), F19
 	WORD $0x6eafe434 // fcmgt v20.4s, v1.4s, v15.4s
 	WORD $0x6e6f1c34 // bsl v20.16b, v1.16b, v15.16b
 	WORD $0x6ea3e42f // fcmgt v15.4s, v1.4s, v3.4s
@@ -40072,7 +44514,7 @@ powerrest:
 	WORD $0x4ea2d6b7 // fsub v23.4s, v21.4s, v2.4s
 	WORD $0x4eb6d694 // fsub v20.4s, v20.4s, v22.4s
 	WORD $0x4eb7d5ef // fsub v15.4s, v15.4s, v23.4s
-	FMOVQ 2080(R0), F22
+	FMOVQ 2528(R0), F22
 	VMOV V22.B16, V23.B16
 	WORD $0x4e31ce17 // fmla v23.4s, v16.4s, v17.4s
 	VMOV V22.B16, V24.B16
@@ -40080,7 +44522,7 @@ powerrest:
 	VMOV V22.B16, V16.B16
 	WORD $0x4e34ce70 // fmla v16.4s, v19.4s, v20.4s
 	WORD $0x4e2fce76 // fmla v22.4s, v19.4s, v15.4s
-	FMOVQ 2096(R0), F19
+	FMOVQ 2544(R0), F19
 	VMOV V19.B16, V25.B16
 	WORD $0x4e31cef9 // fmla v25.4s, v23.4s, v17.4s
 	VMOV V19.B16, V23.B16
@@ -40088,7 +44530,7 @@ powerrest:
 	VMOV V19.B16, V24.B16
 	WORD $0x4e34ce18 // fmla v24.4s, v16.4s, v20.4s
 	WORD $0x4e2fced3 // fmla v19.4s, v22.4s, v15.4s
-	FMOVQ 2112(R0), F16
+	FMOVQ 2560(R0), F16
 	VMOV V16.B16, V22.B16
 	WORD $0x4e31cf36 // fmla v22.4s, v25.4s, v17.4s
 	VMOV V16.B16, V25.B16
@@ -40096,7 +44538,7 @@ powerrest:
 	VMOV V16.B16, V23.B16
 	WORD $0x4e34cf17 // fmla v23.4s, v24.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2128(R0), F19
+	FMOVQ 2576(R0), F19
 	VMOV V19.B16, V24.B16
 	WORD $0x4e31ced8 // fmla v24.4s, v22.4s, v17.4s
 	VMOV V19.B16, V22.B16
@@ -40104,7 +44546,7 @@ powerrest:
 	VMOV V19.B16, V25.B16
 	WORD $0x4e34cef9 // fmla v25.4s, v23.4s, v20.4s
 	WORD $0x4e2fce13 // fmla v19.4s, v16.4s, v15.4s
-	FMOVQ 1248(R0), F16
+	FMOVQ 1712(R0), F16
 	VMOV V16.B16, V23.B16
 	WORD $0x4e31cf17 // fmla v23.4s, v24.4s, v17.4s
 	VMOV V16.B16, V17.B16
@@ -40112,14 +44554,14 @@ powerrest:
 	VMOV V16.B16, V13.B16
 	WORD $0x4e34cf2d // fmla v13.4s, v25.4s, v20.4s
 	WORD $0x4e2fce70 // fmla v16.4s, v19.4s, v15.4s
-	FMOVQ 2144(R0), F15
+	FMOVQ 2592(R0), F15
 	WORD $0x4eaf85ce // add v14.4s, v14.4s, v15.4s
 	WORD $0x4eaf864f // add v15.4s, v18.4s, v15.4s
 	WORD $0x4f3755ce // shl v14.4s, v14.4s, #23
 	WORD $0x4f3755ef // shl v15.4s, v15.4s, #23
 	WORD $0x6e2edeee // fmul v14.4s, v23.4s, v14.4s
 	WORD $0x6e2fde2f // fmul v15.4s, v17.4s, v15.4s
-	FMOVQ 2144(R0), F17
+	FMOVQ 2592(R0), F17
 	WORD $0x4eb18463 // add v3.4s, v3.4s, v17.4s
 	WORD $0x4eb186b1 // add v17.4s, v21.4s, v17.4s
 	WORD $0x4f375463 // shl v3.4s, v3.4s, #23
@@ -40155,10 +44597,10 @@ powerend:
 	WORD $0x4e28d4c4 // fadd v4.4s, v6.4s, v8.4s
 	WORD $0x6f00e405 // movi v5.2d, #0x0
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 384(R0), F4
+	FMOVQ 848(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
-	FMOVQ 448(R0), F4
+	FMOVQ 912(R0), F4
 	WORD $0x4e040064 // tbl v4.16b, {v3.16b}, v4.16b
 	WORD $0x4e24d463 // fadd v3.4s, v3.4s, v4.4s
 	WORD $0x4e25d464 // fadd v4.4s, v3.4s, v5.4s
@@ -40278,8 +44720,8 @@ TEXT ·dropVec256(SB), $0-72
 	MOVD $constants<>(SB), R0
 	MOVD dst_base+0(FP), R1
 	MOVD x_base+24(FP), R2
-	FMOVQ 2208(R0), F0
-	FMOVQ 2224(R0), F1
+	FMOVQ 2656(R0), F0
+	FMOVQ 2672(R0), F1
 	FMOVD first+56(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -40296,12 +44738,12 @@ loop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08485 // add v5.2d, v4.2d, v0.2d
 	WORD $0x4ee18486 // add v6.2d, v4.2d, v1.2d
-	FMOVQ 2240(R0), F7
+	FMOVQ 2688(R0), F7
 	WORD $0x4e8618a5 // uzp1 v5.4s, v5.4s, v6.4s
 	WORD $0x4e8718e6 // uzp1 v6.4s, v7.4s, v7.4s
 	WORD $0x2ea6c0a7 // umull v7.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e841888 // uzp1 v8.4s, v4.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c109 // umull v9.2d, v8.2s, v6.2s
@@ -40318,16 +44760,16 @@ loop:
 	WORD $0x6e231d8c // eor v12.16b, v12.16b, v3.16b
 	WORD $0x6e2b1c8b // eor v11.16b, v4.16b, v11.16b
 	WORD $0x6e2c1c84 // eor v4.16b, v4.16b, v12.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e8a1908 // uzp1 v8.4s, v8.4s, v10.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac10c // umull v12.2d, v8.2s, v10.2s
 	WORD $0x6eaac108 // umull2 v8.2d, v8.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac08b // umull v11.2d, v4.2s, v10.2s
@@ -40344,16 +44786,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2a1ce7 // eor v7.16b, v7.16b, v10.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8a1949 // uzp1 v9.4s, v10.4s, v10.4s
 	WORD $0x2ea9c0ca // umull v10.2d, v6.2s, v9.2s
 	WORD $0x6ea9c0c6 // umull2 v6.2d, v6.4s, v9.4s
-	FMOVQ 2256(R0), F9
+	FMOVQ 2704(R0), F9
 	WORD $0x4e8518e5 // uzp1 v5.4s, v7.4s, v5.4s
 	WORD $0x4e891927 // uzp1 v7.4s, v9.4s, v9.4s
 	WORD $0x2ea7c0a9 // umull v9.2d, v5.2s, v7.2s
@@ -40370,16 +44812,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1d08 // eor v8.16b, v8.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e8418e4 // uzp1 v4.4s, v7.4s, v4.4s
 	WORD $0x4e8c1987 // uzp1 v7.4s, v12.4s, v12.4s
 	WORD $0x2ea7c08c // umull v12.2d, v4.2s, v7.2s
 	WORD $0x6ea7c084 // umull2 v4.2d, v4.4s, v7.4s
-	FMOVQ 2256(R0), F7
+	FMOVQ 2704(R0), F7
 	WORD $0x4e881968 // uzp1 v8.4s, v11.4s, v8.4s
 	WORD $0x4e8718e7 // uzp1 v7.4s, v7.4s, v7.4s
 	WORD $0x2ea7c10b // umull v11.2d, v8.2s, v7.2s
@@ -40396,16 +44838,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -40422,16 +44864,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -40448,16 +44890,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1ca5 // eor v5.16b, v5.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e861906 // uzp1 v6.4s, v8.4s, v6.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0a9 // umull v9.2d, v5.2s, v8.2s
@@ -40474,16 +44916,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1ce7 // eor v7.16b, v7.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e841904 // uzp1 v4.4s, v8.4s, v4.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c08c // umull v12.2d, v4.2s, v8.2s
 	WORD $0x6ea8c084 // umull2 v4.2d, v4.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e871967 // uzp1 v7.4s, v11.4s, v7.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0eb // umull v11.2d, v7.2s, v8.2s
@@ -40500,16 +44942,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2d1cc6 // eor v6.16b, v6.16b, v13.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e851905 // uzp1 v5.4s, v8.4s, v5.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0aa // umull v10.2d, v5.2s, v8.2s
 	WORD $0x6ea8c0a5 // umull2 v5.2d, v5.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c0c9 // umull v9.2d, v6.2s, v8.2s
@@ -40526,16 +44968,16 @@ loop:
 	WORD $0x6e231dad // eor v13.16b, v13.16b, v3.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2d1c84 // eor v4.16b, v4.16b, v13.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac8442 // add v2.4s, v2.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8463 // add v3.4s, v3.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e871907 // uzp1 v7.4s, v8.4s, v7.4s
 	WORD $0x4e8c1988 // uzp1 v8.4s, v12.4s, v12.4s
 	WORD $0x2ea8c0ec // umull v12.2d, v7.2s, v8.2s
 	WORD $0x6ea8c0e7 // umull2 v7.2d, v7.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e841964 // uzp1 v4.4s, v11.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c08b // umull v11.2d, v4.2s, v8.2s
@@ -40554,15 +44996,15 @@ loop:
 	WORD $0x6e231ca3 // eor v3.16b, v5.16b, v3.16b
 	WORD $0x4f605565 // shl v5.2d, v11.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2304(R0), F9
+	FMOVQ 2752(R0), F9
 	WORD $0x6e651d09 // bsl v9.16b, v8.16b, v5.16b
-	FMOVQ 2304(R0), F5
+	FMOVQ 2752(R0), F5
 	WORD $0x6e641c45 // bsl v5.16b, v2.16b, v4.16b
 	WORD $0x4f605582 // shl v2.2d, v12.2d, #32
 	WORD $0x4f6054e4 // shl v4.2d, v7.2d, #32
-	FMOVQ 2304(R0), F7
+	FMOVQ 2752(R0), F7
 	WORD $0x6e621cc7 // bsl v7.16b, v6.16b, v2.16b
-	FMOVQ 2304(R0), F2
+	FMOVQ 2752(R0), F2
 	WORD $0x6e641c62 // bsl v2.16b, v3.16b, v4.16b
 	WORD $0x4ec73923 // zip1 v3.2d, v9.2d, v7.2d
 	WORD $0x4ec238a4 // zip1 v4.2d, v5.2d, v2.2d
@@ -40606,7 +45048,7 @@ loop:
 	WORD $0x6ee51c83 // bif v3.16b, v4.16b, v5.16b
 	WORD $0x6ee61c82 // bif v2.16b, v4.16b, v6.16b
 	FSTPQ (F3, F2), 32(R1)
-	FMOVQ 2320(R0), F2
+	FMOVQ 2768(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $64, R1, R1
@@ -40641,12 +45083,12 @@ underloop:
 	WORD $0x6f00e404 // movi v4.2d, #0x0
 	WORD $0x4ee08480 // add v0.2d, v4.2d, v0.2d
 	WORD $0x4ee18481 // add v1.2d, v4.2d, v1.2d
-	FMOVQ 2240(R0), F5
+	FMOVQ 2688(R0), F5
 	WORD $0x4e811800 // uzp1 v0.4s, v0.4s, v1.4s
 	WORD $0x4e8518a1 // uzp1 v1.4s, v5.4s, v5.4s
 	WORD $0x2ea1c005 // umull v5.2d, v0.2s, v1.2s
 	WORD $0x6ea1c000 // umull2 v0.2d, v0.4s, v1.4s
-	FMOVQ 2256(R0), F1
+	FMOVQ 2704(R0), F1
 	WORD $0x4e841886 // uzp1 v6.4s, v4.4s, v4.4s
 	WORD $0x4e811821 // uzp1 v1.4s, v1.4s, v1.4s
 	WORD $0x2ea1c0c7 // umull v7.2d, v6.2s, v1.2s
@@ -40663,16 +45105,16 @@ underloop:
 	WORD $0x6e231d4a // eor v10.16b, v10.16b, v3.16b
 	WORD $0x6e291c89 // eor v9.16b, v4.16b, v9.16b
 	WORD $0x6e2a1c84 // eor v4.16b, v4.16b, v10.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e8818c6 // uzp1 v6.4s, v6.4s, v8.4s
 	WORD $0x4e8a1948 // uzp1 v8.4s, v10.4s, v10.4s
 	WORD $0x2ea8c0ca // umull v10.2d, v6.2s, v8.2s
 	WORD $0x6ea8c0c6 // umull2 v6.2d, v6.4s, v8.4s
-	FMOVQ 2256(R0), F8
+	FMOVQ 2704(R0), F8
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e881908 // uzp1 v8.4s, v8.4s, v8.4s
 	WORD $0x2ea8c089 // umull v9.2d, v4.2s, v8.2s
@@ -40689,16 +45131,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2688(R0), F8
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e881907 // uzp1 v7.4s, v8.4s, v8.4s
 	WORD $0x2ea7c028 // umull v8.2d, v1.2s, v7.2s
 	WORD $0x6ea7c021 // umull2 v1.2d, v1.4s, v7.4s
-	FMOVQ 2256(R0), F7
+	FMOVQ 2704(R0), F7
 	WORD $0x4e8018a0 // uzp1 v0.4s, v5.4s, v0.4s
 	WORD $0x4e8718e5 // uzp1 v5.4s, v7.4s, v7.4s
 	WORD $0x2ea5c007 // umull v7.2d, v0.2s, v5.2s
@@ -40715,16 +45157,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e8418a4 // uzp1 v4.4s, v5.4s, v4.4s
 	WORD $0x4e8a1945 // uzp1 v5.4s, v10.4s, v10.4s
 	WORD $0x2ea5c08a // umull v10.2d, v4.2s, v5.2s
 	WORD $0x6ea5c084 // umull2 v4.2d, v4.4s, v5.4s
-	FMOVQ 2256(R0), F5
+	FMOVQ 2704(R0), F5
 	WORD $0x4e861926 // uzp1 v6.4s, v9.4s, v6.4s
 	WORD $0x4e8518a5 // uzp1 v5.4s, v5.4s, v5.4s
 	WORD $0x2ea5c0c9 // umull v9.2d, v6.2s, v5.2s
@@ -40741,16 +45183,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2688(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -40767,16 +45209,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -40793,16 +45235,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c00 // eor v0.16b, v0.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2688(R0), F8
 	WORD $0x4e8118c1 // uzp1 v1.4s, v6.4s, v1.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c028 // umull v8.2d, v1.2s, v6.2s
 	WORD $0x6ea6c021 // umull2 v1.2d, v1.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e8018e0 // uzp1 v0.4s, v7.4s, v0.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c007 // umull v7.2d, v0.2s, v6.2s
@@ -40819,16 +45261,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1ca5 // eor v5.16b, v5.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e8418c4 // uzp1 v4.4s, v6.4s, v4.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c08a // umull v10.2d, v4.2s, v6.2s
 	WORD $0x6ea6c084 // umull2 v4.2d, v4.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
@@ -40845,16 +45287,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e271d07 // eor v7.16b, v8.16b, v7.16b
 	WORD $0x6e2b1c21 // eor v1.16b, v1.16b, v11.16b
-	FMOVQ 2272(R0), F8
+	FMOVQ 2720(R0), F8
 	WORD $0x4ea88442 // add v2.4s, v2.4s, v8.4s
-	FMOVQ 2288(R0), F8
+	FMOVQ 2736(R0), F8
 	WORD $0x4ea88463 // add v3.4s, v3.4s, v8.4s
-	FMOVQ 2240(R0), F8
+	FMOVQ 2688(R0), F8
 	WORD $0x4e8018c0 // uzp1 v0.4s, v6.4s, v0.4s
 	WORD $0x4e881906 // uzp1 v6.4s, v8.4s, v8.4s
 	WORD $0x2ea6c008 // umull v8.2d, v0.2s, v6.2s
 	WORD $0x6ea6c000 // umull2 v0.2d, v0.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e8118e1 // uzp1 v1.4s, v7.4s, v1.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c027 // umull v7.2d, v1.2s, v6.2s
@@ -40871,16 +45313,16 @@ underloop:
 	WORD $0x6e231d6b // eor v11.16b, v11.16b, v3.16b
 	WORD $0x6e291d49 // eor v9.16b, v10.16b, v9.16b
 	WORD $0x6e2b1c84 // eor v4.16b, v4.16b, v11.16b
-	FMOVQ 2272(R0), F10
+	FMOVQ 2720(R0), F10
 	WORD $0x4eaa8442 // add v2.4s, v2.4s, v10.4s
-	FMOVQ 2288(R0), F10
+	FMOVQ 2736(R0), F10
 	WORD $0x4eaa8463 // add v3.4s, v3.4s, v10.4s
-	FMOVQ 2240(R0), F10
+	FMOVQ 2688(R0), F10
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e8a1946 // uzp1 v6.4s, v10.4s, v10.4s
 	WORD $0x2ea6c0aa // umull v10.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e841924 // uzp1 v4.4s, v9.4s, v4.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c089 // umull v9.2d, v4.2s, v6.2s
@@ -40899,15 +45341,15 @@ underloop:
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
 	WORD $0x4f605523 // shl v3.2d, v9.2d, #32
 	WORD $0x4f605484 // shl v4.2d, v4.2d, #32
-	FMOVQ 2304(R0), F7
+	FMOVQ 2752(R0), F7
 	WORD $0x6e631cc7 // bsl v7.16b, v6.16b, v3.16b
-	FMOVQ 2304(R0), F3
+	FMOVQ 2752(R0), F3
 	WORD $0x6e641c23 // bsl v3.16b, v1.16b, v4.16b
 	WORD $0x4f605541 // shl v1.2d, v10.2d, #32
 	WORD $0x4f6054a4 // shl v4.2d, v5.2d, #32
-	FMOVQ 2304(R0), F5
+	FMOVQ 2752(R0), F5
 	WORD $0x6e611c45 // bsl v5.16b, v2.16b, v1.16b
-	FMOVQ 2304(R0), F1
+	FMOVQ 2752(R0), F1
 	WORD $0x6e641c01 // bsl v1.16b, v0.16b, v4.16b
 	WORD $0x4ec538e0 // zip1 v0.2d, v7.2d, v5.2d
 	WORD $0x4ec13862 // zip1 v2.2d, v3.2d, v1.2d
@@ -41733,7 +46175,7 @@ TEXT ·pack64Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2336(R0), F0
+	FMOVQ 2784(R0), F0
 	FMOVQ 0(R0), F1
 	FLDPQ 0(R2), (F2, F3)
 	WORD $0x4e201c44 // and v4.16b, v2.16b, v0.16b
@@ -41907,18 +46349,18 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -41967,7 +46409,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2336(R0), F5
+	FMOVQ 2784(R0), F5
 	FLDPQ 0(R2), (F7, F8)
 	WORD $0x4e251ce9 // and v9.16b, v7.16b, v5.16b
 	WORD $0x4e251d0a // and v10.16b, v8.16b, v5.16b
@@ -42350,41 +46792,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d21 // orr v1.16b, v9.16b, v1.16b
 	WORD $0x4ea01d40 // orr v0.16b, v10.16b, v0.16b
-	FMOVQ 2352(R0), F2
-	FMOVQ 2352(R0), F3
+	FMOVQ 2800(R0), F2
+	FMOVQ 2800(R0), F3
 	WORD $0x4e0200e2 // tbl v2.16b, {v7.16b}, v2.16b
 	WORD $0x4e030103 // tbl v3.16b, {v8.16b}, v3.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2816(R0), F4
+	FMOVQ 2832(R0), F5
+	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 160(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 176(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 192(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 144(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 160(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 176(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2464(R0), F3
-	FMOVQ 2464(R0), F4
+	FMOVQ 2848(R0), F3
+	FMOVQ 2848(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2864(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -42397,7 +46839,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2880(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -42410,7 +46852,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -42419,41 +46861,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2352(R0), F4
-	FMOVQ 2352(R0), F5
+	FMOVQ 2800(R0), F4
+	FMOVQ 2800(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2816(R0), F4
+	FMOVQ 2832(R0), F5
+	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 160(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 176(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 192(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 144(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 160(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 176(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2464(R0), F0
-	FMOVQ 2464(R0), F4
+	FMOVQ 2848(R0), F0
+	FMOVQ 2848(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2864(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -42466,7 +46908,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2880(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -42479,7 +46921,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -42489,7 +46931,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2528, R0, R8
+	ADD $2912, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -42722,7 +47164,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2864(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -42735,7 +47177,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2880(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -42748,7 +47190,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -42764,7 +47206,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2864(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -42777,7 +47219,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2880(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -42790,7 +47232,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -42801,11 +47243,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $3056, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 752(R0), F7
+	FMOVQ 1216(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -43448,7 +47890,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2864(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -43461,7 +47903,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2880(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -43474,7 +47916,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -43490,7 +47932,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2864(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -43503,7 +47945,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2880(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -43516,7 +47958,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -43527,12 +47969,12 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $3056, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 752(R0), F7
-	FMOVQ 368(R0), F8
+	FMOVQ 1216(R0), F7
+	FMOVQ 832(R0), F8
 	FMOVQ 0(R2), F9
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F10
@@ -44192,7 +48634,7 @@ TEXT ·pack32Vec256(SB), $520-56
 block:
 	CMP $64, R3
 	BLT end
-	FMOVQ 2336(R0), F0
+	FMOVQ 2784(R0), F0
 	FMOVQ 0(R0), F1
 	FMOVQ 0(R2), F2
 	WORD $0x2f20a443 // uxtl v3.2d, v2.2s
@@ -44430,18 +48872,18 @@ block:
 	WORD $0x6ea06ce0 // umin v0.4s, v7.4s, v0.4s
 	WORD $0x6f00e406 // movi v6.2d, #0x0
 	WORD $0x4ea21c62 // orr v2.16b, v3.16b, v2.16b
-	FMOVQ 384(R0), F3
+	FMOVQ 848(R0), F3
 	WORD $0x4e030043 // tbl v3.16b, {v2.16b}, v3.16b
 	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
 	FMOVD F2, R4
 	CBZ R4, zeros
 	WORD $0x6ea06c20 // umin v0.4s, v1.4s, v0.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16c00 // umin v0.4s, v0.4s, v1.4s
 	FMOVD F0, R5
 	WORD $0x6ea56480 // umax v0.4s, v4.4s, v5.4s
-	FMOVQ 384(R0), F1
+	FMOVQ 848(R0), F1
 	WORD $0x4e010001 // tbl v1.16b, {v0.16b}, v1.16b
 	WORD $0x6ea16400 // umax v0.4s, v0.4s, v1.4s
 	FMOVD F0, R6
@@ -44490,7 +48932,7 @@ block:
 	ADD R5<<0, R5, R7
 	LSL $2, R7, R7
 	FMOVD R7, F4
-	FMOVQ 2336(R0), F5
+	FMOVQ 2784(R0), F5
 	FMOVQ 0(R2), F7
 	WORD $0x2f20a4e8 // uxtl v8.2d, v7.2s
 	WORD $0x6f20a4e7 // uxtl2 v7.2d, v7.4s
@@ -44937,41 +49379,41 @@ block:
 	WORD $0x4f785400 // shl v0.2d, v0.2d, #56
 	WORD $0x4ea11d41 // orr v1.16b, v10.16b, v1.16b
 	WORD $0x4ea01d20 // orr v0.16b, v9.16b, v0.16b
-	FMOVQ 2352(R0), F2
-	FMOVQ 2352(R0), F3
+	FMOVQ 2800(R0), F2
+	FMOVQ 2800(R0), F3
 	WORD $0x4e020102 // tbl v2.16b, {v8.16b}, v2.16b
 	WORD $0x4e0300e3 // tbl v3.16b, {v7.16b}, v3.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2816(R0), F4
+	FMOVQ 2832(R0), F5
+	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 160(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 176(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040046 // tbl v6.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 192(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041066 // tbx v6.16b, {v3.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 144(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 160(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 176(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041062 // tbx v2.16b, {v3.16b}, v4.16b
-	FMOVQ 2464(R0), F3
-	FMOVQ 2464(R0), F4
+	FMOVQ 2848(R0), F3
+	FMOVQ 2848(R0), F4
 	WORD $0x4e0300c3 // tbl v3.16b, {v6.16b}, v3.16b
 	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
 	WORD $0x6f790464 // ushr v4.2d, v3.2d, #7
 	WORD $0x6f790445 // ushr v5.2d, v2.2d, #7
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2864(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -44984,7 +49426,7 @@ block:
 	WORD $0x6f720445 // ushr v5.2d, v2.2d, #14
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2880(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -44997,7 +49439,7 @@ block:
 	WORD $0x6f640445 // ushr v5.2d, v2.2d, #28
 	WORD $0x6e231c84 // eor v4.16b, v4.16b, v3.16b
 	WORD $0x6e221ca5 // eor v5.16b, v5.16b, v2.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -45006,41 +49448,41 @@ block:
 	WORD $0x6e251c42 // eor v2.16b, v2.16b, v5.16b
 	WORD $0x6e261c63 // eor v3.16b, v3.16b, v6.16b
 	WORD $0x6e271c42 // eor v2.16b, v2.16b, v7.16b
-	FMOVQ 2352(R0), F4
-	FMOVQ 2352(R0), F5
+	FMOVQ 2800(R0), F4
+	FMOVQ 2800(R0), F5
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x4e050000 // tbl v0.16b, {v0.16b}, v5.16b
-	FMOVQ 2368(R0), F4
-	FMOVQ 2384(R0), F5
-	FMOVQ 2400(R0), F6
+	FMOVQ 2816(R0), F4
+	FMOVQ 2832(R0), F5
+	FMOVQ 144(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	FMOVQ 2416(R0), F6
+	FMOVQ 160(R0), F6
 	WORD $0x4ea69c84 // mul v4.4s, v4.4s, v6.4s
-	FMOVQ 2432(R0), F6
+	FMOVQ 176(R0), F6
 	WORD $0x4ea68484 // add v4.4s, v4.4s, v6.4s
 	WORD $0x4e040026 // tbl v6.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F7
+	FMOVQ 192(R0), F7
 	WORD $0x6e271c84 // eor v4.16b, v4.16b, v7.16b
 	WORD $0x4e041006 // tbx v6.16b, {v0.16b}, v4.16b
-	FMOVQ 2400(R0), F4
+	FMOVQ 144(R0), F4
 	WORD $0x4e241ca4 // and v4.16b, v5.16b, v4.16b
-	FMOVQ 2416(R0), F5
+	FMOVQ 160(R0), F5
 	WORD $0x4ea59c84 // mul v4.4s, v4.4s, v5.4s
-	FMOVQ 2432(R0), F5
+	FMOVQ 176(R0), F5
 	WORD $0x4ea58484 // add v4.4s, v4.4s, v5.4s
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
-	FMOVQ 2448(R0), F5
+	FMOVQ 192(R0), F5
 	WORD $0x6e251c84 // eor v4.16b, v4.16b, v5.16b
 	WORD $0x4e041001 // tbx v1.16b, {v0.16b}, v4.16b
-	FMOVQ 2464(R0), F0
-	FMOVQ 2464(R0), F4
+	FMOVQ 2848(R0), F0
+	FMOVQ 2848(R0), F4
 	WORD $0x4e0000c0 // tbl v0.16b, {v6.16b}, v0.16b
 	WORD $0x4e040021 // tbl v1.16b, {v1.16b}, v4.16b
 	WORD $0x6f790404 // ushr v4.2d, v0.2d, #7
 	WORD $0x6f790425 // ushr v5.2d, v1.2d, #7
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2480(R0), F6
+	FMOVQ 2864(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f475486 // shl v6.2d, v4.2d, #7
@@ -45053,7 +49495,7 @@ block:
 	WORD $0x6f720425 // ushr v5.2d, v1.2d, #14
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2496(R0), F6
+	FMOVQ 2880(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f4e5486 // shl v6.2d, v4.2d, #14
@@ -45066,7 +49508,7 @@ block:
 	WORD $0x6f640425 // ushr v5.2d, v1.2d, #28
 	WORD $0x6e201c84 // eor v4.16b, v4.16b, v0.16b
 	WORD $0x6e211ca5 // eor v5.16b, v5.16b, v1.16b
-	FMOVQ 2512(R0), F6
+	FMOVQ 2896(R0), F6
 	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
 	WORD $0x4e261ca5 // and v5.16b, v5.16b, v6.16b
 	WORD $0x4f5c5486 // shl v6.2d, v4.2d, #28
@@ -45076,7 +49518,7 @@ block:
 	WORD $0x6e261c00 // eor v0.16b, v0.16b, v6.16b
 	WORD $0x6e271c21 // eor v1.16b, v1.16b, v7.16b
 	LSL $4, R5, R7
-	ADD $2528, R0, R8
+	ADD $2912, R0, R8
 	ADD R8, R7, R7
 	ADD R5<<1, R5, R8
 	FMOVQ 0(R7), F4
@@ -45313,7 +49755,7 @@ block:
 	WORD $0x6f79050c // ushr v12.2d, v8.2d, #7
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2480(R0), F13
+	FMOVQ 2864(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f47556d // shl v13.2d, v11.2d, #7
@@ -45326,7 +49768,7 @@ block:
 	WORD $0x6f72050c // ushr v12.2d, v8.2d, #14
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2496(R0), F13
+	FMOVQ 2880(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f4e556d // shl v13.2d, v11.2d, #14
@@ -45339,7 +49781,7 @@ block:
 	WORD $0x6f64050c // ushr v12.2d, v8.2d, #28
 	WORD $0x6e271d6b // eor v11.16b, v11.16b, v7.16b
 	WORD $0x6e281d8c // eor v12.16b, v12.16b, v8.16b
-	FMOVQ 2512(R0), F13
+	FMOVQ 2896(R0), F13
 	WORD $0x4e2d1d6b // and v11.16b, v11.16b, v13.16b
 	WORD $0x4e2d1d8c // and v12.16b, v12.16b, v13.16b
 	WORD $0x4f5c556d // shl v13.2d, v11.2d, #28
@@ -45355,7 +49797,7 @@ block:
 	WORD $0x6f7904c9 // ushr v9.2d, v6.2d, #7
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2480(R0), F10
+	FMOVQ 2864(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f47550a // shl v10.2d, v8.2d, #7
@@ -45368,7 +49810,7 @@ block:
 	WORD $0x6f7204c9 // ushr v9.2d, v6.2d, #14
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2496(R0), F10
+	FMOVQ 2880(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f4e550a // shl v10.2d, v8.2d, #14
@@ -45381,7 +49823,7 @@ block:
 	WORD $0x6f6404c9 // ushr v9.2d, v6.2d, #28
 	WORD $0x6e271d08 // eor v8.16b, v8.16b, v7.16b
 	WORD $0x6e261d29 // eor v9.16b, v9.16b, v6.16b
-	FMOVQ 2512(R0), F10
+	FMOVQ 2896(R0), F10
 	WORD $0x4e2a1d08 // and v8.16b, v8.16b, v10.16b
 	WORD $0x4e2a1d29 // and v9.16b, v9.16b, v10.16b
 	WORD $0x4f5c550a // shl v10.2d, v8.2d, #28
@@ -45392,11 +49834,11 @@ block:
 	WORD $0x6e2b1cc6 // eor v6.16b, v6.16b, v11.16b
 	FSTPQ (F7, F6), 48(RSP)
 	LSL $4, R6, R7
-	ADD $2672, R0, R8
+	ADD $3056, R0, R8
 	ADD R8, R7, R7
 	ADD R6<<1, R6, R8
 	FMOVQ 0(R7), F6
-	FMOVQ 752(R0), F7
+	FMOVQ 1216(R0), F7
 	FMOVQ 0(R2), F8
 	ADD R6<<1, R2, R7
 	FMOVQ 0(R7), F9
@@ -45430,9 +49872,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 0(R1)
@@ -45467,9 +49909,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 16(R1)
@@ -45504,9 +49946,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 32(R1)
@@ -45541,9 +49983,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 48(R1)
@@ -45578,9 +50020,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 64(R1)
@@ -45615,9 +50057,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 80(R1)
@@ -45652,9 +50094,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 96(R1)
@@ -45689,9 +50131,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 112(R1)
@@ -45726,9 +50168,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 128(R1)
@@ -45763,9 +50205,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 144(R1)
@@ -45800,9 +50242,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 160(R1)
@@ -45837,9 +50279,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 176(R1)
@@ -45874,9 +50316,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 192(R1)
@@ -45911,9 +50353,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 208(R1)
@@ -45948,9 +50390,9 @@ block:
 	WORD $0x4e271d29 // and v9.16b, v9.16b, v7.16b
 	WORD $0x6e281d48 // eor v8.16b, v10.16b, v8.16b
 	WORD $0x6e291d69 // eor v9.16b, v11.16b, v9.16b
-	FMOVQ 2816(R0), F10
+	FMOVQ 3200(R0), F10
 	WORD $0x4e0a0108 // tbl v8.16b, {v8.16b}, v10.16b
-	FMOVQ 2448(R0), F11
+	FMOVQ 192(R0), F11
 	WORD $0x6e2b1d4a // eor v10.16b, v10.16b, v11.16b
 	WORD $0x4e0a1128 // tbx v8.16b, {v9.16b}, v10.16b
 	FMOVQ F8, 224(R1)
@@ -45985,9 +50427,9 @@ block:
 	WORD $0x4e271c63 // and v3.16b, v3.16b, v7.16b
 	WORD $0x6e211c41 // eor v1.16b, v2.16b, v1.16b
 	WORD $0x6e231c00 // eor v0.16b, v0.16b, v3.16b
-	FMOVQ 2816(R0), F2
+	FMOVQ 3200(R0), F2
 	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2448(R0), F3
+	FMOVQ 192(R0), F3
 	WORD $0x6e231c42 // eor v2.16b, v2.16b, v3.16b
 	WORD $0x4e021001 // tbx v1.16b, {v0.16b}, v2.16b
 	FMOVQ F1, 240(R1)
@@ -46148,8 +50590,8 @@ line:
 TEXT ·quantizeVec256(SB), $0-40
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
-	FMOVQ 2208(R0), F0
-	FMOVQ 2224(R0), F1
+	FMOVQ 2656(R0), F0
+	FMOVQ 2672(R0), F1
 	FMOVD first+32(FP), F2
 	WORD $0x4e080442 // dup v2.2d, v2.d[0]
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
@@ -46159,8 +50601,8 @@ TEXT ·quantizeVec256(SB), $0-40
 loop:
 	CMP $64, R2
 	BLT underloop
-	FMOVQ 400(R0), F2
-	FMOVQ 1792(R0), F3
+	FMOVQ 864(R0), F2
+	FMOVQ 2240(R0), F3
 	FLDPQ 0(R1), (F4, F5)
 	WORD $0x4e241c44 // and v4.16b, v2.16b, v4.16b
 	WORD $0x4e251c45 // and v5.16b, v2.16b, v5.16b
@@ -46203,10 +50645,10 @@ loop:
 	WORD $0x6ea26462 // umax v2.4s, v3.4s, v2.4s
 	WORD $0x6f00e403 // movi v3.2d, #0x0
 	WORD $0x6ea26482 // umax v2.4s, v4.4s, v2.4s
-	FMOVQ 384(R0), F4
+	FMOVQ 848(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
-	FMOVQ 448(R0), F4
+	FMOVQ 912(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
 	FMOVS F2, R3
@@ -46231,12 +50673,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2240(R0), F9
+	FMOVQ 2688(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e83186a // uzp1 v10.4s, v3.4s, v3.4s
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
@@ -46253,16 +50695,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2e1c6e // eor v14.16b, v3.16b, v14.16b
 	WORD $0x6e2f1c6f // eor v15.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2736(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2688(R0), F16
 	WORD $0x4e8d198c // uzp1 v12.4s, v12.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc190 // umull v16.2d, v12.2s, v13.2s
 	WORD $0x6eadc18c // umull2 v12.2d, v12.4s, v13.4s
-	FMOVQ 2256(R0), F13
+	FMOVQ 2704(R0), F13
 	WORD $0x4e8f19ce // uzp1 v14.4s, v14.4s, v15.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc1cf // umull v15.2d, v14.2s, v13.2s
@@ -46279,16 +50721,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2e1d29 // eor v9.16b, v9.16b, v14.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ce // umull v14.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2704(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -46305,16 +50747,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d8c // eor v12.16b, v12.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2736(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2688(R0), F16
 	WORD $0x4e8d1929 // uzp1 v9.4s, v9.4s, v13.4s
 	WORD $0x4e901a0d // uzp1 v13.4s, v16.4s, v16.4s
 	WORD $0x2eadc130 // umull v16.2d, v9.2s, v13.2s
 	WORD $0x6eadc129 // umull2 v9.2d, v9.4s, v13.4s
-	FMOVQ 2256(R0), F13
+	FMOVQ 2704(R0), F13
 	WORD $0x4e8c19ec // uzp1 v12.4s, v15.4s, v12.4s
 	WORD $0x4e8d19ad // uzp1 v13.4s, v13.4s, v13.4s
 	WORD $0x2eadc18f // umull v15.2d, v12.2s, v13.2s
@@ -46331,16 +50773,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8e19cb // uzp1 v11.4s, v14.4s, v14.4s
 	WORD $0x2eabc0ae // umull v14.2d, v5.2s, v11.2s
 	WORD $0x6eabc0a5 // umull2 v5.2d, v5.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2704(R0), F11
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8b196b // uzp1 v11.4s, v11.4s, v11.4s
 	WORD $0x2eabc0cd // umull v13.2d, v6.2s, v11.2s
@@ -46357,16 +50799,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2736(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2688(R0), F16
 	WORD $0x4e8c196b // uzp1 v11.4s, v11.4s, v12.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -46383,16 +50825,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311ca5 // eor v5.16b, v5.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e861986 // uzp1 v6.4s, v12.4s, v6.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ce // umull v14.2d, v6.2s, v12.2s
 	WORD $0x6eacc0c6 // umull2 v6.2d, v6.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8519a5 // uzp1 v5.4s, v13.4s, v5.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0ad // umull v13.2d, v5.2s, v12.2s
@@ -46409,16 +50851,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d6b // eor v11.16b, v11.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2736(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2688(R0), F16
 	WORD $0x4e891989 // uzp1 v9.4s, v12.4s, v9.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc130 // umull v16.2d, v9.2s, v12.2s
 	WORD $0x6eacc129 // umull2 v9.2d, v9.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8b19eb // uzp1 v11.4s, v15.4s, v11.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc16f // umull v15.2d, v11.2s, v12.2s
@@ -46435,16 +50877,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e311cc6 // eor v6.16b, v6.16b, v17.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e851985 // uzp1 v5.4s, v12.4s, v5.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc0ae // umull v14.2d, v5.2s, v12.2s
 	WORD $0x6eacc0a5 // umull2 v5.2d, v5.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8619a6 // uzp1 v6.4s, v13.4s, v6.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc0cd // umull v13.2d, v6.2s, v12.2s
@@ -46461,16 +50903,16 @@ loop:
 	WORD $0x6e281e31 // eor v17.16b, v17.16b, v8.16b
 	WORD $0x6e2f1e0f // eor v15.16b, v16.16b, v15.16b
 	WORD $0x6e311d29 // eor v9.16b, v9.16b, v17.16b
-	FMOVQ 2272(R0), F16
+	FMOVQ 2720(R0), F16
 	WORD $0x4eb084e7 // add v7.4s, v7.4s, v16.4s
-	FMOVQ 2288(R0), F16
+	FMOVQ 2736(R0), F16
 	WORD $0x4eb08508 // add v8.4s, v8.4s, v16.4s
-	FMOVQ 2240(R0), F16
+	FMOVQ 2688(R0), F16
 	WORD $0x4e8b198b // uzp1 v11.4s, v12.4s, v11.4s
 	WORD $0x4e901a0c // uzp1 v12.4s, v16.4s, v16.4s
 	WORD $0x2eacc170 // umull v16.2d, v11.2s, v12.2s
 	WORD $0x6eacc16b // umull2 v11.2d, v11.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8919e9 // uzp1 v9.4s, v15.4s, v9.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc12f // umull v15.2d, v9.2s, v12.2s
@@ -46489,31 +50931,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055e8 // shl v8.2d, v15.2d, #32
 	WORD $0x4f605529 // shl v9.2d, v9.2d, #32
-	FMOVQ 2304(R0), F13
+	FMOVQ 2752(R0), F13
 	WORD $0x6e681d8d // bsl v13.16b, v12.16b, v8.16b
-	FMOVQ 2304(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x6e691cc8 // bsl v8.16b, v6.16b, v9.16b
 	WORD $0x4f605606 // shl v6.2d, v16.2d, #32
 	WORD $0x4f605569 // shl v9.2d, v11.2d, #32
-	FMOVQ 2304(R0), F11
+	FMOVQ 2752(R0), F11
 	WORD $0x6e661ceb // bsl v11.16b, v7.16b, v6.16b
-	FMOVQ 2304(R0), F6
+	FMOVQ 2752(R0), F6
 	WORD $0x6e691ca6 // bsl v6.16b, v5.16b, v9.16b
 	WORD $0x4ecb39a5 // zip1 v5.2d, v13.2d, v11.2d
 	WORD $0x4ec63907 // zip1 v7.2d, v8.2d, v6.2d
 	WORD $0x4ecb79a9 // zip2 v9.2d, v13.2d, v11.2d
 	WORD $0x4ec67906 // zip2 v6.2d, v8.2d, v6.2d
-	FMOVQ 2832(R0), F8
+	FMOVQ 3216(R0), F8
 	WORD $0x4e281cab // and v11.16b, v5.16b, v8.16b
 	WORD $0x4e281ce8 // and v8.16b, v7.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x4e21d96b // scvtf v11.4s, v11.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1760(R0), F12
+	FMOVQ 2208(R0), F12
 	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
 	WORD $0x4e2cd508 // fadd v8.4s, v8.4s, v12.4s
-	FMOVQ 2848(R0), F12
+	FMOVQ 3232(R0), F12
 	WORD $0x6e2cdd6b // fmul v11.4s, v11.4s, v12.4s
 	WORD $0x6e2cdd08 // fmul v8.4s, v8.4s, v12.4s
 	FLDPQ 0(R1), (F12, F13)
@@ -46528,10 +50970,10 @@ loop:
 	FSTPQ (F11, F8), 0(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 2208(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4e7 // fadd v7.4s, v7.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 3232(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
 	FLDPQ 128(R1), (F8, F11)
@@ -46544,17 +50986,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dce7 // fmul v7.4s, v7.4s, v2.4s
 	FSTPQ (F5, F7), 128(R1)
-	FMOVQ 2832(R0), F5
+	FMOVQ 3216(R0), F5
 	WORD $0x4e251d27 // and v7.16b, v9.16b, v5.16b
 	WORD $0x4e251cc5 // and v5.16b, v6.16b, v5.16b
 	WORD $0x6f300528 // ushr v8.4s, v9.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d8e7 // scvtf v7.4s, v7.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1760(R0), F9
+	FMOVQ 2208(R0), F9
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FMOVQ 2848(R0), F9
+	FMOVQ 3232(R0), F9
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
 	FLDPQ 32(R1), (F9, F11)
@@ -46569,10 +51011,10 @@ loop:
 	FSTPQ (F7, F5), 32(R1)
 	WORD $0x4e21d905 // scvtf v5.4s, v8.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1760(R0), F7
+	FMOVQ 2208(R0), F7
 	WORD $0x4e27d4a5 // fadd v5.4s, v5.4s, v7.4s
 	WORD $0x4e27d4c6 // fadd v6.4s, v6.4s, v7.4s
-	FMOVQ 2848(R0), F7
+	FMOVQ 3232(R0), F7
 	WORD $0x6e27dca5 // fmul v5.4s, v5.4s, v7.4s
 	WORD $0x6e27dcc6 // fmul v6.4s, v6.4s, v7.4s
 	FLDPQ 160(R1), (F7, F8)
@@ -46585,7 +51027,7 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 160(R1)
-	FMOVQ 2320(R0), F5
+	FMOVQ 2768(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d
 	WORD $0x4ee58425 // add v5.2d, v1.2d, v5.2d
 	FMOVS k0+24(FP), F7
@@ -46594,12 +51036,12 @@ loop:
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
 	WORD $0x4ee68466 // add v6.2d, v3.2d, v6.2d
 	WORD $0x4ee58465 // add v5.2d, v3.2d, v5.2d
-	FMOVQ 2240(R0), F9
+	FMOVQ 2688(R0), F9
 	WORD $0x4e8518c5 // uzp1 v5.4s, v6.4s, v5.4s
 	WORD $0x4e891926 // uzp1 v6.4s, v9.4s, v9.4s
 	WORD $0x2ea6c0a9 // umull v9.2d, v5.2s, v6.2s
 	WORD $0x6ea6c0a5 // umull2 v5.2d, v5.4s, v6.4s
-	FMOVQ 2256(R0), F6
+	FMOVQ 2704(R0), F6
 	WORD $0x4e8618c6 // uzp1 v6.4s, v6.4s, v6.4s
 	WORD $0x2ea6c14b // umull v11.2d, v10.2s, v6.2s
 	WORD $0x6ea6c146 // umull2 v6.2d, v10.4s, v6.4s
@@ -46615,16 +51057,16 @@ loop:
 	WORD $0x6e281dce // eor v14.16b, v14.16b, v8.16b
 	WORD $0x6e2d1c6d // eor v13.16b, v3.16b, v13.16b
 	WORD $0x6e2e1c63 // eor v3.16b, v3.16b, v14.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e8c194a // uzp1 v10.4s, v10.4s, v12.4s
 	WORD $0x4e8e19cc // uzp1 v12.4s, v14.4s, v14.4s
 	WORD $0x2eacc14e // umull v14.2d, v10.2s, v12.2s
 	WORD $0x6eacc14a // umull2 v10.2d, v10.4s, v12.4s
-	FMOVQ 2256(R0), F12
+	FMOVQ 2704(R0), F12
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8c198c // uzp1 v12.4s, v12.4s, v12.4s
 	WORD $0x2eacc06d // umull v13.2d, v3.2s, v12.2s
@@ -46641,16 +51083,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2c1d29 // eor v9.16b, v9.16b, v12.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8c198b // uzp1 v11.4s, v12.4s, v12.4s
 	WORD $0x2eabc0cc // umull v12.2d, v6.2s, v11.2s
 	WORD $0x6eabc0c6 // umull2 v6.2d, v6.4s, v11.4s
-	FMOVQ 2256(R0), F11
+	FMOVQ 2704(R0), F11
 	WORD $0x4e851925 // uzp1 v5.4s, v9.4s, v5.4s
 	WORD $0x4e8b1969 // uzp1 v9.4s, v11.4s, v11.4s
 	WORD $0x2ea9c0ab // umull v11.2d, v5.2s, v9.2s
@@ -46667,16 +51109,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d4a // eor v10.16b, v10.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e831923 // uzp1 v3.4s, v9.4s, v3.4s
 	WORD $0x4e8e19c9 // uzp1 v9.4s, v14.4s, v14.4s
 	WORD $0x2ea9c06e // umull v14.2d, v3.2s, v9.2s
 	WORD $0x6ea9c063 // umull2 v3.2d, v3.4s, v9.4s
-	FMOVQ 2256(R0), F9
+	FMOVQ 2704(R0), F9
 	WORD $0x4e8a19aa // uzp1 v10.4s, v13.4s, v10.4s
 	WORD $0x4e891929 // uzp1 v9.4s, v9.4s, v9.4s
 	WORD $0x2ea9c14d // umull v13.2d, v10.2s, v9.2s
@@ -46693,16 +51135,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -46719,16 +51161,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -46745,16 +51187,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1ca5 // eor v5.16b, v5.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e861946 // uzp1 v6.4s, v10.4s, v6.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0cc // umull v12.2d, v6.2s, v10.2s
 	WORD $0x6eaac0c6 // umull2 v6.2d, v6.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e851965 // uzp1 v5.4s, v11.4s, v5.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0ab // umull v11.2d, v5.2s, v10.2s
@@ -46771,16 +51213,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1d29 // eor v9.16b, v9.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e831943 // uzp1 v3.4s, v10.4s, v3.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac06e // umull v14.2d, v3.2s, v10.2s
 	WORD $0x6eaac063 // umull2 v3.2d, v3.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e8919a9 // uzp1 v9.4s, v13.4s, v9.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac12d // umull v13.2d, v9.2s, v10.2s
@@ -46797,16 +51239,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2b1d8b // eor v11.16b, v12.16b, v11.16b
 	WORD $0x6e2f1cc6 // eor v6.16b, v6.16b, v15.16b
-	FMOVQ 2272(R0), F12
+	FMOVQ 2720(R0), F12
 	WORD $0x4eac84e7 // add v7.4s, v7.4s, v12.4s
-	FMOVQ 2288(R0), F12
+	FMOVQ 2736(R0), F12
 	WORD $0x4eac8508 // add v8.4s, v8.4s, v12.4s
-	FMOVQ 2240(R0), F12
+	FMOVQ 2688(R0), F12
 	WORD $0x4e851945 // uzp1 v5.4s, v10.4s, v5.4s
 	WORD $0x4e8c198a // uzp1 v10.4s, v12.4s, v12.4s
 	WORD $0x2eaac0ac // umull v12.2d, v5.2s, v10.2s
 	WORD $0x6eaac0a5 // umull2 v5.2d, v5.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e861966 // uzp1 v6.4s, v11.4s, v6.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac0cb // umull v11.2d, v6.2s, v10.2s
@@ -46823,16 +51265,16 @@ loop:
 	WORD $0x6e281def // eor v15.16b, v15.16b, v8.16b
 	WORD $0x6e2d1dcd // eor v13.16b, v14.16b, v13.16b
 	WORD $0x6e2f1c63 // eor v3.16b, v3.16b, v15.16b
-	FMOVQ 2272(R0), F14
+	FMOVQ 2720(R0), F14
 	WORD $0x4eae84e7 // add v7.4s, v7.4s, v14.4s
-	FMOVQ 2288(R0), F14
+	FMOVQ 2736(R0), F14
 	WORD $0x4eae8508 // add v8.4s, v8.4s, v14.4s
-	FMOVQ 2240(R0), F14
+	FMOVQ 2688(R0), F14
 	WORD $0x4e891949 // uzp1 v9.4s, v10.4s, v9.4s
 	WORD $0x4e8e19ca // uzp1 v10.4s, v14.4s, v14.4s
 	WORD $0x2eaac12e // umull v14.2d, v9.2s, v10.2s
 	WORD $0x6eaac129 // umull2 v9.2d, v9.4s, v10.4s
-	FMOVQ 2256(R0), F10
+	FMOVQ 2704(R0), F10
 	WORD $0x4e8319a3 // uzp1 v3.4s, v13.4s, v3.4s
 	WORD $0x4e8a194a // uzp1 v10.4s, v10.4s, v10.4s
 	WORD $0x2eaac06d // umull v13.2d, v3.2s, v10.2s
@@ -46851,31 +51293,31 @@ loop:
 	WORD $0x6e281ca5 // eor v5.16b, v5.16b, v8.16b
 	WORD $0x4f6055a8 // shl v8.2d, v13.2d, #32
 	WORD $0x4f605463 // shl v3.2d, v3.2d, #32
-	FMOVQ 2304(R0), F11
+	FMOVQ 2752(R0), F11
 	WORD $0x6e681d4b // bsl v11.16b, v10.16b, v8.16b
-	FMOVQ 2304(R0), F8
+	FMOVQ 2752(R0), F8
 	WORD $0x6e631cc8 // bsl v8.16b, v6.16b, v3.16b
 	WORD $0x4f6055c3 // shl v3.2d, v14.2d, #32
 	WORD $0x4f605526 // shl v6.2d, v9.2d, #32
-	FMOVQ 2304(R0), F9
+	FMOVQ 2752(R0), F9
 	WORD $0x6e631ce9 // bsl v9.16b, v7.16b, v3.16b
-	FMOVQ 2304(R0), F3
+	FMOVQ 2752(R0), F3
 	WORD $0x6e661ca3 // bsl v3.16b, v5.16b, v6.16b
 	WORD $0x4ec93965 // zip1 v5.2d, v11.2d, v9.2d
 	WORD $0x4ec33906 // zip1 v6.2d, v8.2d, v3.2d
 	WORD $0x4ec97967 // zip2 v7.2d, v11.2d, v9.2d
 	WORD $0x4ec37903 // zip2 v3.2d, v8.2d, v3.2d
-	FMOVQ 2832(R0), F8
+	FMOVQ 3216(R0), F8
 	WORD $0x4e281ca9 // and v9.16b, v5.16b, v8.16b
 	WORD $0x4e281cc8 // and v8.16b, v6.16b, v8.16b
 	WORD $0x6f3004a5 // ushr v5.4s, v5.4s, #16
 	WORD $0x6f3004c6 // ushr v6.4s, v6.4s, #16
 	WORD $0x4e21d929 // scvtf v9.4s, v9.4s
 	WORD $0x4e21d908 // scvtf v8.4s, v8.4s
-	FMOVQ 1760(R0), F10
+	FMOVQ 2208(R0), F10
 	WORD $0x4e2ad529 // fadd v9.4s, v9.4s, v10.4s
 	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
-	FMOVQ 2848(R0), F10
+	FMOVQ 3232(R0), F10
 	WORD $0x6e2add29 // fmul v9.4s, v9.4s, v10.4s
 	WORD $0x6e2add08 // fmul v8.4s, v8.4s, v10.4s
 	FLDPQ 64(R1), (F10, F11)
@@ -46890,10 +51332,10 @@ loop:
 	FSTPQ (F9, F8), 64(R1)
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 2208(R0), F8
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 3232(R0), F8
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	FLDPQ 192(R1), (F8, F9)
@@ -46906,17 +51348,17 @@ loop:
 	WORD $0x6e22dca5 // fmul v5.4s, v5.4s, v2.4s
 	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
 	FSTPQ (F5, F6), 192(R1)
-	FMOVQ 2832(R0), F5
+	FMOVQ 3216(R0), F5
 	WORD $0x4e251ce6 // and v6.16b, v7.16b, v5.16b
 	WORD $0x4e251c65 // and v5.16b, v3.16b, v5.16b
 	WORD $0x6f3004e7 // ushr v7.4s, v7.4s, #16
 	WORD $0x6f300463 // ushr v3.4s, v3.4s, #16
 	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 1760(R0), F8
+	FMOVQ 2208(R0), F8
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e28d4a5 // fadd v5.4s, v5.4s, v8.4s
-	FMOVQ 2848(R0), F8
+	FMOVQ 3232(R0), F8
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
 	FLDPQ 96(R1), (F8, F9)
@@ -46931,10 +51373,10 @@ loop:
 	FSTPQ (F6, F5), 96(R1)
 	WORD $0x4e21d8e5 // scvtf v5.4s, v7.4s
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 1760(R0), F6
+	FMOVQ 2208(R0), F6
 	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
 	WORD $0x4e26d463 // fadd v3.4s, v3.4s, v6.4s
-	FMOVQ 2848(R0), F6
+	FMOVQ 3232(R0), F6
 	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	FLDPQ 224(R1), (F6, F7)
@@ -46949,7 +51391,7 @@ loop:
 	FSTPQ (F4, F2), 224(R1)
 
 next:
-	FMOVQ 2864(R0), F2
+	FMOVQ 3248(R0), F2
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	ADD $256, R1, R1
@@ -46965,15 +51407,15 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	MOVD x_base+24(FP), R2
 	MOVD width+48(FP), R3
 	LSL $2, R3, R3
-	FMOVQ 1248(R0), F0
+	FMOVQ 1712(R0), F0
 	FLDPQ 0(R2), (F1, F2)
-	FLDPQ 288(R2), (F3, F4)
-	FLDPQ 576(R2), (F5, F6)
-	FLDPQ 864(R2), (F7, F8)
-	FLDPQ 1152(R2), (F9, F10)
-	FLDPQ 1440(R2), (F11, F12)
-	FLDPQ 1728(R2), (F13, F14)
-	FLDPQ 2016(R2), (F15, F16)
+	FLDPQ 320(R2), (F3, F4)
+	FLDPQ 640(R2), (F5, F6)
+	FLDPQ 960(R2), (F7, F8)
+	FLDPQ 1280(R2), (F9, F10)
+	FLDPQ 1600(R2), (F11, F12)
+	FLDPQ 1920(R2), (F13, F14)
+	FLDPQ 2240(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47023,21 +51465,21 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
 	FSTPQ (F13, F14), 0(R2)
-	FSTPQ (F5, F6), 288(R2)
-	FSTPQ (F11, F12), 576(R2)
-	FSTPQ (F7, F8), 864(R2)
-	FSTPQ (F15, F16), 1152(R2)
-	FSTPQ (F3, F4), 1440(R2)
-	FSTPQ (F17, F18), 1728(R2)
-	FSTPQ (F1, F2), 2016(R2)
-	FLDPQ 2304(R2), (F1, F2)
-	FLDPQ 2592(R2), (F3, F4)
-	FLDPQ 2880(R2), (F5, F6)
-	FLDPQ 3168(R2), (F7, F8)
-	FLDPQ 3456(R2), (F9, F10)
-	FLDPQ 3744(R2), (F11, F12)
-	FLDPQ 4032(R2), (F13, F14)
-	FLDPQ 4320(R2), (F15, F16)
+	FSTPQ (F5, F6), 320(R2)
+	FSTPQ (F11, F12), 640(R2)
+	FSTPQ (F7, F8), 960(R2)
+	FSTPQ (F15, F16), 1280(R2)
+	FSTPQ (F3, F4), 1600(R2)
+	FSTPQ (F17, F18), 1920(R2)
+	FSTPQ (F1, F2), 2240(R2)
+	FLDPQ 2560(R2), (F1, F2)
+	FLDPQ 2880(R2), (F3, F4)
+	FLDPQ 3200(R2), (F5, F6)
+	FLDPQ 3520(R2), (F7, F8)
+	FLDPQ 3840(R2), (F9, F10)
+	FLDPQ 4160(R2), (F11, F12)
+	FLDPQ 4480(R2), (F13, F14)
+	FLDPQ 4800(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47086,22 +51528,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 2304(R2)
-	FSTPQ (F5, F6), 2592(R2)
-	FSTPQ (F11, F12), 2880(R2)
-	FSTPQ (F7, F8), 3168(R2)
-	FSTPQ (F15, F16), 3456(R2)
-	FSTPQ (F3, F4), 3744(R2)
-	FSTPQ (F17, F18), 4032(R2)
-	FSTPQ (F1, F2), 4320(R2)
-	FLDPQ 4608(R2), (F1, F2)
-	FLDPQ 4896(R2), (F3, F4)
-	FLDPQ 5184(R2), (F5, F6)
-	FLDPQ 5472(R2), (F7, F8)
-	FLDPQ 5760(R2), (F9, F10)
-	FLDPQ 6048(R2), (F11, F12)
-	FLDPQ 6336(R2), (F13, F14)
-	FLDPQ 6624(R2), (F15, F16)
+	FSTPQ (F13, F14), 2560(R2)
+	FSTPQ (F5, F6), 2880(R2)
+	FSTPQ (F11, F12), 3200(R2)
+	FSTPQ (F7, F8), 3520(R2)
+	FSTPQ (F15, F16), 3840(R2)
+	FSTPQ (F3, F4), 4160(R2)
+	FSTPQ (F17, F18), 4480(R2)
+	FSTPQ (F1, F2), 4800(R2)
+	FLDPQ 5120(R2), (F1, F2)
+	FLDPQ 5440(R2), (F3, F4)
+	FLDPQ 5760(R2), (F5, F6)
+	FLDPQ 6080(R2), (F7, F8)
+	FLDPQ 6400(R2), (F9, F10)
+	FLDPQ 6720(R2), (F11, F12)
+	FLDPQ 7040(R2), (F13, F14)
+	FLDPQ 7360(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47150,22 +51592,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 4608(R2)
-	FSTPQ (F5, F6), 4896(R2)
-	FSTPQ (F11, F12), 5184(R2)
-	FSTPQ (F7, F8), 5472(R2)
-	FSTPQ (F15, F16), 5760(R2)
-	FSTPQ (F3, F4), 6048(R2)
-	FSTPQ (F17, F18), 6336(R2)
-	FSTPQ (F1, F2), 6624(R2)
-	FLDPQ 6912(R2), (F1, F2)
-	FLDPQ 7200(R2), (F3, F4)
-	FLDPQ 7488(R2), (F5, F6)
-	FLDPQ 7776(R2), (F7, F8)
-	FLDPQ 8064(R2), (F9, F10)
-	FLDPQ 8352(R2), (F11, F12)
-	FLDPQ 8640(R2), (F13, F14)
-	FLDPQ 8928(R2), (F15, F16)
+	FSTPQ (F13, F14), 5120(R2)
+	FSTPQ (F5, F6), 5440(R2)
+	FSTPQ (F11, F12), 5760(R2)
+	FSTPQ (F7, F8), 6080(R2)
+	FSTPQ (F15, F16), 6400(R2)
+	FSTPQ (F3, F4), 6720(R2)
+	FSTPQ (F17, F18), 7040(R2)
+	FSTPQ (F1, F2), 7360(R2)
+	FLDPQ 7680(R2), (F1, F2)
+	FLDPQ 8000(R2), (F3, F4)
+	FLDPQ 8320(R2), (F5, F6)
+	FLDPQ 8640(R2), (F7, F8)
+	FLDPQ 8960(R2), (F9, F10)
+	FLDPQ 9280(R2), (F11, F12)
+	FLDPQ 9600(R2), (F13, F14)
+	FLDPQ 9920(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47214,22 +51656,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 6912(R2)
-	FSTPQ (F5, F6), 7200(R2)
-	FSTPQ (F11, F12), 7488(R2)
-	FSTPQ (F7, F8), 7776(R2)
-	FSTPQ (F15, F16), 8064(R2)
-	FSTPQ (F3, F4), 8352(R2)
-	FSTPQ (F17, F18), 8640(R2)
-	FSTPQ (F1, F2), 8928(R2)
-	FLDPQ 9216(R2), (F1, F2)
-	FLDPQ 9504(R2), (F3, F4)
-	FLDPQ 9792(R2), (F5, F6)
-	FLDPQ 10080(R2), (F7, F8)
-	FLDPQ 10368(R2), (F9, F10)
-	FLDPQ 10656(R2), (F11, F12)
-	FLDPQ 10944(R2), (F13, F14)
-	FLDPQ 11232(R2), (F15, F16)
+	FSTPQ (F13, F14), 7680(R2)
+	FSTPQ (F5, F6), 8000(R2)
+	FSTPQ (F11, F12), 8320(R2)
+	FSTPQ (F7, F8), 8640(R2)
+	FSTPQ (F15, F16), 8960(R2)
+	FSTPQ (F3, F4), 9280(R2)
+	FSTPQ (F17, F18), 9600(R2)
+	FSTPQ (F1, F2), 9920(R2)
+	FLDPQ 10240(R2), (F1, F2)
+	FLDPQ 10560(R2), (F3, F4)
+	FLDPQ 10880(R2), (F5, F6)
+	FLDPQ 11200(R2), (F7, F8)
+	FLDPQ 11520(R2), (F9, F10)
+	FLDPQ 11840(R2), (F11, F12)
+	FLDPQ 12160(R2), (F13, F14)
+	FLDPQ 12480(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47278,22 +51720,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 9216(R2)
-	FSTPQ (F5, F6), 9504(R2)
-	FSTPQ (F11, F12), 9792(R2)
-	FSTPQ (F7, F8), 10080(R2)
-	FSTPQ (F15, F16), 10368(R2)
-	FSTPQ (F3, F4), 10656(R2)
-	FSTPQ (F17, F18), 10944(R2)
-	FSTPQ (F1, F2), 11232(R2)
-	FLDPQ 11520(R2), (F1, F2)
-	FLDPQ 11808(R2), (F3, F4)
-	FLDPQ 12096(R2), (F5, F6)
-	FLDPQ 12384(R2), (F7, F8)
-	FLDPQ 12672(R2), (F9, F10)
-	FLDPQ 12960(R2), (F11, F12)
-	FLDPQ 13248(R2), (F13, F14)
-	FLDPQ 13536(R2), (F15, F16)
+	FSTPQ (F13, F14), 10240(R2)
+	FSTPQ (F5, F6), 10560(R2)
+	FSTPQ (F11, F12), 10880(R2)
+	FSTPQ (F7, F8), 11200(R2)
+	FSTPQ (F15, F16), 11520(R2)
+	FSTPQ (F3, F4), 11840(R2)
+	FSTPQ (F17, F18), 12160(R2)
+	FSTPQ (F1, F2), 12480(R2)
+	FLDPQ 12800(R2), (F1, F2)
+	FLDPQ 13120(R2), (F3, F4)
+	FLDPQ 13440(R2), (F5, F6)
+	FLDPQ 13760(R2), (F7, F8)
+	FLDPQ 14080(R2), (F9, F10)
+	FLDPQ 14400(R2), (F11, F12)
+	FLDPQ 14720(R2), (F13, F14)
+	FLDPQ 15040(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47342,22 +51784,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 11520(R2)
-	FSTPQ (F5, F6), 11808(R2)
-	FSTPQ (F11, F12), 12096(R2)
-	FSTPQ (F7, F8), 12384(R2)
-	FSTPQ (F15, F16), 12672(R2)
-	FSTPQ (F3, F4), 12960(R2)
-	FSTPQ (F17, F18), 13248(R2)
-	FSTPQ (F1, F2), 13536(R2)
-	FLDPQ 13824(R2), (F1, F2)
-	FLDPQ 14112(R2), (F3, F4)
-	FLDPQ 14400(R2), (F5, F6)
-	FLDPQ 14688(R2), (F7, F8)
-	FLDPQ 14976(R2), (F9, F10)
-	FLDPQ 15264(R2), (F11, F12)
-	FLDPQ 15552(R2), (F13, F14)
-	FLDPQ 15840(R2), (F15, F16)
+	FSTPQ (F13, F14), 12800(R2)
+	FSTPQ (F5, F6), 13120(R2)
+	FSTPQ (F11, F12), 13440(R2)
+	FSTPQ (F7, F8), 13760(R2)
+	FSTPQ (F15, F16), 14080(R2)
+	FSTPQ (F3, F4), 14400(R2)
+	FSTPQ (F17, F18), 14720(R2)
+	FSTPQ (F1, F2), 15040(R2)
+	FLDPQ 15360(R2), (F1, F2)
+	FLDPQ 15680(R2), (F3, F4)
+	FLDPQ 16000(R2), (F5, F6)
+	FLDPQ 16320(R2), (F7, F8)
+	FLDPQ 16640(R2), (F9, F10)
+	FLDPQ 16960(R2), (F11, F12)
+	FLDPQ 17280(R2), (F13, F14)
+	FLDPQ 17600(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47406,22 +51848,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 13824(R2)
-	FSTPQ (F5, F6), 14112(R2)
-	FSTPQ (F11, F12), 14400(R2)
-	FSTPQ (F7, F8), 14688(R2)
-	FSTPQ (F15, F16), 14976(R2)
-	FSTPQ (F3, F4), 15264(R2)
-	FSTPQ (F17, F18), 15552(R2)
-	FSTPQ (F1, F2), 15840(R2)
-	FLDPQ 16128(R2), (F1, F2)
-	FLDPQ 16416(R2), (F3, F4)
-	FLDPQ 16704(R2), (F5, F6)
-	FLDPQ 16992(R2), (F7, F8)
-	FLDPQ 17280(R2), (F9, F10)
-	FLDPQ 17568(R2), (F11, F12)
-	FLDPQ 17856(R2), (F13, F14)
-	FLDPQ 18144(R2), (F15, F16)
+	FSTPQ (F13, F14), 15360(R2)
+	FSTPQ (F5, F6), 15680(R2)
+	FSTPQ (F11, F12), 16000(R2)
+	FSTPQ (F7, F8), 16320(R2)
+	FSTPQ (F15, F16), 16640(R2)
+	FSTPQ (F3, F4), 16960(R2)
+	FSTPQ (F17, F18), 17280(R2)
+	FSTPQ (F1, F2), 17600(R2)
+	FLDPQ 17920(R2), (F1, F2)
+	FLDPQ 18240(R2), (F3, F4)
+	FLDPQ 18560(R2), (F5, F6)
+	FLDPQ 18880(R2), (F7, F8)
+	FLDPQ 19200(R2), (F9, F10)
+	FLDPQ 19520(R2), (F11, F12)
+	FLDPQ 19840(R2), (F13, F14)
+	FLDPQ 20160(R2), (F15, F16)
 	WORD $0x4e23d431 // fadd v17.4s, v1.4s, v3.4s
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4ea3cc01 // fmls v1.4s, v0.4s, v3.4s
@@ -47470,23 +51912,23 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad448 // fadd v8.4s, v2.4s, v10.4s
 	WORD $0x4ea9cc01 // fmls v1.4s, v0.4s, v9.4s
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
-	FSTPQ (F13, F14), 16128(R2)
-	FSTPQ (F5, F6), 16416(R2)
-	FSTPQ (F11, F12), 16704(R2)
-	FSTPQ (F7, F8), 16992(R2)
-	FSTPQ (F15, F16), 17280(R2)
-	FSTPQ (F3, F4), 17568(R2)
-	FSTPQ (F17, F18), 17856(R2)
-	FSTPQ (F1, F2), 18144(R2)
+	FSTPQ (F13, F14), 17920(R2)
+	FSTPQ (F5, F6), 18240(R2)
+	FSTPQ (F11, F12), 18560(R2)
+	FSTPQ (F7, F8), 18880(R2)
+	FSTPQ (F15, F16), 19200(R2)
+	FSTPQ (F3, F4), 19520(R2)
+	FSTPQ (F17, F18), 19840(R2)
+	FSTPQ (F1, F2), 20160(R2)
 	WORD $0x6f00e401 // movi v1.2d, #0x0
 	FLDPQ 0(R2), (F2, F3)
-	FLDPQ 2592(R2), (F4, F5)
-	FLDPQ 5184(R2), (F6, F7)
-	FLDPQ 7776(R2), (F8, F9)
-	FLDPQ 10368(R2), (F10, F11)
-	FLDPQ 12960(R2), (F12, F13)
-	FLDPQ 15552(R2), (F14, F15)
-	FLDPQ 18144(R2), (F16, F17)
+	FLDPQ 2880(R2), (F4, F5)
+	FLDPQ 5760(R2), (F6, F7)
+	FLDPQ 8640(R2), (F8, F9)
+	FLDPQ 11520(R2), (F10, F11)
+	FLDPQ 14400(R2), (F12, F13)
+	FLDPQ 17280(R2), (F14, F15)
+	FLDPQ 20160(R2), (F16, F17)
 	WORD $0x4e24d452 // fadd v18.4s, v2.4s, v4.4s
 	WORD $0x4e25d473 // fadd v19.4s, v3.4s, v5.4s
 	WORD $0x4ea4cc02 // fmls v2.4s, v0.4s, v4.4s
@@ -47536,13 +51978,13 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4eaacc02 // fmls v2.4s, v0.4s, v10.4s
 	WORD $0x4eabcc03 // fmls v3.4s, v0.4s, v11.4s
 	FSTPQ (F14, F15), 0(R2)
-	FSTPQ (F6, F7), 2592(R2)
-	FSTPQ (F12, F13), 5184(R2)
-	FSTPQ (F8, F9), 7776(R2)
-	FSTPQ (F16, F17), 10368(R2)
-	FSTPQ (F4, F5), 12960(R2)
-	FSTPQ (F18, F19), 15552(R2)
-	FSTPQ (F2, F3), 18144(R2)
+	FSTPQ (F6, F7), 2880(R2)
+	FSTPQ (F12, F13), 5760(R2)
+	FSTPQ (F8, F9), 8640(R2)
+	FSTPQ (F16, F17), 11520(R2)
+	FSTPQ (F4, F5), 14400(R2)
+	FSTPQ (F18, F19), 17280(R2)
+	FSTPQ (F2, F3), 20160(R2)
 	WORD $0x6e2eddca // fmul v10.4s, v14.4s, v14.4s
 	WORD $0x6e2fddeb // fmul v11.4s, v15.4s, v15.4s
 	WORD $0x4e26ccca // fmla v10.4s, v6.4s, v6.4s
@@ -47575,14 +52017,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea964c3 // umax v3.4s, v6.4s, v9.4s
 	WORD $0x6eaa64e6 // umax v6.4s, v7.4s, v10.4s
-	FLDPQ 288(R2), (F7, F8)
-	FLDPQ 2304(R2), (F9, F10)
-	FLDPQ 5472(R2), (F11, F12)
-	FLDPQ 7488(R2), (F13, F14)
-	FLDPQ 10656(R2), (F15, F16)
-	FLDPQ 12672(R2), (F17, F18)
-	FLDPQ 15840(R2), (F19, F20)
-	FLDPQ 17856(R2), (F21, F22)
+	FLDPQ 320(R2), (F7, F8)
+	FLDPQ 2560(R2), (F9, F10)
+	FLDPQ 6080(R2), (F11, F12)
+	FLDPQ 8320(R2), (F13, F14)
+	FLDPQ 11840(R2), (F15, F16)
+	FLDPQ 14080(R2), (F17, F18)
+	FLDPQ 17600(R2), (F19, F20)
+	FLDPQ 19840(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -47631,14 +52073,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 288(R2)
-	FSTPQ (F11, F12), 2304(R2)
-	FSTPQ (F17, F18), 5472(R2)
-	FSTPQ (F13, F14), 7488(R2)
-	FSTPQ (F21, F22), 10656(R2)
-	FSTPQ (F9, F10), 12672(R2)
-	FSTPQ (F23, F24), 15840(R2)
-	FSTPQ (F7, F8), 17856(R2)
+	FSTPQ (F19, F20), 320(R2)
+	FSTPQ (F11, F12), 2560(R2)
+	FSTPQ (F17, F18), 6080(R2)
+	FSTPQ (F13, F14), 8320(R2)
+	FSTPQ (F21, F22), 11840(R2)
+	FSTPQ (F9, F10), 14080(R2)
+	FSTPQ (F23, F24), 17600(R2)
+	FSTPQ (F7, F8), 19840(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -47671,14 +52113,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 576(R2), (F7, F8)
-	FLDPQ 3168(R2), (F9, F10)
-	FLDPQ 4608(R2), (F11, F12)
-	FLDPQ 7200(R2), (F13, F14)
-	FLDPQ 10944(R2), (F15, F16)
-	FLDPQ 13536(R2), (F17, F18)
-	FLDPQ 14976(R2), (F19, F20)
-	FLDPQ 17568(R2), (F21, F22)
+	FLDPQ 640(R2), (F7, F8)
+	FLDPQ 3520(R2), (F9, F10)
+	FLDPQ 5120(R2), (F11, F12)
+	FLDPQ 8000(R2), (F13, F14)
+	FLDPQ 12160(R2), (F15, F16)
+	FLDPQ 15040(R2), (F17, F18)
+	FLDPQ 16640(R2), (F19, F20)
+	FLDPQ 19520(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -47727,14 +52169,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 576(R2)
-	FSTPQ (F11, F12), 3168(R2)
-	FSTPQ (F17, F18), 4608(R2)
-	FSTPQ (F13, F14), 7200(R2)
-	FSTPQ (F21, F22), 10944(R2)
-	FSTPQ (F9, F10), 13536(R2)
-	FSTPQ (F23, F24), 14976(R2)
-	FSTPQ (F7, F8), 17568(R2)
+	FSTPQ (F19, F20), 640(R2)
+	FSTPQ (F11, F12), 3520(R2)
+	FSTPQ (F17, F18), 5120(R2)
+	FSTPQ (F13, F14), 8000(R2)
+	FSTPQ (F21, F22), 12160(R2)
+	FSTPQ (F9, F10), 15040(R2)
+	FSTPQ (F23, F24), 16640(R2)
+	FSTPQ (F7, F8), 19520(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -47767,14 +52209,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 864(R2), (F7, F8)
-	FLDPQ 2880(R2), (F9, F10)
-	FLDPQ 4896(R2), (F11, F12)
-	FLDPQ 6912(R2), (F13, F14)
-	FLDPQ 11232(R2), (F15, F16)
-	FLDPQ 13248(R2), (F17, F18)
-	FLDPQ 15264(R2), (F19, F20)
-	FLDPQ 17280(R2), (F21, F22)
+	FLDPQ 960(R2), (F7, F8)
+	FLDPQ 3200(R2), (F9, F10)
+	FLDPQ 5440(R2), (F11, F12)
+	FLDPQ 7680(R2), (F13, F14)
+	FLDPQ 12480(R2), (F15, F16)
+	FLDPQ 14720(R2), (F17, F18)
+	FLDPQ 16960(R2), (F19, F20)
+	FLDPQ 19200(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -47823,14 +52265,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 864(R2)
-	FSTPQ (F11, F12), 2880(R2)
-	FSTPQ (F17, F18), 4896(R2)
-	FSTPQ (F13, F14), 6912(R2)
-	FSTPQ (F21, F22), 11232(R2)
-	FSTPQ (F9, F10), 13248(R2)
-	FSTPQ (F23, F24), 15264(R2)
-	FSTPQ (F7, F8), 17280(R2)
+	FSTPQ (F19, F20), 960(R2)
+	FSTPQ (F11, F12), 3200(R2)
+	FSTPQ (F17, F18), 5440(R2)
+	FSTPQ (F13, F14), 7680(R2)
+	FSTPQ (F21, F22), 12480(R2)
+	FSTPQ (F9, F10), 14720(R2)
+	FSTPQ (F23, F24), 16960(R2)
+	FSTPQ (F7, F8), 19200(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -47863,14 +52305,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 1152(R2), (F7, F8)
-	FLDPQ 3744(R2), (F9, F10)
-	FLDPQ 6336(R2), (F11, F12)
-	FLDPQ 8928(R2), (F13, F14)
-	FLDPQ 9216(R2), (F15, F16)
-	FLDPQ 11808(R2), (F17, F18)
-	FLDPQ 14400(R2), (F19, F20)
-	FLDPQ 16992(R2), (F21, F22)
+	FLDPQ 1280(R2), (F7, F8)
+	FLDPQ 4160(R2), (F9, F10)
+	FLDPQ 7040(R2), (F11, F12)
+	FLDPQ 9920(R2), (F13, F14)
+	FLDPQ 10240(R2), (F15, F16)
+	FLDPQ 13120(R2), (F17, F18)
+	FLDPQ 16000(R2), (F19, F20)
+	FLDPQ 18880(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -47919,14 +52361,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 1152(R2)
-	FSTPQ (F11, F12), 3744(R2)
-	FSTPQ (F17, F18), 6336(R2)
-	FSTPQ (F13, F14), 8928(R2)
-	FSTPQ (F21, F22), 9216(R2)
-	FSTPQ (F9, F10), 11808(R2)
-	FSTPQ (F23, F24), 14400(R2)
-	FSTPQ (F7, F8), 16992(R2)
+	FSTPQ (F19, F20), 1280(R2)
+	FSTPQ (F11, F12), 4160(R2)
+	FSTPQ (F17, F18), 7040(R2)
+	FSTPQ (F13, F14), 9920(R2)
+	FSTPQ (F21, F22), 10240(R2)
+	FSTPQ (F9, F10), 13120(R2)
+	FSTPQ (F23, F24), 16000(R2)
+	FSTPQ (F7, F8), 18880(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -47959,14 +52401,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 1440(R2), (F7, F8)
-	FLDPQ 3456(R2), (F9, F10)
-	FLDPQ 6624(R2), (F11, F12)
-	FLDPQ 8640(R2), (F13, F14)
-	FLDPQ 9504(R2), (F15, F16)
-	FLDPQ 11520(R2), (F17, F18)
-	FLDPQ 14688(R2), (F19, F20)
-	FLDPQ 16704(R2), (F21, F22)
+	FLDPQ 1600(R2), (F7, F8)
+	FLDPQ 3840(R2), (F9, F10)
+	FLDPQ 7360(R2), (F11, F12)
+	FLDPQ 9600(R2), (F13, F14)
+	FLDPQ 10560(R2), (F15, F16)
+	FLDPQ 12800(R2), (F17, F18)
+	FLDPQ 16320(R2), (F19, F20)
+	FLDPQ 18560(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -48015,14 +52457,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 1440(R2)
-	FSTPQ (F11, F12), 3456(R2)
-	FSTPQ (F17, F18), 6624(R2)
-	FSTPQ (F13, F14), 8640(R2)
-	FSTPQ (F21, F22), 9504(R2)
-	FSTPQ (F9, F10), 11520(R2)
-	FSTPQ (F23, F24), 14688(R2)
-	FSTPQ (F7, F8), 16704(R2)
+	FSTPQ (F19, F20), 1600(R2)
+	FSTPQ (F11, F12), 3840(R2)
+	FSTPQ (F17, F18), 7360(R2)
+	FSTPQ (F13, F14), 9600(R2)
+	FSTPQ (F21, F22), 10560(R2)
+	FSTPQ (F9, F10), 12800(R2)
+	FSTPQ (F23, F24), 16320(R2)
+	FSTPQ (F7, F8), 18560(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -48055,14 +52497,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 1728(R2), (F7, F8)
-	FLDPQ 4320(R2), (F9, F10)
-	FLDPQ 5760(R2), (F11, F12)
-	FLDPQ 8352(R2), (F13, F14)
-	FLDPQ 9792(R2), (F15, F16)
-	FLDPQ 12384(R2), (F17, F18)
-	FLDPQ 13824(R2), (F19, F20)
-	FLDPQ 16416(R2), (F21, F22)
+	FLDPQ 1920(R2), (F7, F8)
+	FLDPQ 4800(R2), (F9, F10)
+	FLDPQ 6400(R2), (F11, F12)
+	FLDPQ 9280(R2), (F13, F14)
+	FLDPQ 10880(R2), (F15, F16)
+	FLDPQ 13760(R2), (F17, F18)
+	FLDPQ 15360(R2), (F19, F20)
+	FLDPQ 18240(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -48111,14 +52553,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 1728(R2)
-	FSTPQ (F11, F12), 4320(R2)
-	FSTPQ (F17, F18), 5760(R2)
-	FSTPQ (F13, F14), 8352(R2)
-	FSTPQ (F21, F22), 9792(R2)
-	FSTPQ (F9, F10), 12384(R2)
-	FSTPQ (F23, F24), 13824(R2)
-	FSTPQ (F7, F8), 16416(R2)
+	FSTPQ (F19, F20), 1920(R2)
+	FSTPQ (F11, F12), 4800(R2)
+	FSTPQ (F17, F18), 6400(R2)
+	FSTPQ (F13, F14), 9280(R2)
+	FSTPQ (F21, F22), 10880(R2)
+	FSTPQ (F9, F10), 13760(R2)
+	FSTPQ (F23, F24), 15360(R2)
+	FSTPQ (F7, F8), 18240(R2)
 	WORD $0x6e33de6f // fmul v15.4s, v19.4s, v19.4s
 	WORD $0x6e34de90 // fmul v16.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd6f // fmla v15.4s, v11.4s, v11.4s
@@ -48151,14 +52593,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e2ad421 // fadd v1.4s, v1.4s, v10.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
 	WORD $0x6eaa64c6 // umax v6.4s, v6.4s, v10.4s
-	FLDPQ 2016(R2), (F7, F8)
-	FLDPQ 4032(R2), (F9, F10)
-	FLDPQ 6048(R2), (F11, F12)
-	FLDPQ 8064(R2), (F13, F14)
-	FLDPQ 10080(R2), (F15, F16)
-	FLDPQ 12096(R2), (F17, F18)
-	FLDPQ 14112(R2), (F19, F20)
-	FLDPQ 16128(R2), (F21, F22)
+	FLDPQ 2240(R2), (F7, F8)
+	FLDPQ 4480(R2), (F9, F10)
+	FLDPQ 6720(R2), (F11, F12)
+	FLDPQ 8960(R2), (F13, F14)
+	FLDPQ 11200(R2), (F15, F16)
+	FLDPQ 13440(R2), (F17, F18)
+	FLDPQ 15680(R2), (F19, F20)
+	FLDPQ 17920(R2), (F21, F22)
 	WORD $0x4e29d4f7 // fadd v23.4s, v7.4s, v9.4s
 	WORD $0x4e2ad518 // fadd v24.4s, v8.4s, v10.4s
 	WORD $0x4ea9cc07 // fmls v7.4s, v0.4s, v9.4s
@@ -48207,14 +52649,14 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e30d50e // fadd v14.4s, v8.4s, v16.4s
 	WORD $0x4eafcc07 // fmls v7.4s, v0.4s, v15.4s
 	WORD $0x4eb0cc08 // fmls v8.4s, v0.4s, v16.4s
-	FSTPQ (F19, F20), 2016(R2)
-	FSTPQ (F11, F12), 4032(R2)
-	FSTPQ (F17, F18), 6048(R2)
-	FSTPQ (F13, F14), 8064(R2)
-	FSTPQ (F21, F22), 10080(R2)
-	FSTPQ (F9, F10), 12096(R2)
-	FSTPQ (F23, F24), 14112(R2)
-	FSTPQ (F7, F8), 16128(R2)
+	FSTPQ (F19, F20), 2240(R2)
+	FSTPQ (F11, F12), 4480(R2)
+	FSTPQ (F17, F18), 6720(R2)
+	FSTPQ (F13, F14), 8960(R2)
+	FSTPQ (F21, F22), 11200(R2)
+	FSTPQ (F9, F10), 13440(R2)
+	FSTPQ (F23, F24), 15680(R2)
+	FSTPQ (F7, F8), 17920(R2)
 	WORD $0x6e33de60 // fmul v0.4s, v19.4s, v19.4s
 	WORD $0x6e34de8f // fmul v15.4s, v20.4s, v20.4s
 	WORD $0x4e2bcd60 // fmla v0.4s, v11.4s, v11.4s
@@ -48247,10 +52689,10 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
 	WORD $0x6ea66400 // umax v0.4s, v0.4s, v6.4s
 	WORD $0x6ea96463 // umax v3.4s, v3.4s, v9.4s
-	FMOVQ 1792(R0), F6
-	FMOVQ 2880(R0), F7
-	FMOVQ 2896(R0), F8
-	FMOVQ 2912(R0), F9
+	FMOVQ 2240(R0), F6
+	FMOVQ 3264(R0), F7
+	FMOVQ 3280(R0), F8
+	FMOVQ 3296(R0), F9
 	WORD $0x6e29dc00 // fmul v0.4s, v0.4s, v9.4s
 	WORD $0x6e29dc63 // fmul v3.4s, v3.4s, v9.4s
 	WORD $0x6ea464c4 // umax v4.4s, v6.4s, v4.4s
@@ -48269,27 +52711,27 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x4ea1d421 // fsub v1.4s, v1.4s, v1.4s
 	WORD $0x4e20d480 // fadd v0.4s, v4.4s, v0.4s
 	WORD $0x4e21d4a1 // fadd v1.4s, v5.4s, v1.4s
-	FMOVQ 2048(R0), F4
-	FMOVQ 2928(R0), F5
+	FMOVQ 2496(R0), F4
+	FMOVQ 3312(R0), F5
 	FMOVS flip+56(FP), F6
 	WORD $0x4e0404c6 // dup v6.4s, v6.s[0]
-	FMOVQ 2944(R0), F7
+	FMOVQ 3328(R0), F7
 	FLDPQ 0(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 2592(R2), (F9, F11)
+	FLDPQ 2880(R2), (F9, F11)
 	VMOV V4.B16, V12.B16
 	WORD $0x4e22cd2c // fmla v12.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd69 // fmla v9.4s, v11.4s, v3.4s
-	FLDPQ 5184(R2), (F11, F13)
+	FLDPQ 5760(R2), (F11, F13)
 	VMOV V4.B16, V14.B16
 	WORD $0x4e22cd6e // fmla v14.4s, v11.4s, v2.4s
 	VMOV V4.B16, V11.B16
 	WORD $0x4e23cdab // fmla v11.4s, v13.4s, v3.4s
-	FLDPQ 7776(R2), (F13, F15)
+	FLDPQ 8640(R2), (F13, F15)
 	VMOV V4.B16, V16.B16
 	WORD $0x4e22cdb0 // fmla v16.4s, v13.4s, v2.4s
 	VMOV V4.B16, V13.B16
@@ -48316,22 +52758,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R1)
 	ADD R3, R1, R0
-	FLDPQ 10368(R2), (F8, F9)
+	FLDPQ 11520(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 12960(R2), (F9, F12)
+	FLDPQ 14400(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 15552(R2), (F12, F14)
+	FLDPQ 17280(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 18144(R2), (F14, F16)
+	FLDPQ 20160(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48358,22 +52800,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 288(R2), (F8, F9)
+	FLDPQ 320(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 2304(R2), (F9, F12)
+	FLDPQ 2560(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 5472(R2), (F12, F14)
+	FLDPQ 6080(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 7488(R2), (F14, F16)
+	FLDPQ 8320(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48400,22 +52842,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 10656(R2), (F8, F9)
+	FLDPQ 11840(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 12672(R2), (F9, F12)
+	FLDPQ 14080(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 15840(R2), (F12, F14)
+	FLDPQ 17600(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 17856(R2), (F14, F16)
+	FLDPQ 19840(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48442,22 +52884,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 576(R2), (F8, F9)
+	FLDPQ 640(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 3168(R2), (F9, F12)
+	FLDPQ 3520(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 4608(R2), (F12, F14)
+	FLDPQ 5120(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 7200(R2), (F14, F16)
+	FLDPQ 8000(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48484,22 +52926,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 10944(R2), (F8, F9)
+	FLDPQ 12160(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 13536(R2), (F9, F12)
+	FLDPQ 15040(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 14976(R2), (F12, F14)
+	FLDPQ 16640(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 17568(R2), (F14, F16)
+	FLDPQ 19520(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48526,22 +52968,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 864(R2), (F8, F9)
+	FLDPQ 960(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 2880(R2), (F9, F12)
+	FLDPQ 3200(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 4896(R2), (F12, F14)
+	FLDPQ 5440(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 6912(R2), (F14, F16)
+	FLDPQ 7680(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48568,22 +53010,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 11232(R2), (F8, F9)
+	FLDPQ 12480(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 13248(R2), (F9, F12)
+	FLDPQ 14720(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 15264(R2), (F12, F14)
+	FLDPQ 16960(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 17280(R2), (F14, F16)
+	FLDPQ 19200(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48610,22 +53052,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 1152(R2), (F8, F9)
+	FLDPQ 1280(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 3744(R2), (F9, F12)
+	FLDPQ 4160(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 6336(R2), (F12, F14)
+	FLDPQ 7040(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 8928(R2), (F14, F16)
+	FLDPQ 9920(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48652,22 +53094,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 9216(R2), (F8, F9)
+	FLDPQ 10240(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 11808(R2), (F9, F12)
+	FLDPQ 13120(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 14400(R2), (F12, F14)
+	FLDPQ 16000(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 16992(R2), (F14, F16)
+	FLDPQ 18880(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48694,22 +53136,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 1440(R2), (F8, F9)
+	FLDPQ 1600(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 3456(R2), (F9, F12)
+	FLDPQ 3840(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 6624(R2), (F12, F14)
+	FLDPQ 7360(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 8640(R2), (F14, F16)
+	FLDPQ 9600(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48736,22 +53178,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 9504(R2), (F8, F9)
+	FLDPQ 10560(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 11520(R2), (F9, F12)
+	FLDPQ 12800(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 14688(R2), (F12, F14)
+	FLDPQ 16320(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 16704(R2), (F14, F16)
+	FLDPQ 18560(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48778,22 +53220,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 1728(R2), (F8, F9)
+	FLDPQ 1920(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 4320(R2), (F9, F12)
+	FLDPQ 4800(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 5760(R2), (F12, F14)
+	FLDPQ 6400(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 8352(R2), (F14, F16)
+	FLDPQ 9280(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48820,22 +53262,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 9792(R2), (F8, F9)
+	FLDPQ 10880(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 12384(R2), (F9, F12)
+	FLDPQ 13760(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 13824(R2), (F12, F14)
+	FLDPQ 15360(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 16416(R2), (F14, F16)
+	FLDPQ 18240(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48862,22 +53304,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 2016(R2), (F8, F9)
+	FLDPQ 2240(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 4032(R2), (F9, F12)
+	FLDPQ 4480(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 6048(R2), (F12, F14)
+	FLDPQ 6720(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 8064(R2), (F14, F16)
+	FLDPQ 8960(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	VMOV V4.B16, V14.B16
@@ -48904,22 +53346,22 @@ TEXT ·quantizeInt8Vec256(SB), $0-60
 	WORD $0x6e261d08 // eor v8.16b, v8.16b, v6.16b
 	FSTPQ (F9, F8), 0(R0)
 	ADD R3, R0, R0
-	FLDPQ 10080(R2), (F8, F9)
+	FLDPQ 11200(R2), (F8, F9)
 	VMOV V4.B16, V10.B16
 	WORD $0x4e22cd0a // fmla v10.4s, v8.4s, v2.4s
 	VMOV V4.B16, V8.B16
 	WORD $0x4e23cd28 // fmla v8.4s, v9.4s, v3.4s
-	FLDPQ 12096(R2), (F9, F12)
+	FLDPQ 13440(R2), (F9, F12)
 	VMOV V4.B16, V13.B16
 	WORD $0x4e22cd2d // fmla v13.4s, v9.4s, v2.4s
 	VMOV V4.B16, V9.B16
 	WORD $0x4e23cd89 // fmla v9.4s, v12.4s, v3.4s
-	FLDPQ 14112(R2), (F12, F14)
+	FLDPQ 15680(R2), (F12, F14)
 	VMOV V4.B16, V15.B16
 	WORD $0x4e22cd8f // fmla v15.4s, v12.4s, v2.4s
 	VMOV V4.B16, V12.B16
 	WORD $0x4e23cdcc // fmla v12.4s, v14.4s, v3.4s
-	FLDPQ 16128(R2), (F14, F16)
+	FLDPQ 17920(R2), (F14, F16)
 	VMOV V4.B16, V17.B16
 	WORD $0x4e22cdd1 // fmla v17.4s, v14.4s, v2.4s
 	WORD $0x4e23ce04 // fmla v4.4s, v16.4s, v3.4s
@@ -49136,3815 +53578,6 @@ underloop:
 	BNE row
 	RET
 
-TEXT ·decodeQ40Vec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	FMOVQ 2960(R0), F0
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2432(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2432(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVD 2(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 0(R1)
-	FMOVD 10(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 2(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 10(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	RET
-
-TEXT ·decodeQ41Vec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVD 4(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 12(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 4(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 12(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
-	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	RET
-
-TEXT ·decodeQ50Vec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	FMOVQ 2992(R0), F0
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2432(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2432(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 2(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	FMOVQ 3008(R0), F4
-	FMOVQ 3024(R0), F5
-	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
-	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
-	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
-	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
-	FMOVD 6(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 0(R1)
-	FMOVS 2(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	FMOVQ 3040(R0), F4
-	FMOVQ 3056(R0), F5
-	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
-	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
-	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
-	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
-	FMOVD 14(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVS 2(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	FMOVQ 3072(R0), F4
-	FMOVQ 3088(R0), F5
-	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
-	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
-	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
-	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
-	FMOVD 6(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVS 2(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	FMOVQ 3104(R0), F4
-	FMOVQ 3120(R0), F5
-	WORD $0x4e241c66 // and v6.16b, v3.16b, v4.16b
-	WORD $0x4e251c63 // and v3.16b, v3.16b, v5.16b
-	WORD $0x6ea48cc4 // cmeq v4.4s, v6.4s, v4.4s
-	WORD $0x6ea58c63 // cmeq v3.4s, v3.4s, v5.4s
-	FMOVD 14(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x4f3f5463 // shl v3.4s, v3.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x6f210463 // ushr v3.4s, v3.4s, #31
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4ea31ca3 // orr v3.16b, v5.16b, v3.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	RET
-
-TEXT ·decodeQ51Vec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 4(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3008(R0), F5
-	FMOVQ 3024(R0), F6
-	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
-	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
-	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
-	FMOVD 8(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVS 4(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3040(R0), F5
-	FMOVQ 3056(R0), F6
-	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
-	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
-	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVS 4(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3072(R0), F5
-	FMOVQ 3088(R0), F6
-	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
-	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
-	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
-	FMOVD 8(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4e23d4a5 // fadd v5.4s, v5.4s, v3.4s
-	WORD $0x4e22d484 // fadd v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVS 4(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	FMOVQ 3104(R0), F5
-	FMOVQ 3120(R0), F6
-	WORD $0x4e251c87 // and v7.16b, v4.16b, v5.16b
-	WORD $0x4e261c84 // and v4.16b, v4.16b, v6.16b
-	WORD $0x6ea58ce5 // cmeq v5.4s, v7.4s, v5.4s
-	WORD $0x6ea68c84 // cmeq v4.4s, v4.4s, v6.4s
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2404e7 // ushr v7.4s, v7.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x4f3f54a5 // shl v5.4s, v5.4s, #31
-	WORD $0x4f3f5484 // shl v4.4s, v4.4s, #31
-	WORD $0x6f2104a5 // ushr v5.4s, v5.4s, #31
-	WORD $0x6f210484 // ushr v4.4s, v4.4s, #31
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4f245484 // shl v4.4s, v4.4s, #4
-	WORD $0x4ea51ce5 // orr v5.16b, v7.16b, v5.16b
-	WORD $0x4ea41cc4 // orr v4.16b, v6.16b, v4.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
-	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	RET
-
-TEXT ·decodeQ80Vec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVD 2(R3), F2
-	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
-	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
-	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
-	FSTPQ (F3, F2), 0(R1)
-	FMOVD 10(R3), F2
-	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
-	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
-	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
-	FSTPQ (F3, F2), 32(R1)
-	FMOVD 18(R3), F2
-	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
-	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
-	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	WORD $0x6e20dc42 // fmul v2.4s, v2.4s, v0.4s
-	FSTPQ (F3, F2), 64(R1)
-	FMOVD 26(R3), F2
-	WORD $0x2f08a442 // uxtl v2.8h, v2.8b
-	WORD $0x2f10a443 // uxtl v3.4s, v2.4h
-	WORD $0x6f10a442 // uxtl2 v2.4s, v2.8h
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f385442 // shl v2.4s, v2.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4f280442 // sshr v2.4s, v2.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	RET
-
-TEXT ·decodeQ4KVec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f3a5442 // shl v2.4s, v2.4s, #26
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f3a5484 // shl v4.4s, v4.4s, #26
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 16(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 24(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 32(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 40(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	CMP $1, R6
-	BNE after1
-
-group1:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f325442 // shl v2.4s, v2.4s, #18
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f325484 // shl v4.4s, v4.4s, #18
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 16(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 24(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 32(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 40(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group1
-
-after1:
-	CMP $2, R6
-	BNE after2
-
-group2:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f2a5442 // shl v2.4s, v2.4s, #10
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f2a5484 // shl v4.4s, v4.4s, #10
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 48(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 56(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 64(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 72(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group2
-
-after2:
-	CMP $3, R6
-	BNE after3
-
-group3:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f225442 // shl v2.4s, v2.4s, #2
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f225484 // shl v4.4s, v4.4s, #2
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 48(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 56(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 64(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 72(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group3
-
-after3:
-	CMP $4, R6
-	BNE after4
-
-group4:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f3c5442 // shl v2.4s, v2.4s, #28
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 80(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 88(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 96(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 104(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group4
-
-after4:
-	CMP $5, R6
-	BNE after5
-
-group5:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f345442 // shl v2.4s, v2.4s, #20
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f305463 // shl v3.4s, v3.4s, #16
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f305484 // shl v4.4s, v4.4s, #16
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 80(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 88(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 96(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 104(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group5
-
-after5:
-	CMP $6, R6
-	BNE after6
-
-group6:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f2c5442 // shl v2.4s, v2.4s, #12
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f285463 // shl v3.4s, v3.4s, #8
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f285484 // shl v4.4s, v4.4s, #8
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f2854a5 // shl v5.4s, v5.4s, #8
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 112(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 120(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 128(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 136(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group6
-
-after6:
-	CMP $7, R6
-	BNE after7
-
-group7:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f245442 // shl v2.4s, v2.4s, #4
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f205463 // shl v3.4s, v3.4s, #0
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f205484 // shl v4.4s, v4.4s, #0
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f2054a5 // shl v5.4s, v5.4s, #0
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 112(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 120(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 128(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 136(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group7
-
-after7:
-	RET
-
-TEXT ·decodeQ5KVec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	CBNZ R6, after0
-
-group0:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f3a5442 // shl v2.4s, v2.4s, #26
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f3a5484 // shl v4.4s, v4.4s, #26
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 48(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
-	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 56(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
-	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 64(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
-	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 72(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3f54e7 // shl v7.4s, v7.4s, #31
-	WORD $0x4f3f54c6 // shl v6.4s, v6.4s, #31
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	CMP $1, R6
-	BNE after1
-
-group1:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f325442 // shl v2.4s, v2.4s, #18
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f325484 // shl v4.4s, v4.4s, #18
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 48(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 56(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 64(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 72(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group1
-
-after1:
-	CMP $2, R6
-	BNE after2
-
-group2:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f2a5442 // shl v2.4s, v2.4s, #10
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f2a5484 // shl v4.4s, v4.4s, #10
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 80(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
-	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 88(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
-	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 96(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
-	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 104(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3d54e7 // shl v7.4s, v7.4s, #29
-	WORD $0x4f3d54c6 // shl v6.4s, v6.4s, #29
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group2
-
-after2:
-	CMP $3, R6
-	BNE after3
-
-group3:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 4(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f225442 // shl v2.4s, v2.4s, #2
-	WORD $0x6f260442 // ushr v2.4s, v2.4s, #26
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 8(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f225484 // shl v4.4s, v4.4s, #2
-	WORD $0x6f260484 // ushr v4.4s, v4.4s, #26
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 80(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 88(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 96(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 104(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group3
-
-after3:
-	CMP $4, R6
-	BNE after4
-
-group4:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f3c5442 // shl v2.4s, v2.4s, #28
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 112(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
-	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 120(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
-	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 128(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
-	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 136(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3b54e7 // shl v7.4s, v7.4s, #27
-	WORD $0x4f3b54c6 // shl v6.4s, v6.4s, #27
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group4
-
-after4:
-	CMP $5, R6
-	BNE after5
-
-group5:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f345442 // shl v2.4s, v2.4s, #20
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f305463 // shl v3.4s, v3.4s, #16
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f305484 // shl v4.4s, v4.4s, #16
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 112(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 120(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 128(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 136(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group5
-
-after5:
-	CMP $6, R6
-	BNE after6
-
-group6:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f2c5442 // shl v2.4s, v2.4s, #12
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f285463 // shl v3.4s, v3.4s, #8
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f285484 // shl v4.4s, v4.4s, #8
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f2854a5 // shl v5.4s, v5.4s, #8
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 144(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
-	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 152(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
-	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 160(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
-	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 168(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3954e7 // shl v7.4s, v7.4s, #25
-	WORD $0x4f3954c6 // shl v6.4s, v6.4s, #25
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group6
-
-after6:
-	CMP $7, R6
-	BNE after7
-
-group7:
-	FMOVS 0(R3), F0
-	WORD $0x4e040400 // dup v0.4s, v0.s[0]
-	WORD $0x0e217801 // fcvtl v1.4s, v0.4h
-	WORD $0x4e217800 // fcvtl2 v0.4s, v0.8h
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020021 // tbl v1.16b, {v1.16b}, v2.16b
-	FMOVQ 2432(R0), F2
-	WORD $0x4e020000 // tbl v0.16b, {v0.16b}, v2.16b
-	FMOVS 12(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x4f245442 // shl v2.4s, v2.4s, #4
-	WORD $0x6f240442 // ushr v2.4s, v2.4s, #28
-	FMOVS 4(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f205463 // shl v3.4s, v3.4s, #0
-	WORD $0x6f220463 // ushr v3.4s, v3.4s, #30
-	WORD $0x4f245463 // shl v3.4s, v3.4s, #4
-	WORD $0x4ea31c42 // orr v2.16b, v2.16b, v3.16b
-	WORD $0x4e21d842 // scvtf v2.4s, v2.4s
-	WORD $0x6e21dc41 // fmul v1.4s, v2.4s, v1.4s
-	WORD $0x6e20dc40 // fmul v0.4s, v2.4s, v0.4s
-	FMOVS 0(R3), F2
-	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	WORD $0x0e217843 // fcvtl v3.4s, v2.4h
-	WORD $0x4e217842 // fcvtl2 v2.4s, v2.8h
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040063 // tbl v3.16b, {v3.16b}, v4.16b
-	FMOVQ 2976(R0), F4
-	WORD $0x4e040042 // tbl v2.16b, {v2.16b}, v4.16b
-	FMOVS 12(R3), F4
-	WORD $0x4e040484 // dup v4.4s, v4.s[0]
-	WORD $0x4f205484 // shl v4.4s, v4.4s, #0
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVS 8(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f2054a5 // shl v5.4s, v5.4s, #0
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea51c84 // orr v4.16b, v4.16b, v5.16b
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	FMOVD 144(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 16(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 0(R1)
-	FMOVD 152(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 24(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 32(R1)
-	FMOVD 160(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 32(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
-	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
-	WORD $0x4ea3d4a5 // fsub v5.4s, v5.4s, v3.4s
-	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
-	FSTPQ (F5, F4), 64(R1)
-	FMOVD 168(R3), F4
-	WORD $0x2f08a484 // uxtl v4.8h, v4.8b
-	WORD $0x2f10a485 // uxtl v5.4s, v4.4h
-	WORD $0x6f10a484 // uxtl2 v4.4s, v4.8h
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	FMOVD 40(R3), F6
-	WORD $0x2f08a4c6 // uxtl v6.8h, v6.8b
-	WORD $0x2f10a4c7 // uxtl v7.4s, v6.4h
-	WORD $0x6f10a4c6 // uxtl2 v6.4s, v6.8h
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x6f2104e7 // ushr v7.4s, v7.4s, #31
-	WORD $0x6f2104c6 // ushr v6.4s, v6.4s, #31
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	WORD $0x6e20dc80 // fmul v0.4s, v4.4s, v0.4s
-	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
-	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
-	FSTPQ (F1, F0), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group7
-
-after7:
-	RET
-
-TEXT ·decodeQ6KVec256(SB), $0-48
-	MOVD $constants<>(SB), R0
-	MOVD dst+0(FP), R1
-	MOVD dstStride+32(FP), R2
-	LSL $2, R2, R2
-	MOVD src+8(FP), R3
-	MOVD srcStride+40(FP), R4
-	MOVD blocks+24(FP), R5
-	MOVD group+16(FP), R6
-	FMOVQ 3136(R0), F0
-	CBNZ R6, after0
-
-group0:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 192(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 192(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 0(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 128(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 8(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 136(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 16(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 144(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 24(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 152(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group0
-
-after0:
-	CMP $1, R6
-	BNE after1
-
-group1:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 194(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 194(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 32(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 128(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 40(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 136(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 48(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 144(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 56(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 152(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group1
-
-after1:
-	CMP $2, R6
-	BNE after2
-
-group2:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 196(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 196(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 0(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 128(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 8(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 136(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 16(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 144(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 24(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 152(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group2
-
-after2:
-	CMP $3, R6
-	BNE after3
-
-group3:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 198(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 198(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 32(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 128(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 40(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 136(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 48(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 144(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 56(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 152(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group3
-
-after3:
-	CMP $4, R6
-	BNE after4
-
-group4:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 200(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 200(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 64(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 160(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 72(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 168(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3e5508 // shl v8.4s, v8.4s, #30
-	WORD $0x4f3e54e7 // shl v7.4s, v7.4s, #30
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 80(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 176(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 88(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 184(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3e54c6 // shl v6.4s, v6.4s, #30
-	WORD $0x4f3e54a5 // shl v5.4s, v5.4s, #30
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group4
-
-after4:
-	CMP $5, R6
-	BNE after5
-
-group5:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 202(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 202(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 96(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 160(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 104(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 168(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3c5508 // shl v8.4s, v8.4s, #28
-	WORD $0x4f3c54e7 // shl v7.4s, v7.4s, #28
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 112(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 176(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 120(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 184(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f3c5484 // shl v4.4s, v4.4s, #28
-	WORD $0x4f3c5463 // shl v3.4s, v3.4s, #28
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3c54c6 // shl v6.4s, v6.4s, #28
-	WORD $0x4f3c54a5 // shl v5.4s, v5.4s, #28
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group5
-
-after5:
-	CMP $6, R6
-	BNE after6
-
-group6:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 204(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 204(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 64(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 160(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 72(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 168(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f3a5508 // shl v8.4s, v8.4s, #26
-	WORD $0x4f3a54e7 // shl v7.4s, v7.4s, #26
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 80(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 176(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 88(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 184(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3a54c6 // shl v6.4s, v6.4s, #26
-	WORD $0x4f3a54a5 // shl v5.4s, v5.4s, #26
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group6
-
-after6:
-	CMP $7, R6
-	BNE after7
-
-group7:
-	FMOVS 206(R3), F1
-	WORD $0x4e040421 // dup v1.4s, v1.s[0]
-	WORD $0x0e217822 // fcvtl v2.4s, v1.4h
-	WORD $0x4e217821 // fcvtl2 v1.4s, v1.8h
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030042 // tbl v2.16b, {v2.16b}, v3.16b
-	FMOVQ 2976(R0), F3
-	WORD $0x4e030021 // tbl v1.16b, {v1.16b}, v3.16b
-	FMOVS 206(R3), F3
-	WORD $0x4e040463 // dup v3.4s, v3.s[0]
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x4f280463 // sshr v3.4s, v3.4s, #24
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc64 // fmul v4.4s, v3.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FMOVS 206(R3), F5
-	WORD $0x4e0404a5 // dup v5.4s, v5.s[0]
-	WORD $0x4f3054a5 // shl v5.4s, v5.4s, #16
-	WORD $0x4f2804a5 // sshr v5.4s, v5.4s, #24
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
-	WORD $0x6e21dca1 // fmul v1.4s, v5.4s, v1.4s
-	FMOVD 96(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 160(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc6 // fmul v6.4s, v6.4s, v4.4s
-	WORD $0x6e23dca5 // fmul v5.4s, v5.4s, v3.4s
-	FSTPQ (F6, F5), 0(R1)
-	FMOVD 104(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	FMOVD 168(R3), F7
-	WORD $0x2f08a4e7 // uxtl v7.8h, v7.8b
-	WORD $0x2f10a4e8 // uxtl v8.4s, v7.4h
-	WORD $0x6f10a4e7 // uxtl2 v7.4s, v7.8h
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2404c6 // ushr v6.4s, v6.4s, #28
-	WORD $0x6f2404a5 // ushr v5.4s, v5.4s, #28
-	WORD $0x4f385508 // shl v8.4s, v8.4s, #24
-	WORD $0x4f3854e7 // shl v7.4s, v7.4s, #24
-	WORD $0x6f220508 // ushr v8.4s, v8.4s, #30
-	WORD $0x6f2204e7 // ushr v7.4s, v7.4s, #30
-	WORD $0x4f245508 // shl v8.4s, v8.4s, #4
-	WORD $0x4f2454e7 // shl v7.4s, v7.4s, #4
-	WORD $0x4ea81cc6 // orr v6.16b, v6.16b, v8.16b
-	WORD $0x4ea71ca5 // orr v5.16b, v5.16b, v7.16b
-	WORD $0x6ea084c6 // sub v6.4s, v6.4s, v0.4s
-	WORD $0x6ea084a5 // sub v5.4s, v5.4s, v0.4s
-	WORD $0x4e21d8c6 // scvtf v6.4s, v6.4s
-	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	WORD $0x6e24dcc4 // fmul v4.4s, v6.4s, v4.4s
-	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
-	FSTPQ (F4, F3), 32(R1)
-	FMOVD 112(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 176(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc84 // fmul v4.4s, v4.4s, v2.4s
-	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
-	FSTPQ (F4, F3), 64(R1)
-	FMOVD 120(R3), F3
-	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
-	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
-	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
-	FMOVD 184(R3), F5
-	WORD $0x2f08a4a5 // uxtl v5.8h, v5.8b
-	WORD $0x2f10a4a6 // uxtl v6.4s, v5.4h
-	WORD $0x6f10a4a5 // uxtl2 v5.4s, v5.8h
-	WORD $0x4f385484 // shl v4.4s, v4.4s, #24
-	WORD $0x4f385463 // shl v3.4s, v3.4s, #24
-	WORD $0x6f240484 // ushr v4.4s, v4.4s, #28
-	WORD $0x6f240463 // ushr v3.4s, v3.4s, #28
-	WORD $0x4f3854c6 // shl v6.4s, v6.4s, #24
-	WORD $0x4f3854a5 // shl v5.4s, v5.4s, #24
-	WORD $0x6f2204c6 // ushr v6.4s, v6.4s, #30
-	WORD $0x6f2204a5 // ushr v5.4s, v5.4s, #30
-	WORD $0x4f2454c6 // shl v6.4s, v6.4s, #4
-	WORD $0x4f2454a5 // shl v5.4s, v5.4s, #4
-	WORD $0x4ea61c84 // orr v4.16b, v4.16b, v6.16b
-	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
-	WORD $0x6ea08484 // sub v4.4s, v4.4s, v0.4s
-	WORD $0x6ea08463 // sub v3.4s, v3.4s, v0.4s
-	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
-	WORD $0x6e21dc61 // fmul v1.4s, v3.4s, v1.4s
-	FSTPQ (F2, F1), 96(R1)
-	ADD R2, R1, R1
-	ADD R4, R3, R3
-	SUBS $1, R5, R5
-	BNE group7
-
-after7:
-	RET
-
 // loadFirst moves R26 words between (R25) and V30, V31.
 TEXT loadFirst<>(SB), NOSPLIT|NOFRAME, $0-0
 	TBNZ $3, R26, from8
@@ -53065,388 +53698,412 @@ DATA constants<>+48(SB)/8, $0x0000000000000000
 DATA constants<>+56(SB)/8, $0x0000000000000000
 DATA constants<>+64(SB)/8, $0x7fc000007fc00000
 DATA constants<>+72(SB)/8, $0x7fc000007fc00000
-DATA constants<>+80(SB)/8, $0x3f6100003f610000
-DATA constants<>+88(SB)/8, $0x3f6100003f610000
-DATA constants<>+96(SB)/8, $0x4029000040290000
-DATA constants<>+104(SB)/8, $0x4029000040290000
-DATA constants<>+112(SB)/8, $0x3ec800003ec80000
-DATA constants<>+120(SB)/8, $0x3ec800003ec80000
-DATA constants<>+128(SB)/8, $0x4010000040100000
-DATA constants<>+136(SB)/8, $0x4010000040100000
-DATA constants<>+144(SB)/8, $0x3f2000003f200000
-DATA constants<>+152(SB)/8, $0x3f2000003f200000
-DATA constants<>+160(SB)/8, $0x3fc000003fc00000
-DATA constants<>+168(SB)/8, $0x3fc000003fc00000
-DATA constants<>+176(SB)/8, $0xc0290000c0290000
-DATA constants<>+184(SB)/8, $0xc0290000c0290000
-DATA constants<>+192(SB)/8, $0xbfb40000bfb40000
-DATA constants<>+200(SB)/8, $0xbfb40000bfb40000
-DATA constants<>+208(SB)/8, $0xbf160000bf160000
-DATA constants<>+216(SB)/8, $0xbf160000bf160000
-DATA constants<>+224(SB)/8, $0x3e7a00003e7a0000
-DATA constants<>+232(SB)/8, $0x3e7a00003e7a0000
-DATA constants<>+240(SB)/8, $0x4058000040580000
-DATA constants<>+248(SB)/8, $0x4058000040580000
-DATA constants<>+256(SB)/8, $0x3f91a2b43f91a2b4
-DATA constants<>+264(SB)/8, $0x3f91a2b43f91a2b4
-DATA constants<>+272(SB)/8, $0xbf303b34bf303b34
-DATA constants<>+280(SB)/8, $0xbf303b34bf303b34
-DATA constants<>+288(SB)/8, $0x3df4c4013df4c401
-DATA constants<>+296(SB)/8, $0x3df4c4013df4c401
-DATA constants<>+304(SB)/8, $0xbedc4a01bedc4a01
-DATA constants<>+312(SB)/8, $0xbedc4a01bedc4a01
-DATA constants<>+320(SB)/8, $0x3e3793013e379301
-DATA constants<>+328(SB)/8, $0x3e3793013e379301
-DATA constants<>+336(SB)/8, $0xbe89ae41be89ae41
-DATA constants<>+344(SB)/8, $0xbe89ae41be89ae41
-DATA constants<>+352(SB)/8, $0x3e89ae413e89ae41
-DATA constants<>+360(SB)/8, $0x3e89ae413e89ae41
-DATA constants<>+368(SB)/8, $0x7ff8000000000000
-DATA constants<>+376(SB)/8, $0x7ff8000000000000
-DATA constants<>+384(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+392(SB)/8, $0x0706050403020100
-DATA constants<>+400(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+408(SB)/8, $0x7fffffff7fffffff
-DATA constants<>+416(SB)/8, $0x44d8000000000000
-DATA constants<>+424(SB)/8, $0x44d8000000000000
-DATA constants<>+432(SB)/8, $0x4338000000000000
-DATA constants<>+440(SB)/8, $0x4338000000000000
-DATA constants<>+448(SB)/8, $0x0302010007060504
-DATA constants<>+456(SB)/8, $0x0b0a09080f0e0d0c
-DATA constants<>+464(SB)/8, $0x437f0000437f0000
-DATA constants<>+472(SB)/8, $0x437f0000437f0000
-DATA constants<>+480(SB)/8, $0x3b8080813b808081
-DATA constants<>+488(SB)/8, $0x3b8080813b808081
-DATA constants<>+496(SB)/8, $0x405a400000000000
-DATA constants<>+504(SB)/8, $0x405a400000000000
-DATA constants<>+512(SB)/8, $0xc05a400000000000
-DATA constants<>+520(SB)/8, $0xc05a400000000000
-DATA constants<>+528(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+536(SB)/8, $0x3ff71547652b82fe
-DATA constants<>+544(SB)/8, $0x00000000000003ff
-DATA constants<>+552(SB)/8, $0x00000000000003ff
-DATA constants<>+560(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+568(SB)/8, $0x3fe62e42fefa3800
-DATA constants<>+576(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+584(SB)/8, $0x3d2ef35793c76730
-DATA constants<>+592(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+600(SB)/8, $0x3e927e4fb7789f5c
-DATA constants<>+608(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+616(SB)/8, $0x3ec71de3a556c734
-DATA constants<>+624(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+632(SB)/8, $0x3efa01a01a01a01a
-DATA constants<>+640(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+648(SB)/8, $0x3f2a01a01a01a01a
-DATA constants<>+656(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+664(SB)/8, $0x3f56c16c16c16c17
-DATA constants<>+672(SB)/8, $0x3f81111111111111
-DATA constants<>+680(SB)/8, $0x3f81111111111111
-DATA constants<>+688(SB)/8, $0x3fa5555555555555
-DATA constants<>+696(SB)/8, $0x3fa5555555555555
-DATA constants<>+704(SB)/8, $0x3fc5555555555555
-DATA constants<>+712(SB)/8, $0x3fc5555555555555
-DATA constants<>+720(SB)/8, $0x3fe0000000000000
-DATA constants<>+728(SB)/8, $0x3fe0000000000000
-DATA constants<>+736(SB)/8, $0x3ff0000000000000
-DATA constants<>+744(SB)/8, $0x3ff0000000000000
-DATA constants<>+752(SB)/8, $0x8000000000000000
-DATA constants<>+760(SB)/8, $0x8000000000000000
-DATA constants<>+768(SB)/8, $0x4030000000000000
-DATA constants<>+776(SB)/8, $0x4030000000000000
-DATA constants<>+784(SB)/8, $0x4000000000000000
-DATA constants<>+792(SB)/8, $0x4000000000000000
-DATA constants<>+800(SB)/8, $0x402d000000000000
-DATA constants<>+808(SB)/8, $0x402d000000000000
-DATA constants<>+816(SB)/8, $0x4014000000000000
-DATA constants<>+824(SB)/8, $0x4014000000000000
-DATA constants<>+832(SB)/8, $0x402ae58469ee5847
-DATA constants<>+840(SB)/8, $0x402ae58469ee5847
-DATA constants<>+848(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+856(SB)/8, $0x3ffb08d3dcb08d3e
-DATA constants<>+864(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+872(SB)/8, $0xbe82f63ae29791f4
-DATA constants<>+880(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+888(SB)/8, $0xbe89099937fb78c3
-DATA constants<>+896(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+904(SB)/8, $0x3ec554e33a840da4
-DATA constants<>+912(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+920(SB)/8, $0x3edabb09c34d17ea
-DATA constants<>+928(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+936(SB)/8, $0xbf0137a20bcb243b
-DATA constants<>+944(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+952(SB)/8, $0xbf294a6daab26c34
-DATA constants<>+960(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+968(SB)/8, $0x3ecf7e9d1776e1a3
-DATA constants<>+976(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+984(SB)/8, $0x3f708ce1851a29bd
-DATA constants<>+992(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1000(SB)/8, $0x3f9840d88caf9d95
-DATA constants<>+1008(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1016(SB)/8, $0x3fb591b8993cc486
-DATA constants<>+1024(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1032(SB)/8, $0x3fcc304b01b4c82f
-DATA constants<>+1040(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1048(SB)/8, $0x3fdcd3f82cf0ede9
-DATA constants<>+1056(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1064(SB)/8, $0x3fe7a6e2d5a3a59f
-DATA constants<>+1072(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1080(SB)/8, $0x3fef4f765bdc51bb
-DATA constants<>+1088(SB)/8, $0xbfe0000000000000
-DATA constants<>+1096(SB)/8, $0xbfe0000000000000
-DATA constants<>+1104(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1112(SB)/8, $0x3fd9884533d43651
-DATA constants<>+1120(SB)/8, $0x405c000000000000
-DATA constants<>+1128(SB)/8, $0x405c000000000000
-DATA constants<>+1136(SB)/8, $0xc05c000000000000
-DATA constants<>+1144(SB)/8, $0xc05c000000000000
-DATA constants<>+1152(SB)/8, $0x4026000000000000
-DATA constants<>+1160(SB)/8, $0x4026000000000000
-DATA constants<>+1168(SB)/8, $0xc026000000000000
-DATA constants<>+1176(SB)/8, $0xc026000000000000
-DATA constants<>+1184(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1192(SB)/8, $0xbfb2444f2a4d8b4b
-DATA constants<>+1200(SB)/8, $0xbff9884533d43651
-DATA constants<>+1208(SB)/8, $0xbff9884533d43651
-DATA constants<>+1216(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1224(SB)/8, $0x3fcb6676bf7450f1
-DATA constants<>+1232(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1240(SB)/8, $0x3ff9884533d43651
-DATA constants<>+1248(SB)/8, $0x3f8000003f800000
-DATA constants<>+1256(SB)/8, $0x3f8000003f800000
-DATA constants<>+1264(SB)/8, $0x40c0000040c00000
-DATA constants<>+1272(SB)/8, $0x40c0000040c00000
-DATA constants<>+1280(SB)/8, $0x4008000000000000
-DATA constants<>+1288(SB)/8, $0x4008000000000000
-DATA constants<>+1296(SB)/8, $0x4018000000000000
-DATA constants<>+1304(SB)/8, $0x4018000000000000
-DATA constants<>+1312(SB)/8, $0xc008000000000000
-DATA constants<>+1320(SB)/8, $0xc008000000000000
-DATA constants<>+1328(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1336(SB)/8, $0x3fb642c8590b2164
-DATA constants<>+1344(SB)/8, $0x3fb8618618618618
-DATA constants<>+1352(SB)/8, $0x3fb8618618618618
-DATA constants<>+1360(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1368(SB)/8, $0x3fbaf286bca1af28
-DATA constants<>+1376(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1384(SB)/8, $0x3fbe1e1e1e1e1e1e
-DATA constants<>+1392(SB)/8, $0x3fc1111111111111
-DATA constants<>+1400(SB)/8, $0x3fc1111111111111
-DATA constants<>+1408(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+1416(SB)/8, $0x3fc3b13b13b13b14
-DATA constants<>+1424(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+1432(SB)/8, $0x3fc745d1745d1746
-DATA constants<>+1440(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+1448(SB)/8, $0x3fcc71c71c71c71c
-DATA constants<>+1456(SB)/8, $0x3fd2492492492492
-DATA constants<>+1464(SB)/8, $0x3fd2492492492492
-DATA constants<>+1472(SB)/8, $0x3fd999999999999a
-DATA constants<>+1480(SB)/8, $0x3fd999999999999a
-DATA constants<>+1488(SB)/8, $0x3fe5555555555555
-DATA constants<>+1496(SB)/8, $0x3fe5555555555555
-DATA constants<>+1504(SB)/8, $0x8000000080000000
-DATA constants<>+1512(SB)/8, $0x8000000080000000
-DATA constants<>+1520(SB)/8, $0x0000000100000001
-DATA constants<>+1528(SB)/8, $0x0000000100000001
-DATA constants<>+1536(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1544(SB)/8, $0x44fffffe44fffffe
-DATA constants<>+1552(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1560(SB)/8, $0x1afffffe1afffffe
-DATA constants<>+1568(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1576(SB)/8, $0x0d7ffffe0d7ffffe
-DATA constants<>+1584(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1592(SB)/8, $0xc2ae0000c2ae0000
-DATA constants<>+1600(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1608(SB)/8, $0x42ae000042ae0000
-DATA constants<>+1616(SB)/8, $0x4120000041200000
-DATA constants<>+1624(SB)/8, $0x4120000041200000
-DATA constants<>+1632(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1640(SB)/8, $0x4b40007f4b40007f
-DATA constants<>+1648(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1656(SB)/8, $0x3fb8aa3b3fb8aa3b
-DATA constants<>+1664(SB)/8, $0x3f3172183f317218
-DATA constants<>+1672(SB)/8, $0x3f3172183f317218
-DATA constants<>+1680(SB)/8, $0xb102e308b102e308
-DATA constants<>+1688(SB)/8, $0xb102e308b102e308
-DATA constants<>+1696(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1704(SB)/8, $0x3ab72ce93ab72ce9
-DATA constants<>+1712(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1720(SB)/8, $0x3c091a383c091a38
-DATA constants<>+1728(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1736(SB)/8, $0x3d2aaa233d2aaa23
-DATA constants<>+1744(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1752(SB)/8, $0x3e2aaa503e2aaa50
-DATA constants<>+1760(SB)/8, $0x3f0000003f000000
-DATA constants<>+1768(SB)/8, $0x3f0000003f000000
-DATA constants<>+1776(SB)/8, $0x4000000040000000
-DATA constants<>+1784(SB)/8, $0x4000000040000000
-DATA constants<>+1792(SB)/8, $0x0d8000000d800000
-DATA constants<>+1800(SB)/8, $0x0d8000000d800000
-DATA constants<>+1808(SB)/8, $0x4168000041680000
-DATA constants<>+1816(SB)/8, $0x4168000041680000
-DATA constants<>+1824(SB)/8, $0x40a0000040a00000
-DATA constants<>+1832(SB)/8, $0x40a0000040a00000
-DATA constants<>+1840(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1848(SB)/8, $0xbfd8469fbfd8469f
-DATA constants<>+1856(SB)/8, $0x41572c2341572c23
-DATA constants<>+1864(SB)/8, $0x41572c2341572c23
-DATA constants<>+1872(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1880(SB)/8, $0xb92e2a6fb92e2a6f
-DATA constants<>+1888(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1896(SB)/8, $0xb8767b97b8767b97
-DATA constants<>+1904(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1912(SB)/8, $0x3b833b4a3b833b4a
-DATA constants<>+1920(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1928(SB)/8, $0x3cc25e703cc25e70
-DATA constants<>+1936(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1944(SB)/8, $0x3dac97513dac9751
-DATA constants<>+1952(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1960(SB)/8, $0x3e617fac3e617fac
-DATA constants<>+1968(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1976(SB)/8, $0x3ee69f593ee69f59
-DATA constants<>+1984(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+1992(SB)/8, $0x3f3d37213f3d3721
-DATA constants<>+2000(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2008(SB)/8, $0x3f7a7bb43f7a7bb4
-DATA constants<>+2016(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2024(SB)/8, $0xbf38aa3bbf38aa3b
-DATA constants<>+2032(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2040(SB)/8, $0xc2fe0000c2fe0000
-DATA constants<>+2048(SB)/8, $0x4b4000004b400000
-DATA constants<>+2056(SB)/8, $0x4b4000004b400000
-DATA constants<>+2064(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2072(SB)/8, $0x3aaddd0c3aaddd0c
-DATA constants<>+2080(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2088(SB)/8, $0x3c1e75443c1e7544
-DATA constants<>+2096(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2104(SB)/8, $0x3d635ba93d635ba9
-DATA constants<>+2112(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2120(SB)/8, $0x3e75fcde3e75fcde
-DATA constants<>+2128(SB)/8, $0x3f3172153f317215
-DATA constants<>+2136(SB)/8, $0x3f3172153f317215
-DATA constants<>+2144(SB)/8, $0x0000007f0000007f
-DATA constants<>+2152(SB)/8, $0x0000007f0000007f
-DATA constants<>+2160(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2168(SB)/8, $0x3ecc422a3ecc422a
-DATA constants<>+2176(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2184(SB)/8, $0xff7fffffff7fffff
-DATA constants<>+2192(SB)/8, $0x000000003f800000
-DATA constants<>+2200(SB)/8, $0x0000000000000000
-DATA constants<>+2208(SB)/8, $0x0000000000000000
-DATA constants<>+2216(SB)/8, $0x0000000000000002
-DATA constants<>+2224(SB)/8, $0x0000000000000001
-DATA constants<>+2232(SB)/8, $0x0000000000000003
-DATA constants<>+2240(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2248(SB)/8, $0xd2511f53d2511f53
-DATA constants<>+2256(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2264(SB)/8, $0xcd9e8d57cd9e8d57
-DATA constants<>+2272(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2280(SB)/8, $0x9e3779b99e3779b9
-DATA constants<>+2288(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2296(SB)/8, $0xbb67ae85bb67ae85
-DATA constants<>+2304(SB)/8, $0x00000000ffffffff
-DATA constants<>+2312(SB)/8, $0x00000000ffffffff
-DATA constants<>+2320(SB)/8, $0x0000000000000004
-DATA constants<>+2328(SB)/8, $0x0000000000000004
-DATA constants<>+2336(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2344(SB)/8, $0x7fffffffffffffff
-DATA constants<>+2352(SB)/8, $0x0d0509010c040800
-DATA constants<>+2360(SB)/8, $0x0f070b030e060a02
-DATA constants<>+2368(SB)/8, $0x0000000400000000
-DATA constants<>+2376(SB)/8, $0x0000000500000001
-DATA constants<>+2384(SB)/8, $0x0000000600000002
-DATA constants<>+2392(SB)/8, $0x0000000700000003
-DATA constants<>+2400(SB)/8, $0x0000000700000007
-DATA constants<>+2408(SB)/8, $0x0000000700000007
-DATA constants<>+2416(SB)/8, $0x0404040404040404
-DATA constants<>+2424(SB)/8, $0x0404040404040404
-DATA constants<>+2432(SB)/8, $0x0302010003020100
-DATA constants<>+2440(SB)/8, $0x0302010003020100
-DATA constants<>+2448(SB)/8, $0x1010101010101010
-DATA constants<>+2456(SB)/8, $0x1010101010101010
-DATA constants<>+2464(SB)/8, $0x0706030205040100
-DATA constants<>+2472(SB)/8, $0x0f0e0b0a0d0c0908
-DATA constants<>+2480(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2488(SB)/8, $0x00aa00aa00aa00aa
-DATA constants<>+2496(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2504(SB)/8, $0x0000cccc0000cccc
-DATA constants<>+2512(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2520(SB)/8, $0x00000000f0f0f0f0
-DATA constants<>+2528(SB)/8, $0x8080808080808080
-DATA constants<>+2536(SB)/8, $0x8080808080808080
-DATA constants<>+2544(SB)/8, $0x8080808080800800
-DATA constants<>+2552(SB)/8, $0x8080808080808080
-DATA constants<>+2560(SB)/8, $0x8080808009080100
-DATA constants<>+2568(SB)/8, $0x8080808080808080
-DATA constants<>+2576(SB)/8, $0x80800a0908020100
-DATA constants<>+2584(SB)/8, $0x8080808080808080
-DATA constants<>+2592(SB)/8, $0x0b0a090803020100
-DATA constants<>+2600(SB)/8, $0x8080808080808080
-DATA constants<>+2608(SB)/8, $0x0a09080403020100
-DATA constants<>+2616(SB)/8, $0x8080808080800c0b
-DATA constants<>+2624(SB)/8, $0x0908050403020100
-DATA constants<>+2632(SB)/8, $0x808080800d0c0b0a
-DATA constants<>+2640(SB)/8, $0x0806050403020100
-DATA constants<>+2648(SB)/8, $0x80800e0d0c0b0a09
-DATA constants<>+2656(SB)/8, $0x0706050403020100
-DATA constants<>+2664(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2672(SB)/8, $0x8080808080808080
-DATA constants<>+2680(SB)/8, $0x8080808080808080
-DATA constants<>+2688(SB)/8, $0x8080808080808000
-DATA constants<>+2696(SB)/8, $0x8080808080808001
-DATA constants<>+2704(SB)/8, $0x8080808080800100
-DATA constants<>+2712(SB)/8, $0x8080808080800302
-DATA constants<>+2720(SB)/8, $0x8080808080020100
-DATA constants<>+2728(SB)/8, $0x8080808080050403
-DATA constants<>+2736(SB)/8, $0x8080808003020100
-DATA constants<>+2744(SB)/8, $0x8080808007060504
-DATA constants<>+2752(SB)/8, $0x8080800403020100
-DATA constants<>+2760(SB)/8, $0x8080800908070605
-DATA constants<>+2768(SB)/8, $0x8080050403020100
-DATA constants<>+2776(SB)/8, $0x80800b0a09080706
-DATA constants<>+2784(SB)/8, $0x8006050403020100
-DATA constants<>+2792(SB)/8, $0x800d0c0b0a090807
-DATA constants<>+2800(SB)/8, $0x0706050403020100
-DATA constants<>+2808(SB)/8, $0x0f0e0d0c0b0a0908
-DATA constants<>+2816(SB)/8, $0x0f0e0d0c07060504
-DATA constants<>+2824(SB)/8, $0x1f1e1d1c17161514
-DATA constants<>+2832(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2840(SB)/8, $0x0000ffff0000ffff
-DATA constants<>+2848(SB)/8, $0x3780000037800000
-DATA constants<>+2856(SB)/8, $0x3780000037800000
-DATA constants<>+2864(SB)/8, $0x0000000000000008
-DATA constants<>+2872(SB)/8, $0x0000000000000008
-DATA constants<>+2880(SB)/8, $0x4332000043320000
-DATA constants<>+2888(SB)/8, $0x4332000043320000
-DATA constants<>+2896(SB)/8, $0x3a3817033a381703
-DATA constants<>+2904(SB)/8, $0x3a3817033a381703
-DATA constants<>+2912(SB)/8, $0x4050000040500000
-DATA constants<>+2920(SB)/8, $0x4050000040500000
-DATA constants<>+2928(SB)/8, $0xf5408080f5408080
-DATA constants<>+2936(SB)/8, $0xf5408080f5408080
-DATA constants<>+2944(SB)/8, $0x7800100078001000
-DATA constants<>+2952(SB)/8, $0x7800100078001000
-DATA constants<>+2960(SB)/8, $0x0000000800000008
-DATA constants<>+2968(SB)/8, $0x0000000800000008
-DATA constants<>+2976(SB)/8, $0x0706050407060504
-DATA constants<>+2984(SB)/8, $0x0706050407060504
-DATA constants<>+2992(SB)/8, $0x0000001000000010
-DATA constants<>+3000(SB)/8, $0x0000001000000010
-DATA constants<>+3008(SB)/8, $0x0000000200000001
-DATA constants<>+3016(SB)/8, $0x0000000800000004
-DATA constants<>+3024(SB)/8, $0x0000002000000010
-DATA constants<>+3032(SB)/8, $0x0000008000000040
-DATA constants<>+3040(SB)/8, $0x0000020000000100
-DATA constants<>+3048(SB)/8, $0x0000080000000400
-DATA constants<>+3056(SB)/8, $0x0000200000001000
-DATA constants<>+3064(SB)/8, $0x0000800000004000
-DATA constants<>+3072(SB)/8, $0x0002000000010000
-DATA constants<>+3080(SB)/8, $0x0008000000040000
-DATA constants<>+3088(SB)/8, $0x0020000000100000
-DATA constants<>+3096(SB)/8, $0x0080000000400000
-DATA constants<>+3104(SB)/8, $0x0200000001000000
-DATA constants<>+3112(SB)/8, $0x0800000004000000
-DATA constants<>+3120(SB)/8, $0x2000000010000000
-DATA constants<>+3128(SB)/8, $0x8000000040000000
-DATA constants<>+3136(SB)/8, $0x0000002000000020
-DATA constants<>+3144(SB)/8, $0x0000002000000020
-GLOBL constants<>(SB), RODATA|NOPTR, $3152
+DATA constants<>+80(SB)/8, $0x8000000080000000
+DATA constants<>+88(SB)/8, $0x8000000080000000
+DATA constants<>+96(SB)/8, $0x0d0c090805040100
+DATA constants<>+104(SB)/8, $0x0d0c090805040100
+DATA constants<>+112(SB)/8, $0x0000000100000000
+DATA constants<>+120(SB)/8, $0x0000000500000004
+DATA constants<>+128(SB)/8, $0x0000000900000008
+DATA constants<>+136(SB)/8, $0x0000000d0000000c
+DATA constants<>+144(SB)/8, $0x0000000700000007
+DATA constants<>+152(SB)/8, $0x0000000700000007
+DATA constants<>+160(SB)/8, $0x0404040404040404
+DATA constants<>+168(SB)/8, $0x0404040404040404
+DATA constants<>+176(SB)/8, $0x0302010003020100
+DATA constants<>+184(SB)/8, $0x0302010003020100
+DATA constants<>+192(SB)/8, $0x1010101010101010
+DATA constants<>+200(SB)/8, $0x1010101010101010
+DATA constants<>+208(SB)/8, $0x0f0f0f0f0f0f0f0f
+DATA constants<>+216(SB)/8, $0x0f0f0f0f0f0f0f0f
+DATA constants<>+224(SB)/8, $0x0808080808080808
+DATA constants<>+232(SB)/8, $0x0808080808080808
+DATA constants<>+240(SB)/8, $0x0f0e0b0a07060302
+DATA constants<>+248(SB)/8, $0x0f0e0b0a07060302
+DATA constants<>+256(SB)/8, $0x000f0000000f0000
+DATA constants<>+264(SB)/8, $0x000f0000000f0000
+DATA constants<>+272(SB)/8, $0x0204081002040810
+DATA constants<>+280(SB)/8, $0x0204081002040810
+DATA constants<>+288(SB)/8, $0x0000000f0000000f
+DATA constants<>+296(SB)/8, $0x0000000f0000000f
+DATA constants<>+304(SB)/8, $0x00f0000000f00000
+DATA constants<>+312(SB)/8, $0x00f0000000f00000
+DATA constants<>+320(SB)/8, $0x000000f0000000f0
+DATA constants<>+328(SB)/8, $0x000000f0000000f0
+DATA constants<>+336(SB)/8, $0x0f0000000f000000
+DATA constants<>+344(SB)/8, $0x0f0000000f000000
+DATA constants<>+352(SB)/8, $0x00000f0000000f00
+DATA constants<>+360(SB)/8, $0x00000f0000000f00
+DATA constants<>+368(SB)/8, $0xf0000000f0000000
+DATA constants<>+376(SB)/8, $0xf0000000f0000000
+DATA constants<>+384(SB)/8, $0x0000f0000000f000
+DATA constants<>+392(SB)/8, $0x0000f0000000f000
+DATA constants<>+400(SB)/8, $0x3380000033800000
+DATA constants<>+408(SB)/8, $0x3380000033800000
+DATA constants<>+416(SB)/8, $0xb3800000b3800000
+DATA constants<>+424(SB)/8, $0xb3800000b3800000
+DATA constants<>+432(SB)/8, $0x3f3f3f3f3f3f3f3f
+DATA constants<>+440(SB)/8, $0x3f3f3f3f3f3f3f3f
+DATA constants<>+448(SB)/8, $0x0480808000808080
+DATA constants<>+456(SB)/8, $0x0c80808008808080
+DATA constants<>+464(SB)/8, $0x0580808001808080
+DATA constants<>+472(SB)/8, $0x0d80808009808080
+DATA constants<>+480(SB)/8, $0x0680808002808080
+DATA constants<>+488(SB)/8, $0x0e8080800a808080
+DATA constants<>+496(SB)/8, $0x0780808003808080
+DATA constants<>+504(SB)/8, $0x0f8080800b808080
+DATA constants<>+512(SB)/8, $0x3030303030303030
+DATA constants<>+520(SB)/8, $0x3030303030303030
+DATA constants<>+528(SB)/8, $0x2020202020202020
+DATA constants<>+536(SB)/8, $0x2020202020202020
+DATA constants<>+544(SB)/8, $0x3f6100003f610000
+DATA constants<>+552(SB)/8, $0x3f6100003f610000
+DATA constants<>+560(SB)/8, $0x4029000040290000
+DATA constants<>+568(SB)/8, $0x4029000040290000
+DATA constants<>+576(SB)/8, $0x3ec800003ec80000
+DATA constants<>+584(SB)/8, $0x3ec800003ec80000
+DATA constants<>+592(SB)/8, $0x4010000040100000
+DATA constants<>+600(SB)/8, $0x4010000040100000
+DATA constants<>+608(SB)/8, $0x3f2000003f200000
+DATA constants<>+616(SB)/8, $0x3f2000003f200000
+DATA constants<>+624(SB)/8, $0x3fc000003fc00000
+DATA constants<>+632(SB)/8, $0x3fc000003fc00000
+DATA constants<>+640(SB)/8, $0xc0290000c0290000
+DATA constants<>+648(SB)/8, $0xc0290000c0290000
+DATA constants<>+656(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+664(SB)/8, $0xbfb40000bfb40000
+DATA constants<>+672(SB)/8, $0xbf160000bf160000
+DATA constants<>+680(SB)/8, $0xbf160000bf160000
+DATA constants<>+688(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+696(SB)/8, $0x3e7a00003e7a0000
+DATA constants<>+704(SB)/8, $0x4058000040580000
+DATA constants<>+712(SB)/8, $0x4058000040580000
+DATA constants<>+720(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+728(SB)/8, $0x3f91a2b43f91a2b4
+DATA constants<>+736(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+744(SB)/8, $0xbf303b34bf303b34
+DATA constants<>+752(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+760(SB)/8, $0x3df4c4013df4c401
+DATA constants<>+768(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+776(SB)/8, $0xbedc4a01bedc4a01
+DATA constants<>+784(SB)/8, $0x3e3793013e379301
+DATA constants<>+792(SB)/8, $0x3e3793013e379301
+DATA constants<>+800(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+808(SB)/8, $0xbe89ae41be89ae41
+DATA constants<>+816(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+824(SB)/8, $0x3e89ae413e89ae41
+DATA constants<>+832(SB)/8, $0x7ff8000000000000
+DATA constants<>+840(SB)/8, $0x7ff8000000000000
+DATA constants<>+848(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+856(SB)/8, $0x0706050403020100
+DATA constants<>+864(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+872(SB)/8, $0x7fffffff7fffffff
+DATA constants<>+880(SB)/8, $0x44d8000000000000
+DATA constants<>+888(SB)/8, $0x44d8000000000000
+DATA constants<>+896(SB)/8, $0x4338000000000000
+DATA constants<>+904(SB)/8, $0x4338000000000000
+DATA constants<>+912(SB)/8, $0x0302010007060504
+DATA constants<>+920(SB)/8, $0x0b0a09080f0e0d0c
+DATA constants<>+928(SB)/8, $0x437f0000437f0000
+DATA constants<>+936(SB)/8, $0x437f0000437f0000
+DATA constants<>+944(SB)/8, $0x3b8080813b808081
+DATA constants<>+952(SB)/8, $0x3b8080813b808081
+DATA constants<>+960(SB)/8, $0x405a400000000000
+DATA constants<>+968(SB)/8, $0x405a400000000000
+DATA constants<>+976(SB)/8, $0xc05a400000000000
+DATA constants<>+984(SB)/8, $0xc05a400000000000
+DATA constants<>+992(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+1000(SB)/8, $0x3ff71547652b82fe
+DATA constants<>+1008(SB)/8, $0x00000000000003ff
+DATA constants<>+1016(SB)/8, $0x00000000000003ff
+DATA constants<>+1024(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+1032(SB)/8, $0x3fe62e42fefa3800
+DATA constants<>+1040(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+1048(SB)/8, $0x3d2ef35793c76730
+DATA constants<>+1056(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+1064(SB)/8, $0x3e927e4fb7789f5c
+DATA constants<>+1072(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+1080(SB)/8, $0x3ec71de3a556c734
+DATA constants<>+1088(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+1096(SB)/8, $0x3efa01a01a01a01a
+DATA constants<>+1104(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+1112(SB)/8, $0x3f2a01a01a01a01a
+DATA constants<>+1120(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+1128(SB)/8, $0x3f56c16c16c16c17
+DATA constants<>+1136(SB)/8, $0x3f81111111111111
+DATA constants<>+1144(SB)/8, $0x3f81111111111111
+DATA constants<>+1152(SB)/8, $0x3fa5555555555555
+DATA constants<>+1160(SB)/8, $0x3fa5555555555555
+DATA constants<>+1168(SB)/8, $0x3fc5555555555555
+DATA constants<>+1176(SB)/8, $0x3fc5555555555555
+DATA constants<>+1184(SB)/8, $0x3fe0000000000000
+DATA constants<>+1192(SB)/8, $0x3fe0000000000000
+DATA constants<>+1200(SB)/8, $0x3ff0000000000000
+DATA constants<>+1208(SB)/8, $0x3ff0000000000000
+DATA constants<>+1216(SB)/8, $0x8000000000000000
+DATA constants<>+1224(SB)/8, $0x8000000000000000
+DATA constants<>+1232(SB)/8, $0x4030000000000000
+DATA constants<>+1240(SB)/8, $0x4030000000000000
+DATA constants<>+1248(SB)/8, $0x4000000000000000
+DATA constants<>+1256(SB)/8, $0x4000000000000000
+DATA constants<>+1264(SB)/8, $0x402d000000000000
+DATA constants<>+1272(SB)/8, $0x402d000000000000
+DATA constants<>+1280(SB)/8, $0x4014000000000000
+DATA constants<>+1288(SB)/8, $0x4014000000000000
+DATA constants<>+1296(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1304(SB)/8, $0x402ae58469ee5847
+DATA constants<>+1312(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1320(SB)/8, $0x3ffb08d3dcb08d3e
+DATA constants<>+1328(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1336(SB)/8, $0xbe82f63ae29791f4
+DATA constants<>+1344(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1352(SB)/8, $0xbe89099937fb78c3
+DATA constants<>+1360(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1368(SB)/8, $0x3ec554e33a840da4
+DATA constants<>+1376(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1384(SB)/8, $0x3edabb09c34d17ea
+DATA constants<>+1392(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1400(SB)/8, $0xbf0137a20bcb243b
+DATA constants<>+1408(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1416(SB)/8, $0xbf294a6daab26c34
+DATA constants<>+1424(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1432(SB)/8, $0x3ecf7e9d1776e1a3
+DATA constants<>+1440(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1448(SB)/8, $0x3f708ce1851a29bd
+DATA constants<>+1456(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1464(SB)/8, $0x3f9840d88caf9d95
+DATA constants<>+1472(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1480(SB)/8, $0x3fb591b8993cc486
+DATA constants<>+1488(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1496(SB)/8, $0x3fcc304b01b4c82f
+DATA constants<>+1504(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1512(SB)/8, $0x3fdcd3f82cf0ede9
+DATA constants<>+1520(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1528(SB)/8, $0x3fe7a6e2d5a3a59f
+DATA constants<>+1536(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1544(SB)/8, $0x3fef4f765bdc51bb
+DATA constants<>+1552(SB)/8, $0xbfe0000000000000
+DATA constants<>+1560(SB)/8, $0xbfe0000000000000
+DATA constants<>+1568(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1576(SB)/8, $0x3fd9884533d43651
+DATA constants<>+1584(SB)/8, $0x405c000000000000
+DATA constants<>+1592(SB)/8, $0x405c000000000000
+DATA constants<>+1600(SB)/8, $0xc05c000000000000
+DATA constants<>+1608(SB)/8, $0xc05c000000000000
+DATA constants<>+1616(SB)/8, $0x4026000000000000
+DATA constants<>+1624(SB)/8, $0x4026000000000000
+DATA constants<>+1632(SB)/8, $0xc026000000000000
+DATA constants<>+1640(SB)/8, $0xc026000000000000
+DATA constants<>+1648(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1656(SB)/8, $0xbfb2444f2a4d8b4b
+DATA constants<>+1664(SB)/8, $0xbff9884533d43651
+DATA constants<>+1672(SB)/8, $0xbff9884533d43651
+DATA constants<>+1680(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1688(SB)/8, $0x3fcb6676bf7450f1
+DATA constants<>+1696(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1704(SB)/8, $0x3ff9884533d43651
+DATA constants<>+1712(SB)/8, $0x3f8000003f800000
+DATA constants<>+1720(SB)/8, $0x3f8000003f800000
+DATA constants<>+1728(SB)/8, $0x40c0000040c00000
+DATA constants<>+1736(SB)/8, $0x40c0000040c00000
+DATA constants<>+1744(SB)/8, $0x4008000000000000
+DATA constants<>+1752(SB)/8, $0x4008000000000000
+DATA constants<>+1760(SB)/8, $0x4018000000000000
+DATA constants<>+1768(SB)/8, $0x4018000000000000
+DATA constants<>+1776(SB)/8, $0xc008000000000000
+DATA constants<>+1784(SB)/8, $0xc008000000000000
+DATA constants<>+1792(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1800(SB)/8, $0x3fb642c8590b2164
+DATA constants<>+1808(SB)/8, $0x3fb8618618618618
+DATA constants<>+1816(SB)/8, $0x3fb8618618618618
+DATA constants<>+1824(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1832(SB)/8, $0x3fbaf286bca1af28
+DATA constants<>+1840(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1848(SB)/8, $0x3fbe1e1e1e1e1e1e
+DATA constants<>+1856(SB)/8, $0x3fc1111111111111
+DATA constants<>+1864(SB)/8, $0x3fc1111111111111
+DATA constants<>+1872(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1880(SB)/8, $0x3fc3b13b13b13b14
+DATA constants<>+1888(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1896(SB)/8, $0x3fc745d1745d1746
+DATA constants<>+1904(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1912(SB)/8, $0x3fcc71c71c71c71c
+DATA constants<>+1920(SB)/8, $0x3fd2492492492492
+DATA constants<>+1928(SB)/8, $0x3fd2492492492492
+DATA constants<>+1936(SB)/8, $0x3fd999999999999a
+DATA constants<>+1944(SB)/8, $0x3fd999999999999a
+DATA constants<>+1952(SB)/8, $0x3fe5555555555555
+DATA constants<>+1960(SB)/8, $0x3fe5555555555555
+DATA constants<>+1968(SB)/8, $0x0000000100000001
+DATA constants<>+1976(SB)/8, $0x0000000100000001
+DATA constants<>+1984(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+1992(SB)/8, $0x44fffffe44fffffe
+DATA constants<>+2000(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2008(SB)/8, $0x1afffffe1afffffe
+DATA constants<>+2016(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2024(SB)/8, $0x0d7ffffe0d7ffffe
+DATA constants<>+2032(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2040(SB)/8, $0xc2ae0000c2ae0000
+DATA constants<>+2048(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2056(SB)/8, $0x42ae000042ae0000
+DATA constants<>+2064(SB)/8, $0x4120000041200000
+DATA constants<>+2072(SB)/8, $0x4120000041200000
+DATA constants<>+2080(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2088(SB)/8, $0x4b40007f4b40007f
+DATA constants<>+2096(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2104(SB)/8, $0x3fb8aa3b3fb8aa3b
+DATA constants<>+2112(SB)/8, $0x3f3172183f317218
+DATA constants<>+2120(SB)/8, $0x3f3172183f317218
+DATA constants<>+2128(SB)/8, $0xb102e308b102e308
+DATA constants<>+2136(SB)/8, $0xb102e308b102e308
+DATA constants<>+2144(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2152(SB)/8, $0x3ab72ce93ab72ce9
+DATA constants<>+2160(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2168(SB)/8, $0x3c091a383c091a38
+DATA constants<>+2176(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2184(SB)/8, $0x3d2aaa233d2aaa23
+DATA constants<>+2192(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2200(SB)/8, $0x3e2aaa503e2aaa50
+DATA constants<>+2208(SB)/8, $0x3f0000003f000000
+DATA constants<>+2216(SB)/8, $0x3f0000003f000000
+DATA constants<>+2224(SB)/8, $0x4000000040000000
+DATA constants<>+2232(SB)/8, $0x4000000040000000
+DATA constants<>+2240(SB)/8, $0x0d8000000d800000
+DATA constants<>+2248(SB)/8, $0x0d8000000d800000
+DATA constants<>+2256(SB)/8, $0x4168000041680000
+DATA constants<>+2264(SB)/8, $0x4168000041680000
+DATA constants<>+2272(SB)/8, $0x40a0000040a00000
+DATA constants<>+2280(SB)/8, $0x40a0000040a00000
+DATA constants<>+2288(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2296(SB)/8, $0xbfd8469fbfd8469f
+DATA constants<>+2304(SB)/8, $0x41572c2341572c23
+DATA constants<>+2312(SB)/8, $0x41572c2341572c23
+DATA constants<>+2320(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2328(SB)/8, $0xb92e2a6fb92e2a6f
+DATA constants<>+2336(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2344(SB)/8, $0xb8767b97b8767b97
+DATA constants<>+2352(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2360(SB)/8, $0x3b833b4a3b833b4a
+DATA constants<>+2368(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2376(SB)/8, $0x3cc25e703cc25e70
+DATA constants<>+2384(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2392(SB)/8, $0x3dac97513dac9751
+DATA constants<>+2400(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2408(SB)/8, $0x3e617fac3e617fac
+DATA constants<>+2416(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2424(SB)/8, $0x3ee69f593ee69f59
+DATA constants<>+2432(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2440(SB)/8, $0x3f3d37213f3d3721
+DATA constants<>+2448(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2456(SB)/8, $0x3f7a7bb43f7a7bb4
+DATA constants<>+2464(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2472(SB)/8, $0xbf38aa3bbf38aa3b
+DATA constants<>+2480(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2488(SB)/8, $0xc2fe0000c2fe0000
+DATA constants<>+2496(SB)/8, $0x4b4000004b400000
+DATA constants<>+2504(SB)/8, $0x4b4000004b400000
+DATA constants<>+2512(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2520(SB)/8, $0x3aaddd0c3aaddd0c
+DATA constants<>+2528(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2536(SB)/8, $0x3c1e75443c1e7544
+DATA constants<>+2544(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2552(SB)/8, $0x3d635ba93d635ba9
+DATA constants<>+2560(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2568(SB)/8, $0x3e75fcde3e75fcde
+DATA constants<>+2576(SB)/8, $0x3f3172153f317215
+DATA constants<>+2584(SB)/8, $0x3f3172153f317215
+DATA constants<>+2592(SB)/8, $0x0000007f0000007f
+DATA constants<>+2600(SB)/8, $0x0000007f0000007f
+DATA constants<>+2608(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2616(SB)/8, $0x3ecc422a3ecc422a
+DATA constants<>+2624(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2632(SB)/8, $0xff7fffffff7fffff
+DATA constants<>+2640(SB)/8, $0x000000003f800000
+DATA constants<>+2648(SB)/8, $0x0000000000000000
+DATA constants<>+2656(SB)/8, $0x0000000000000000
+DATA constants<>+2664(SB)/8, $0x0000000000000002
+DATA constants<>+2672(SB)/8, $0x0000000000000001
+DATA constants<>+2680(SB)/8, $0x0000000000000003
+DATA constants<>+2688(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2696(SB)/8, $0xd2511f53d2511f53
+DATA constants<>+2704(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2712(SB)/8, $0xcd9e8d57cd9e8d57
+DATA constants<>+2720(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2728(SB)/8, $0x9e3779b99e3779b9
+DATA constants<>+2736(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2744(SB)/8, $0xbb67ae85bb67ae85
+DATA constants<>+2752(SB)/8, $0x00000000ffffffff
+DATA constants<>+2760(SB)/8, $0x00000000ffffffff
+DATA constants<>+2768(SB)/8, $0x0000000000000004
+DATA constants<>+2776(SB)/8, $0x0000000000000004
+DATA constants<>+2784(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2792(SB)/8, $0x7fffffffffffffff
+DATA constants<>+2800(SB)/8, $0x0d0509010c040800
+DATA constants<>+2808(SB)/8, $0x0f070b030e060a02
+DATA constants<>+2816(SB)/8, $0x0000000400000000
+DATA constants<>+2824(SB)/8, $0x0000000500000001
+DATA constants<>+2832(SB)/8, $0x0000000600000002
+DATA constants<>+2840(SB)/8, $0x0000000700000003
+DATA constants<>+2848(SB)/8, $0x0706030205040100
+DATA constants<>+2856(SB)/8, $0x0f0e0b0a0d0c0908
+DATA constants<>+2864(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2872(SB)/8, $0x00aa00aa00aa00aa
+DATA constants<>+2880(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2888(SB)/8, $0x0000cccc0000cccc
+DATA constants<>+2896(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2904(SB)/8, $0x00000000f0f0f0f0
+DATA constants<>+2912(SB)/8, $0x8080808080808080
+DATA constants<>+2920(SB)/8, $0x8080808080808080
+DATA constants<>+2928(SB)/8, $0x8080808080800800
+DATA constants<>+2936(SB)/8, $0x8080808080808080
+DATA constants<>+2944(SB)/8, $0x8080808009080100
+DATA constants<>+2952(SB)/8, $0x8080808080808080
+DATA constants<>+2960(SB)/8, $0x80800a0908020100
+DATA constants<>+2968(SB)/8, $0x8080808080808080
+DATA constants<>+2976(SB)/8, $0x0b0a090803020100
+DATA constants<>+2984(SB)/8, $0x8080808080808080
+DATA constants<>+2992(SB)/8, $0x0a09080403020100
+DATA constants<>+3000(SB)/8, $0x8080808080800c0b
+DATA constants<>+3008(SB)/8, $0x0908050403020100
+DATA constants<>+3016(SB)/8, $0x808080800d0c0b0a
+DATA constants<>+3024(SB)/8, $0x0806050403020100
+DATA constants<>+3032(SB)/8, $0x80800e0d0c0b0a09
+DATA constants<>+3040(SB)/8, $0x0706050403020100
+DATA constants<>+3048(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3056(SB)/8, $0x8080808080808080
+DATA constants<>+3064(SB)/8, $0x8080808080808080
+DATA constants<>+3072(SB)/8, $0x8080808080808000
+DATA constants<>+3080(SB)/8, $0x8080808080808001
+DATA constants<>+3088(SB)/8, $0x8080808080800100
+DATA constants<>+3096(SB)/8, $0x8080808080800302
+DATA constants<>+3104(SB)/8, $0x8080808080020100
+DATA constants<>+3112(SB)/8, $0x8080808080050403
+DATA constants<>+3120(SB)/8, $0x8080808003020100
+DATA constants<>+3128(SB)/8, $0x8080808007060504
+DATA constants<>+3136(SB)/8, $0x8080800403020100
+DATA constants<>+3144(SB)/8, $0x8080800908070605
+DATA constants<>+3152(SB)/8, $0x8080050403020100
+DATA constants<>+3160(SB)/8, $0x80800b0a09080706
+DATA constants<>+3168(SB)/8, $0x8006050403020100
+DATA constants<>+3176(SB)/8, $0x800d0c0b0a090807
+DATA constants<>+3184(SB)/8, $0x0706050403020100
+DATA constants<>+3192(SB)/8, $0x0f0e0d0c0b0a0908
+DATA constants<>+3200(SB)/8, $0x0f0e0d0c07060504
+DATA constants<>+3208(SB)/8, $0x1f1e1d1c17161514
+DATA constants<>+3216(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3224(SB)/8, $0x0000ffff0000ffff
+DATA constants<>+3232(SB)/8, $0x3780000037800000
+DATA constants<>+3240(SB)/8, $0x3780000037800000
+DATA constants<>+3248(SB)/8, $0x0000000000000008
+DATA constants<>+3256(SB)/8, $0x0000000000000008
+DATA constants<>+3264(SB)/8, $0x4332000043320000
+DATA constants<>+3272(SB)/8, $0x4332000043320000
+DATA constants<>+3280(SB)/8, $0x3a3817033a381703
+DATA constants<>+3288(SB)/8, $0x3a3817033a381703
+DATA constants<>+3296(SB)/8, $0x4050000040500000
+DATA constants<>+3304(SB)/8, $0x4050000040500000
+DATA constants<>+3312(SB)/8, $0xf5408080f5408080
+DATA constants<>+3320(SB)/8, $0xf5408080f5408080
+DATA constants<>+3328(SB)/8, $0x7800100078001000
+DATA constants<>+3336(SB)/8, $0x7800100078001000
+GLOBL constants<>(SB), RODATA|NOPTR, $3344

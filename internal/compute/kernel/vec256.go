@@ -7,6 +7,17 @@ package kernel
 // vec256Functions has the assembly for functions of the table, by their names.
 var vec256Functions = map[string]any{
 	"product":            productVec256,
+	"unpackQ40":          unpackQ40Vec256,
+	"unpackQ41":          unpackQ41Vec256,
+	"unpackQ50":          unpackQ50Vec256,
+	"unpackQ51":          unpackQ51Vec256,
+	"unpackQ80":          unpackQ80Vec256,
+	"unpackQ4K":          unpackQ4KVec256,
+	"unpackQ5K":          unpackQ5KVec256,
+	"unpackQ6K":          unpackQ6KVec256,
+	"stripAsColumns":     stripAsColumnsVec256,
+	"stripAsRows":        stripAsRowsVec256,
+	"multiplyStrip":      multiplyStripVec256,
 	"winogradInput":      winogradInputVec256,
 	"winogradInputGrad":  winogradInputGradVec256,
 	"winogradOutput":     winogradOutputVec256,
@@ -115,17 +126,20 @@ var vec256Functions = map[string]any{
 	"addRowsBFloat16":    addRowsBFloat16Vec256,
 	"widenFloat16":       widenFloat16Vec256,
 	"addRowsFloat16":     addRowsFloat16Vec256,
-	"decodeQ40":          decodeQ40Vec256,
-	"decodeQ41":          decodeQ41Vec256,
-	"decodeQ50":          decodeQ50Vec256,
-	"decodeQ51":          decodeQ51Vec256,
-	"decodeQ80":          decodeQ80Vec256,
-	"decodeQ4K":          decodeQ4KVec256,
-	"decodeQ5K":          decodeQ5KVec256,
-	"decodeQ6K":          decodeQ6KVec256,
 }
 
 func productVec256(w *panel)
+func unpackQ40Vec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ41Vec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ50Vec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ51Vec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ80Vec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ4KVec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ5KVec256(dst *uint32, src *byte, blocks, stride int)
+func unpackQ6KVec256(dst *uint32, src *byte, blocks, stride int)
+func stripAsColumnsVec256(dst *float32, strip *uint32, runs, stride int)
+func stripAsRowsVec256(dst *float32, strip *uint32, runs, stride int)
+func multiplyStripVec256(sums, a *float32, strip *uint32, rows, runs int, ahead uintptr, pace int)
 func winogradInputVec256(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 func winogradInputGradVec256(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
 func winogradOutputVec256(dst, src []float32, n, count, dstStep, srcStep, dstNext, srcNext int)
@@ -234,11 +248,3 @@ func widenBFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStrid
 func addRowsBFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)
 func widenFloat16Vec256(dst *float32, src *uint16, rows, n, dstStride, srcStride int)
 func addRowsFloat16Vec256(dst, a *float32, src *uint16, rows, n, aStride, srcStride int)
-func decodeQ40Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ41Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ50Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ51Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ80Vec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ4KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ5KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)
-func decodeQ6KVec256(dst *float32, src *byte, group, blocks, dstStride, srcStride int)

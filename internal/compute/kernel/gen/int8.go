@@ -53,15 +53,14 @@ func fromBFloat16(from Mem, to VecVirtual) {
 
 func fromFloat16(from Mem, to VecVirtual) { VCVTPH2PS(from, to) }
 
-// quantizeInt8 writes the quantization of eight blocks, one in each lane, so that no lane needs another. Both variants run it with AVX2.
-func quantizeInt8() {
+// quantizeInt8 writes the quantization of one block in each lane, so that no lane needs another.
+func quantizeInt8(s isa, function string) {
 	const (
-		stride                          = 72
+		stride                          = 80
 		halfNorm, pairWeight, leastNorm = 178, 3.25, 0x1p-100
 		magic                           = 0x4b400000 // adding this float32 rounds to an integer, which is then added to its bits
 	)
-	s := avx2
-	s.function("quantizeInt8")
+	s.function(function)
 	dst, x, width, one := open("dst", 4), open("x", 4), inBytes(Param("width")), s.all32(1)
 	at := func(i, j int) Mem { return x.at((8*i + j) * stride) }
 	// transform reads a row or a diagonal. It subtracts by multiply-adds, which other units than the adders compute.
@@ -134,7 +133,7 @@ func quantizeInt8() {
 		VPSLLD(U8(8), q[1], q[1])
 		VPADDD(q[1], q[0], q[0])
 		VPADDD(bias, q[0], q[0])
-		VPXOR(flip, q[0], q[0])
+		VXORPS(flip, q[0], q[0])
 		store(q[0])
 	}
 	store(scale)

@@ -21,11 +21,13 @@ type isa struct {
 
 	rowsOne  int // of the largest tile one register wide
 	rowsFour int // of the largest tile four registers wide
+
+	rowsDecoding int // of the largest tile that decodes quantized blocks in registers
 }
 
 var (
-	avx2   = isa{name: "AVX2", suffix: "Vec256", builds: "amd64 || arm64", rows: 6, rowsOne: 8, rowsFour: 2}
-	avx512 = isa{name: "AVX512", suffix: "AVX512", builds: "amd64", wide: true, rows: 12, rowsOne: 14, rowsFour: 6}
+	avx2   = isa{name: "AVX2", suffix: "Vec256", builds: "amd64 || arm64", rows: 6, rowsOne: 8, rowsFour: 2, rowsDecoding: 4}
+	avx512 = isa{name: "AVX512", suffix: "AVX512", builds: "amd64", wide: true, rows: 12, rowsOne: 14, rowsFour: 6, rowsDecoding: 8}
 )
 
 // lanes returns how many elements of the given size in bytes a register holds.

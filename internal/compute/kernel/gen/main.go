@@ -36,14 +36,14 @@ func main() {
 		transpose()
 		copySteps()
 		quantize()
-		quantizeInt8()
+		quantizeInt8(s, "quantizeInt8")
 		halfKernels("BFloat16", fromBFloat16)
 		halfKernels("Float16", fromFloat16)
-		blockKernels()
 	case "avx512":
 		s = avx512
 		functions(s)
 		foldCRC()
+		quantizeInt8(s, "quantizeInt8Wide")
 	default:
 		log.Fatalf("-set %q: must be avx2 or avx512", *set)
 	}
@@ -56,6 +56,10 @@ func main() {
 // functions writes those that both instruction sets have.
 func functions(s isa) {
 	product(s)
+	unpackers(s)
+	stripAsColumns(s)
+	stripAsRows(s)
+	multiplyStrip(s)
 	winograd(s)
 	copyTiles(s)
 	prefetch(s)

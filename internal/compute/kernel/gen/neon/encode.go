@@ -80,6 +80,8 @@ var (
 	neg   = unary("neg", 0x6ea0b800)
 	addv  = form{"addv s{w}, v{r}.4s", 0x4eb1b800}
 
+	subBytes = bitwise("sub", 0x6e208400, "w")
+
 	and   = bitwise("and", 0x4e201c00, "w")
 	bic   = bitwise("bic", 0x4e601c00, "w")
 	orr   = bitwise("orr", 0x4ea01c00, "w")
@@ -103,6 +105,7 @@ var (
 	fcvtl  = map[int][2]form{16: widening("fcvtl", 0x0e217800, 16, 1), 32: widening("fcvtl", 0x0e617800, 32, 1)}
 	umull  = widening("umull", 0x2ea0c000, 32, 2)
 	uxtl   = map[int][2]form{8: widening("uxtl", 0x2f08a400, 8, 1), 16: widening("uxtl", 0x2f10a400, 16, 1), 32: widening("uxtl", 0x2f20a400, 32, 1)}
+	sxtl   = map[int][2]form{8: widening("sxtl", 0x0f08a400, 8, 1), 16: widening("sxtl", 0x0f10a400, 16, 1)}
 	fcvtn  = narrowing("fcvtn", 0x0e616800, 64)
 	sqxtn  = map[int][2]form{16: narrowing("sqxtn", 0x0e214800, 16), 32: narrowing("sqxtn", 0x0e614800, 32)}
 	sqxtun = narrowing("sqxtun", 0x2e212800, 16)

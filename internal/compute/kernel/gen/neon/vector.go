@@ -21,13 +21,14 @@ func vectorRules() map[string]rule {
 		"VCVTDQ2PS":    each(plain(scvtf)), "VCVTPS2PD": widenFloats(fcvtl[32]), "VCVTPH2PS": widenFloats(fcvtl[16]), "VCVTPD2PSY": narrowFloats,
 
 		"VPADDD": each(plain(add)), "VPADDQ": each(plain(add.of(64))), "VPSUBD": each(plain(sub)), "VPSUBQ": each(plain(sub.of(64))),
-		"VPMULLD": each(plain(mul)), "VPMULUDQ": multiplyEven,
+		"VPSUBB": each(plain(subBytes)), "VPMULLD": each(plain(mul)), "VPMULUDQ": multiplyEven,
 		"VPMAXUD": each(plain(umax)), "VPMINUD": each(plain(umin)), "VPMAXSD": each(plain(smax)),
 		"VPCMPEQD": each(plain(cmeq)), "VPCMPEQQ": each(plain(cmeq.of(64))), "VPCMPGTD": each(plain(cmgt)),
 		"VPSLLD": shiftLanes("shl", 32), "VPSRLD": shiftLanes("ushr", 32), "VPSRAD": shiftLanes("sshr", 32),
 		"VPSLLQ": shiftLanes("shl", 64), "VPSRLQ": shiftLanes("ushr", 64),
 		"VPAND": each(andLanes), "VPANDN": each(andNot), "VPOR": each(orLanes), "VPXOR": exclusiveOr, "VPTEST": testVectors,
-		"VPMOVZXBD": extend(8, 32), "VPMOVZXBQ": extend(8, 64), "VPMOVZXWD": extend(16, 32), "VPMOVZXDQ": extend(32, 64),
+		"VPMOVZXBD": extend(uxtl, 8, 32), "VPMOVZXBQ": extend(uxtl, 8, 64), "VPMOVZXWD": extend(uxtl, 16, 32), "VPMOVZXDQ": extend(uxtl, 32, 64),
+		"VPMOVSXBD": extend(sxtl, 8, 32),
 		"VPACKSSDW": each(narrow(sqxtn[32])), "VPACKSSWB": each(narrow(sqxtn[16])), "VPACKUSWB": each(narrow(sqxtun)),
 
 		"VPUNPCKLBW": each(plain(zip1Bytes)), "VPUNPCKLDQ": each(plain(zip1)), "VPUNPCKHDQ": each(plain(zip2)),
@@ -288,14 +289,14 @@ func widenFloats(f [2]form) rule {
 	return func(t *translator, o []operand) { t.widen(o[1], f, t.read(o[0], 8*width(o[1]))[0]) }
 }
 
-// extend widens unsigned lanes.
-func extend(from, to int) rule {
+// extend widens integer lanes, with uxtl or sxtl.
+func extend(forms map[int][2]form, from, to int) rule {
 	return func(t *translator, o []operand) {
 		x := t.read(o[0], 16*width(o[1])*from/to)[0]
 		for bits := from; bits < to/2; bits *= 2 {
-			x = t.compute(uxtl[bits][0], x)
+			x = t.compute(forms[bits][0], x)
 		}
-		t.widen(o[1], uxtl[to/2], x)
+		t.widen(o[1], forms[to/2], x)
 	}
 }
 
