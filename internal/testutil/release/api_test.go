@@ -2,6 +2,7 @@ package release
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"go/importer"
@@ -23,7 +24,7 @@ import (
 
 const module = "github.com/dlnode/dlnode/"
 
-var record = flag.String("record", "", "write the exported names of this version to a `file`")
+var record = flag.String("record", "", "record the exported names of this checkout as those of the release with this `commit`")
 
 func TestExportedNamesOfReleasesRemain(t *testing.T) {
 	longtest.Only(t)
@@ -31,33 +32,63 @@ func TestExportedNamesOfReleasesRemain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	now := describe(packages)
+	now, releases := describe(packages), readReleases(t)
 	if *record != "" {
-		if err := os.WriteFile(*record, now.marshal(), 0o644); err != nil {
+		file := fmt.Sprintf("testdata/%02d-%s.api", len(releases)+1, *record)
+		if err := os.WriteFile(file, now.diff(releases[len(releases)-1].api), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	releases, err := filepath.Glob("testdata/*/api.txt")
-	if err != nil || len(releases) == 0 {
-		t.Fatalf("no released API in testdata (%v)", err)
-	}
 	t.Run("added", func(t *testing.T) {
 		released := api{}
-		for _, file := range releases {
-			maps.Copy(released, parse(t, file))
+		for _, r := range releases {
+			maps.Copy(released, r.api)
 		}
-		for _, b := range unlisted(released, now, packages, exceptions(t, addedFile)) {
+		for _, b := range unlisted(released, now, packages, readNames(t, addedFile)) {
 			t.Error(b)
 		}
 	})
-	for _, file := range releases {
-		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
-			for _, b := range breaks(parse(t, file), now, packages, exceptions(t, filepath.Dir(file)+"/api-exceptions.txt")) {
+	for _, r := range releases {
+		t.Run(r.commit, func(t *testing.T) {
+			for _, b := range breaks(r.api, now, packages, r.exceptions) {
 				t.Error(b)
 			}
 		})
 	}
+}
+
+// A release is the API of a released commit, with the names that users were never promised.
+type release struct {
+	commit     string
+	api        api
+	exceptions []string
+}
+
+// readReleases returns the releases in testdata, the oldest first.
+func readReleases(t *testing.T) (releases []release) {
+	files, err := filepath.Glob("testdata/*-*.api")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no released API in testdata (%v)", err)
+	}
+	previous := api{}
+	for _, file := range files {
+		diff, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := release{exceptions: readNames(t, "testdata/exceptions.txt")}
+		_, r.commit, _ = strings.Cut(strings.TrimSuffix(file, ".api"), "-")
+		if r.api, err = previous.patched(diff); err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		further := "testdata/exceptions-" + r.commit + ".txt"
+		if _, err := os.Stat(further); err == nil {
+			r.exceptions = append(r.exceptions, readNames(t, further)...)
+		}
+		releases, previous = append(releases, r), r.api
+	}
+	return releases
 }
 
 // addedFile lists the exported names that no release has yet.
@@ -89,32 +120,41 @@ func unlisted(released, now api, packages map[string]*types.Package, listed []st
 // with the path of the package that declares them.
 type api map[string]string
 
-func (a api) marshal() []byte {
+// removed takes the place of a name's kind and type in a diff, if the later API lacks the name.
+const removed = "removed"
+
+// diff returns a line "name: kind and type" for each name that is new, changed or removed since the previous API.
+func (a api) diff(previous api) []byte {
+	both := maps.Clone(previous)
+	maps.Copy(both, a)
 	var b bytes.Buffer
-	for _, name := range slices.Sorted(maps.Keys(a)) {
-		fmt.Fprintf(&b, "%s: %s\n", name, a[name])
+	for _, name := range slices.Sorted(maps.Keys(both)) {
+		if a[name] != previous[name] {
+			fmt.Fprintf(&b, "%s: %s\n", name, cmp.Or(a[name], removed))
+		}
 	}
 	return b.Bytes()
 }
 
-func parse(t *testing.T, file string) api {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := api{}
-	for line := range strings.Lines(string(text)) {
+// patched returns a copy of the API with a diff applied.
+func (a api) patched(diff []byte) (api, error) {
+	next := maps.Clone(a)
+	for line := range strings.Lines(string(diff)) {
 		name, what, ok := strings.Cut(strings.TrimSpace(line), ": ")
-		if !ok {
-			t.Fatalf("%s: %q is no line of an API", file, line)
+		switch {
+		case !ok:
+			return nil, fmt.Errorf("%q is no line of an API", line)
+		case what == removed:
+			delete(next, name)
+		default:
+			next[name] = what
 		}
-		a[name] = what
 	}
-	return a
+	return next, nil
 }
 
-// exceptions reads a list of names, separated by whitespace, with comments after #.
-func exceptions(t *testing.T, file string) (names []string) {
+// readNames reads a list of names, separated by whitespace, with comments after #.
+func readNames(t *testing.T, file string) (names []string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

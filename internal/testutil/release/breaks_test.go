@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"strings"
 	"testing"
 )
@@ -78,5 +79,20 @@ func TestANewExportedNameMustBeListed(t *testing.T) {
 		if (want == "") != (bad == "") || !strings.Contains(bad, want) {
 			t.Errorf("the list %q is reported as %q, want %q", listed, bad, want)
 		}
+	}
+}
+
+func TestADiffHasOnlyTheChangesAndRestoresTheAPI(t *testing.T) {
+	old := describe(check(t, `var Kept, Changed, Gone int`))
+	now := describe(check(t, `var Kept, Added int; var Changed string`))
+	diff := now.diff(old)
+	if want := "p.Added: var int\np.Changed: var string\np.Gone: removed\n"; string(diff) != want {
+		t.Errorf("the diff is %q, want %q", diff, want)
+	}
+	if got, err := old.patched(diff); err != nil || !maps.Equal(got, now) {
+		t.Errorf("the patched API is %v (%v), want %v", got, err, now)
+	}
+	if old["p.Gone"] == "" {
+		t.Error("patching has changed the earlier API")
 	}
 }
