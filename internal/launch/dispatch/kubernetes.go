@@ -22,17 +22,18 @@ import (
 
 // Kubernetes describes the pods of a run.
 type Kubernetes struct {
-	Pods  int
-	Image string
-	CPUs  int    // of each pod
-	Patch string // a file with a patch of the StatefulSet; "" is none
+	Pods  int    `json:"Pods"`
+	Image string `json:"Image"`
+	CPUs  int    `json:"CPUs"`  // of each pod
+	Patch string `json:"Patch"` // a file with a patch of the StatefulSet; "" is none
 }
 
 // Pods says where the pods of a run are. It is the platform of kubectl.
 type Pods struct {
-	Context, Namespace string      // that were current when the run started; "" if there was no configuration
-	Name               string      // of the StatefulSet and the other objects
-	Created            *Kubernetes // the options with which dlnode has created them; nil if someone has applied the manifests
+	Context   string      `json:"Context"`   // current when the run started; "" if there was no configuration
+	Namespace string      `json:"Namespace"` // likewise
+	Name      string      `json:"Name"`      // of the StatefulSet and the other objects
+	Created   *Kubernetes `json:"Created"`   // the options with which dlnode has created them; nil if someone has applied the manifests
 }
 
 // podDir is the host.Dir of a pod, as in deploy/k8s/command.

@@ -17,29 +17,30 @@ import (
 )
 
 // A record is what a run directory remembers of the machines, from before the first of them gets anything until they have nothing.
+// Later releases must read machines.json, so the JSON names are fixed.
 type record struct {
-	ID          string // names the run on the machines
-	Secret      string
-	Invitation  agent.Invitation
-	KeepBase    bool   // as in host.Orders
-	Checkpoints string // on this machine; a relative path starts at the run directory
+	ID          string           `json:"ID"` // names the run on the machines
+	Secret      string           `json:"Secret"`
+	Invitation  agent.Invitation `json:"Invitation"`
+	KeepBase    bool             `json:"KeepBase"`    // as in host.Orders
+	Checkpoints string           `json:"Checkpoints"` // on this machine; a relative path starts at the run directory
 
-	Machines []*Machine
-	Programs []string `json:",omitempty"` // as in Options, but absolute
-	Pods     *Pods    `json:",omitempty"` // nil for hosts
+	Machines []*Machine `json:"Machines"`
+	Programs []string   `json:"Programs,omitempty"` // as in Options, but absolute
+	Pods     *Pods      `json:"Pods,omitempty"`     // nil for hosts
 
-	Seeded   bool `json:",omitempty"` // a machine has got all of the run, and may have trained
-	Stopping bool `json:",omitempty"` // the run is to be stopped, and is not yet fetched
+	Seeded   bool `json:"Seeded,omitempty"`   // a machine has got all of the run, and may have trained
+	Stopping bool `json:"Stopping,omitempty"` // the run is to be stopped, and is not yet fetched
 }
 
 // A Machine is a host or a pod of a run.
 type Machine struct {
-	Name   string   // as ssh or kubectl takes it
-	Node   string   // the name of its node, which is also safe as that of a file and in a shell
-	Used   bool     `json:",omitempty"` // it may have files of the run
-	Addrs  []string `json:",omitempty"` // of its gossip, when it last had any
-	Newest uint64   `json:",omitempty"` // state version of its newest checkpoint, when it was last seen
-	Round  int      `json:",omitempty"` // how many earlier runs on it have left their journals in the run directory
+	Name   string   `json:"Name"`             // as ssh or kubectl takes it
+	Node   string   `json:"Node"`             // the name of its node, which is also safe as that of a file and in a shell
+	Used   bool     `json:"Used,omitempty"`   // it may have files of the run
+	Addrs  []string `json:"Addrs,omitempty"`  // of its gossip, when it last had any
+	Newest uint64   `json:"Newest,omitempty"` // state version of its newest checkpoint, when it was last seen
+	Round  int      `json:"Round,omitempty"`  // how many earlier runs on it have left their journals in the run directory
 }
 
 func newRecord(l *local) *record {

@@ -42,26 +42,27 @@ const (
 	CallFile   = "file/"  // followed by the name of a file in the node's run directory, as in pull.ReadPart
 )
 
-// Orders say what a machine has to do.
+// Orders say what a machine has to do. Later releases must read orders.json, so the JSON names are fixed.
 type Orders struct {
-	ID         string // of the run on these machines
-	Attempt    string // differs for each command, so that a failed node is tried again
-	Node       string
-	Secret     string
-	Invitation agent.Invitation
-	Seeds      []string // gossip addresses of the nodes
-	KeepBase   bool     // the initial weights are public, so they may stay for later runs
+	ID         string           `json:"ID"`      // of the run on these machines
+	Attempt    string           `json:"Attempt"` // differs for each command, so that a failed node is tried again
+	Node       string           `json:"Node"`
+	Secret     string           `json:"Secret"`
+	Invitation agent.Invitation `json:"Invitation"`
+	Seeds      []string         `json:"Seeds"`    // gossip addresses of the nodes
+	KeepBase   bool             `json:"KeepBase"` // the initial weights are public, so they may stay for later runs
 	Settings
 
-	Hold bool // no node runs, because the machine is being seeded
-	Stop bool // the whole run stops at a checkpoint
+	Hold bool `json:"Hold"` // no node runs, because the machine is being seeded
+	Stop bool `json:"Stop"` // the whole run stops at a checkpoint
 }
 
 // Settings are the flags of dlnode train that apply to each node.
 type Settings struct {
-	Bind, GRPC   string // not yet resolved; by default, free ports on all interfaces
-	Threads      int
-	WaitForState time.Duration
+	Bind         string        `json:"Bind"` // not yet resolved; by default, a free port on all interfaces
+	GRPC         string        `json:"GRPC"` // likewise
+	Threads      int           `json:"Threads"`
+	WaitForState time.Duration `json:"WaitForState"`
 }
 
 // A Phase says how far a node has got.
@@ -79,18 +80,18 @@ const (
 // Ended reports whether the node has nothing more to do.
 func (p Phase) Ended() bool { return p == Finished || p == Stopped || p == Failed }
 
-// State is what Keep knows of its node.
+// State is what Keep knows of its node. Later releases must read state.json, so the JSON names are fixed.
 type State struct {
-	Phase    Phase
-	Attempt  string           // of the Orders with which it has started
-	Found    bool             // it has reached a node that has the run
-	Ready    *report.Ready    // nil until it has the data and the weights
-	Holds    bool             // it could continue the run alone
-	Progress *report.Progress // the last one
-	Result   *report.Result
-	Error    string
-	Fatal    bool        // the error is that of the run, not of the machine
-	Memory   view.Memory // for the next process
+	Phase    Phase            `json:"Phase"`
+	Attempt  string           `json:"Attempt"`  // of the Orders with which it has started
+	Found    bool             `json:"Found"`    // it has reached a node that has the run
+	Ready    *report.Ready    `json:"Ready"`    // nil until it has the data and the weights
+	Holds    bool             `json:"Holds"`    // it could continue the run alone
+	Progress *report.Progress `json:"Progress"` // the last one
+	Result   *report.Result   `json:"Result"`
+	Error    string           `json:"Error"`
+	Fatal    bool             `json:"Fatal"`  // the error is that of the run, not of the machine
+	Memory   view.Memory      `json:"Memory"` // for the next process
 }
 
 // Poll is the request for a Report.

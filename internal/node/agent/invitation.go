@@ -18,21 +18,26 @@ import (
 // Invitation is what a node tells a machine that wants to join its run and has nothing but the secret. It names no file, URL or
 // bucket: see startup.JoinedJob.
 type Invitation struct {
-	Run      [32]byte // run fingerprint
-	Job      string   // canonical form
-	Forked   bool     // the initial state is not random, and has to be copied
-	Finished bool     // the node has the final state
+	Run      [32]byte `json:"Run"`      // run fingerprint
+	Job      string   `json:"Job"`      // canonical form
+	Forked   bool     `json:"Forked"`   // the initial state is not random, and has to be copied
+	Finished bool     `json:"Finished"` // the node has the final state
 
-	Gossip string // gossip address of the node
-	Label  string // of the cluster
-	Nodes  int    // as in cluster.Config
+	Gossip string `json:"Gossip"` // gossip address of the node
+	Label  string `json:"Label"`  // of the cluster
+	Nodes  int    `json:"Nodes"`  // as in cluster.Config
 
 	// Any node may coordinate the first view, so all must know for how many nodes that waits, and for how much longer.
-	Expect    int
-	ExpectFor time.Duration
+	Expect    int           `json:"Expect"`
+	ExpectFor time.Duration `json:"ExpectFor"`
 
-	EverySteps, EveryMinutes, Keep, Replicas, MinNodes int  // as in job.Running
-	SharedBase                                         bool // likewise
+	// As in job.Running.
+	EverySteps   int  `json:"EverySteps"`
+	EveryMinutes int  `json:"EveryMinutes"`
+	Keep         int  `json:"Keep"`
+	Replicas     int  `json:"Replicas"`
+	MinNodes     int  `json:"MinNodes"`
+	SharedBase   bool `json:"SharedBase"`
 }
 
 // AskToJoin requests the Invitation of the node whose gRPC server is at addr.
