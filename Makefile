@@ -19,11 +19,12 @@ COMPILE_FASTER = -gcflags=all=-dwarf=false '-toolexec=env GOGC=800 GOMEMLIMIT=1G
 export CGO_ENABLED = 0
 export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -tags=grpcnotrace
 
-# Packages that start goroutines, or whose tests call them from several.
-RACED ?= ./allreduce/rpc ./chaos ./checkpoint ./checkpoint/mirror ./cluster ./cmd/dlnode ./cmd/dlnode/internal/bench \
-	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer ./internal/compute/team \
+# Packages that start goroutines, or whose tests call them from several. RACED_CORE doesn't import dataset and its large libraries.
+RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./internal/compute/team ./internal/sys/samehost
+RACED ?= $(RACED_CORE) ./chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
+	./dataset ./dataset/archive ./dataset/pack ./dataset/table ./infer \
 	./internal/data/download ./internal/data/hub ./internal/data/source ./internal/engine/inference ./internal/engine/step ./internal/engine/diagnose \
-	./internal/launch/... ./internal/sys/samehost ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
+	./internal/launch/... ./internal/node/agent ./internal/node/journal ./internal/testutil/rig \
 	./observe/samples ./observe/tensorboard ./observe/web ./train
 
 # Tests of single threads and of texts, and scripts whose processes do what those of other scripts do.
@@ -67,6 +68,10 @@ test-long: ## all tests, long ones too
 race: ## tests under the race detector
 	CGO_ENABLED=1 go test -race '-gcflags=all=-dwarf=false -l' -gcflags={std,work}=-dwarf=false -short -timeout 20m -skip '$(UNRACED)' $(RACED)
 
+.PHONY: race-core
+race-core: RACED = $(RACED_CORE)
+race-core: race ## the part of race that compiles quickly
+
 .PHONY: race-e2e
 race-e2e: ## end-to-end tests, with processes under the race detector
 	CGO_ENABLED=1 DLNODE_LONG_TESTS=1 go test -race -count=1 -timeout 30m ./e2e
@@ -98,6 +103,10 @@ arm64: ## tests of exactness on an emulated ARM processor (needs qemu-user-stati
 ON_AMD64 = go test -short -timeout 30m -exec 'qemu-x86_64-static -cpu $(1)'
 RECORDED = -run Recorded ./internal/compute/fmath ./internal/compute/kernel ./optim
 RECORDED_JOBS = -run 'RecordedBits/^(cnn|lstm)$$|NamesTheseBits' ./internal/engine/step
+
+.PHONY: arm64-core
+arm64-core: ## the part of arm64 that checks the golden results of the kernels and optimizers
+	$(ON_ARM) -skip './^generic$$' $(RECORDED)
 
 .PHONY: oldcpus
 oldcpus: ## check the golden results on older amd64 processors, emulated (needs qemu-user-static)

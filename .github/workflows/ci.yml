@@ -11,6 +11,16 @@ permissions:
 
 jobs:
   check:
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: # each job compiles the program for as few targets as possible
+          - build lint generated bench manifests packages
+          - build test
+          - build demo browser chaos tensorboard
+          - race
+          - amd64 arm64
+          - wine
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -22,7 +32,12 @@ jobs:
           go-version: "1.26"
       - name: Allow user namespaces, for the chaos test and Chromium's sandbox
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.stages }}
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: logs of ${{ matrix.stages }}
+          path: bin/ci/
 
   systems:
     strategy:

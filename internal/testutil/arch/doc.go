@@ -11,6 +11,7 @@
 //   - Dependencies. testdata/modules.txt lists the modules that the program links, so a new one appears in a diff.
 //   - Tasks. Only nn, job and internal/recipe name or compare losses.
 //   - Initializers. That of an if or switch declares a variable, or assigns to something that the condition reads.
+//   - Stages. .ci/run reports every failure, and the workflow and CONTRIBUTING.md have all its stages.
 //
 // Each rule is also tested on a small program that breaks it.
 package arch

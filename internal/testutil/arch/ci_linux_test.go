@@ -1,0 +1,137 @@
+package arch
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeTools stand in for the programs that .ci/run calls. make fails for the targets in $FAIL, and prints $SAY.
+var fakeTools = map[string]string{
+	"tools/go":      `echo go1.26.0`,
+	"tools/sudo":    `shift; exec "$@"`,
+	"tools/apt-get": `echo "apt-get $*" >>"$CALLS"; [ "$FAIL" != apt-get ]`,
+	"tools/make": `echo "make $*" >>"$CALLS"; printf 'ok  \ta/package\n%s\n' "$SAY"
+		for target; do case " $FAIL " in *" $target "*) printf 'trouble in %s\nFAIL\ta/package\n' "$target"; exit 2 ;; esac; done
+		[ "$3" != chaos ] || echo equal`,
+	"bin/dlnode": `printf 'a node was killed, and another joined\nmodel SHA-256 1\nmodel SHA-256 %s\nequal\n' "${HASH:-1}"`,
+}
+
+// runCI runs a copy of .ci/run with fake tools, among which Wine is missing. It returns the output, the calls of make and apt-get, and
+// the exit code.
+func runCI(t *testing.T, env, args string) (output, calls string, code int) {
+	t.Helper()
+	dir := t.TempDir()
+	files := map[string]string{".ci/run": readText(t, ".ci/run"), "scripts/failures.awk": readText(t, "scripts/failures.awk"), "calls": ""}
+	for name, script := range fakeTools {
+		files[name] = "#!/bin/sh\n" + script
+	}
+	for _, name := range strings.Fields("chromium gcc ip npm prometheus protoc python3 qemu-aarch64-static ssh sshd") {
+		files["tools/"+name] = "#!/bin/sh"
+	}
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.Command("bash", append([]string{dir + "/.ci/run"}, strings.Fields(args)...)...)
+	cmd.Env = []string{"PATH=" + dir + "/tools:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "WINE=missing", "DLNODE_TEST_DATA=" + dir + "/bin"}
+	if env != "" {
+		cmd.Env = append(cmd.Env, env)
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil && !errors.As(err, new(*exec.ExitError)) {
+		t.Fatal(err)
+	}
+	called, err := os.ReadFile(dir + "/calls")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(out), string(called), cmd.ProcessState.ExitCode()
+}
+
+// readText returns a file of the checkout.
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// stagesWith returns the stages that have a result in the summary of .ci/run.
+func stagesWith(result, output string) (stages []string) {
+	for _, m := range regexp.MustCompile(`(?m)^(\S+) +`+result+` +\d+ s`).FindAllStringSubmatch(output, -1) {
+		stages = append(stages, m[1])
+	}
+	return stages
+}
+
+// The tests of .ci/run are not parallel: a file cannot be executed while a child of another test has inherited it for writing.
+func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
+	for _, c := range []struct{ env, args, passed, failed, says string }{
+		{"", "quick", "tools build lint test-short race-core demo arm64-core", "", "ok  \ta/package"},
+		{"", "arm64 race lint race", "tools lint race arm64", "", "all stages passed"},
+		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64", "lint amd64", "trouble in oldcpus"},
+		{"FAIL=build", "build demo bench", "tools bench", "build demo", "trouble in build"}, // not the last command of these stages
+		{"FAIL=test", "test race", "tools race", "test", "trouble in test"},
+		{"FAIL=apt-get", "wine", "wine", "tools", "bin/ci/tools.log"},
+		{"HASH=2", "demo", "tools", "demo", "the demo's models differ"},
+		{"SAY=[no tests to run]", "arm64", "tools", "arm64", "matches no test"},
+		{"SAY=x_test.go:1: needs data: dlnode (a file)", "test", "tools", "test", "skipped although it exists"},
+	} {
+		output, _, code := runCI(t, c.env, c.args)
+		passed, failed := strings.Join(stagesWith("passed", output), " "), strings.Join(stagesWith("FAILED", output), " ")
+		if passed != c.passed || failed != c.failed || (code == 0) != (c.failed == "") || !strings.Contains(output, c.says) {
+			t.Errorf("%s .ci/run %s exits with %d; want %q passed, %q failed, and the text %q:\n%s",
+				c.env, c.args, code, c.passed, c.failed, c.says, output)
+		}
+	}
+}
+
+func TestCIRejectsAnUnknownStage(t *testing.T) {
+	if output, calls, code := runCI(t, "", "lint tets"); code != 2 || calls != "" || !strings.Contains(output, "unknown stage 'tets'") {
+		t.Errorf("exit code %d, the calls %q, and the output:\n%s", code, calls, output)
+	}
+}
+
+func TestCIInstallsOnlyTheToolsOfItsStages(t *testing.T) {
+	for args, want := range map[string]bool{"quick": false, "lint wine": true} {
+		if _, calls, _ := runCI(t, "", args); strings.Contains(calls, "apt-get") != want || strings.Contains(calls, "wine64") != want {
+			t.Errorf(".ci/run %s calls:\n%s", args, calls)
+		}
+	}
+}
+
+func TestTheWorkflowAndTheManualHaveEveryStage(t *testing.T) {
+	output, _, code := runCI(t, "", "")
+	if code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, output)
+	}
+	want := slices.Sorted(slices.Values(stagesWith("passed", output)[1:])) // without tools
+	_, jobs, _ := strings.Cut(readText(t, ".github/workflows/ci.yml"), "stages:")
+	jobs, _, _ = strings.Cut(jobs, "runs-on:")
+	_, table, _ := strings.Cut(readText(t, "CONTRIBUTING.md"), "| stage |")
+	for name, lists := range map[string][][]string{
+		"the workflow":    regexp.MustCompile(`(?m)^ +- (.*)`).FindAllStringSubmatch(jobs, -1),
+		"CONTRIBUTING.md": regexp.MustCompile("(?m)^\\| `(\\S+)` \\|").FindAllStringSubmatch(table, -1),
+	} {
+		listed := map[string]bool{}
+		for _, list := range lists {
+			for stage := range strings.FieldsSeq(list[1]) {
+				listed[stage] = true
+			}
+		}
+		if got := slices.Sorted(maps.Keys(listed)); !slices.Equal(got, want) {
+			t.Errorf("%s has the stages %q, want %q", name, got, want)
+		}
+	}
+}
