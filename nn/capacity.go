@@ -44,9 +44,17 @@ func (m *Model) BatchLength(b *Batch) int {
 func (m *Model) WorkspaceBytes(maxBatch, length int) (least, most int) {
 	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
 	tokens := w.tokensOf(length)
-	_, least, _ = w.measure(tokens, rowUnit)
-	_, _, most = w.measure(tokens, lossRows)
-	return least, most
+	_, small := w.measure(tokens, rowUnit)
+	_, large := w.measure(tokens, lossRows)
+	return small.least, large.most
+}
+
+// SelectiveWorkspaceBytes returns the memory with which [Model.NewLimitedWorkspace] recomputes no matrix product of a dense layer or a
+// projection, only the operations between them. It lies between the results of [Model.WorkspaceBytes].
+func (m *Model) SelectiveWorkspaceBytes(maxBatch, length int) int {
+	w := m.newWorkspace(maxBatch, false, blockedLossOf(m))
+	_, bytes := w.measure(w.tokensOf(length), lossRows)
+	return bytes.selective
 }
 
 // Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
@@ -56,9 +64,12 @@ func (w *Workspace) Bytes() int {
 	if w.blocked != nil {
 		blank.blocked = blockedLossOf(w.m)
 	}
-	_, least, most := blank.measure(blank.tokensOf(math.MaxInt), w.lossRows)
-	return min(most, max(least, w.maxBytes))
+	_, bytes := blank.measure(blank.tokensOf(math.MaxInt), w.lossRows)
+	return bytes.within(w.maxBytes)
 }
+
+// within returns the memory that is used under a limit.
+func (f footprint) within(limit int) int { return min(f.most, max(f.least, limit)) }
 
 // tokensOf returns the capacity for batches that store length timesteps per sample.
 func (w *Workspace) tokensOf(length int) (tokens int) {
@@ -84,14 +95,13 @@ func (w *Workspace) tokensIn(b *Batch) (tokens int) {
 	return tokens
 }
 
-// measure binds the operations without memory, for some tokens and rows of a loss block. It returns the arena, and the least and the most
-// bytes of the whole workspace.
-func (w *Workspace) measure(tokens, lossRows int) (mem arena, least, most int) {
+// measure binds the operations without memory, for some tokens and rows of a loss block. It returns the arena, and the bytes of the whole
+// workspace.
+func (w *Workspace) measure(tokens, lossRows int) (mem arena, bytes footprint) {
 	mem = arena{pooled: w.predicts, tokens: (tokens + rowUnit - 1) &^ (rowUnit - 1), lossRows: lossRows}
 	w.bind(&mem)
-	fewest, all := w.outputRange(mem.tokens)
-	others := w.scoreBytes + 4*mem.used + 8*mem.wide
-	return mem, others + 4*fewest, others + 4*all
+	outputs, others := w.outputFootprint(mem.tokens), w.scoreBytes+4*mem.used+8*mem.wide
+	return mem, footprint{others + 4*outputs.least, others + 4*outputs.selective, others + 4*outputs.most}
 }
 
 // fitCapacity prepares the workspace for a batch of some tokens. Within a limit, the buffers of a long batch take memory from the outputs.
@@ -107,12 +117,12 @@ func (w *Workspace) fitCapacity(tokens int, train bool) {
 
 // reserve divides the memory of the workspace for some tokens, and replaces it if it is too small.
 func (w *Workspace) reserve(tokens int) *Workspace {
-	mem, least, most := w.measure(tokens, lossRows)
-	if least > w.maxBytes {
-		mem, least, most = w.measure(tokens, rowUnit)
+	mem, bytes := w.measure(tokens, lossRows)
+	if bytes.selective > w.maxBytes { // smaller loss blocks cost less than recomputed products
+		mem, bytes = w.measure(tokens, rowUnit)
 	}
-	_, all := w.outputRange(mem.tokens)
-	if size := mem.used + all - (most-min(most, max(least, w.maxBytes))+3)/4; w.memory != nil && size <= len(w.memory) {
+	outputs := w.outputFootprint(mem.tokens).most - (bytes.most-bytes.within(w.maxBytes)+3)/4
+	if size := mem.used + outputs; w.memory != nil && size <= len(w.memory) {
 		clear(w.memory[:mem.used])
 	} else {
 		pages.Release(w.memory) // at once: the collector doesn't know that most of it may be untouched

@@ -105,9 +105,11 @@ func (a *affine) forward(w *Workspace, x []float32) []float32 {
 	return a.y
 }
 
+func (a *affine) outputLen() int { return a.rows * a.units }
+
 func (a *affine) needsOutput() bool { return a.relu }
 
-func (a *affine) restoreInput(x []float32) { a.x = x }
+func (a *affine) restore(x, y []float32) { a.x, a.y = x, y }
 
 // backward: dW = xᵀ·dy, db = Σ dy over rows, dx = dy·Wᵀ.
 func (a *affine) backward(w *Workspace, dy []float32) []float32 {

@@ -135,9 +135,11 @@ func (p *projections) forward(w *Workspace, x []float32) []float32 {
 	return y
 }
 
+func (p *projections) outputLen() int { return p.rows * p.width }
+
 func (p *projections) needsOutput() bool { return false }
 
-func (p *projections) restoreInput(x []float32) { p.x = x }
+func (p *projections) restore(x, _ []float32) { p.x = x }
 
 // backward: as for affine. The gradient of x is the sum over all columns in their order.
 func (p *projections) backward(w *Workspace, dy []float32) []float32 {

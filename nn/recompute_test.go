@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"math"
 	"slices"
 	"testing"
 )
@@ -20,6 +21,12 @@ func sameWithRecomputation(t interface{ Fatalf(string, ...any) }, m *Model, para
 		if got := run(w); !sameBits(got, want) {
 			t.Fatalf("recomputation gives %v, want %v", got, want)
 		}
+	}
+	w = m.newWorkspace(b.N, false, nil)
+	_, bytes := w.measure(w.tokensOf(math.MaxInt), lossRows)
+	w.maxBytes = bytes.selective
+	if got := run(w.reserve(w.tokensOf(math.MaxInt))); !sameBits(got, want) {
+		t.Fatalf("selective recomputation gives %v, want %v", got, want)
 	}
 }
 
@@ -106,7 +113,7 @@ func TestALimitOfMemoryChangesNoBit(t *testing.T) {
 	for _, c := range []struct {
 		limit, lossRows int
 		recomputed      []int // segments, for a long batch and a short one
-	}{{most, 256, []int{0, 0}}, {most - 4, 256, []int{3, 0}}, {least, 64, []int{8, 0}}} {
+	}{{most, 256, []int{0, 0}}, {most - 4, 256, []int{5, 0}}, {least, 64, []int{8, 0}}} {
 		w, params, grads := m.NewLimitedWorkspace(2, length, c.limit), someFloats(1, m.NumParams()), make([]float32, m.NumParams())
 		var got []float32
 		var recomputed []int
@@ -124,6 +131,55 @@ func TestALimitOfMemoryChangesNoBit(t *testing.T) {
 			t.Errorf("limit %d: same bits %t, %d bytes, blocks of %d rows, %v segments recomputed", c.limit, sameBits(got, want), 4*len(w.memory), w.lossRows, recomputed)
 		}
 	}
+}
+
+func TestSelectiveRecomputationHalvesTheActivationsAndRepeatsNoProduct(t *testing.T) {
+	const vocabulary, steps = 30, 64
+	lora := &Lora{Rank: 2, Layers: []string{"query", "value", "feedforward_*"}}
+	for _, activation := range []string{"swish", "tanh", "relu"} { // the last two overwrite the output of a product
+		layers := llamaLike(vocabulary, 16, 64, 4, 4, 24, 0)
+		for _, l := range layers {
+			if d, ok := l.(*TransformerDecoder); ok {
+				d.Activation = activation
+			}
+		}
+		m := mustBuild(t, Spec{Layers: layers, Loss: sparseCE, Padded: true, Lora: lora}, []int{steps}, Target{Len: steps, Classes: vocabulary, Sequence: true})
+		params, batch := someFloats(1, m.NumParams()), unevenBatch(vocabulary, steps, steps, steps)
+		batch.X[steps] = 7 // no shared prefix
+		run := func(limit int) (grads []float32, floats, products int) {
+			w, grads := m.NewLimitedWorkspace(2, steps, limit), make([]float32, m.NumParams())
+			for _, s := range w.stages {
+				for _, o := range s.chain.ops {
+					if p, ok := o.(*savedProduct); ok {
+						p.op = countedProduct{p.op.(product), &products}
+					}
+				}
+			}
+			w.Forward(params, batch, Key{}, true)
+			w.Backward(params, grads, nil)
+			return grads, used(w), products
+		}
+		want, all, once := run(math.MaxInt)
+		selective := m.SelectiveWorkspaceBytes(2, steps)
+		got, floats, products := run(selective)
+		if !sameBits(got, want) || products != once || activation == "swish" && 100*floats > 55*all {
+			t.Errorf("%s: same bits %t, %d of %d activations, %d products for %d", activation, sameBits(got, want), floats, all, products, once)
+		}
+		if got, _, products := run(selective * 3 / 4); !sameBits(got, want) || products <= once || products >= 2*once {
+			t.Errorf("%s with less memory: same bits %t, %d products for %d", activation, sameBits(got, want), products, once)
+		}
+	}
+}
+
+// countedProduct counts the forward passes of a product.
+type countedProduct struct {
+	product
+	calls *int
+}
+
+func (p countedProduct) forward(w *Workspace, x []float32) []float32 {
+	*p.calls++
+	return p.product.forward(w, x)
 }
 
 func TestOnlyABatchThatIsLongerThanPlannedIsRecomputed(t *testing.T) {

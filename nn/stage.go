@@ -56,8 +56,11 @@ type stageOp struct {
 	merger  mergeOp
 	chain   *chainOp
 	sources []*stageOp
-	outputs int      // floats that its operations have reserved with arena.output, for a full batch
-	segment interval // the stages that are recomputed with it in this batch; empty if it is not recomputed
+	outputs int   // floats that its operations have reserved with arena.output, for a full batch
+	saved   []int // the outputLen of each of its operations that is a savedProduct
+
+	segment   interval // the stages that are recomputed with it in this batch; empty if it is not recomputed
+	selective bool     // they are recomputed without their products
 
 	y      []float32 // [n, width], what the last forward returned
 	buffer []float32 // for y, if it is a part of the samples

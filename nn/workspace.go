@@ -233,6 +233,7 @@ func (w *Workspace) bind(mem *arena) {
 	}
 	if !mem.pooled {
 		w.shareGradients(mem)
+		w.wrapProducts()
 	}
 	if n := len(w.m.shared); n > 0 {
 		last := w.m.shared[n-1]
@@ -299,7 +300,7 @@ func (w *Workspace) begin(params []float32, b *Batch, key Key, train bool) {
 	w.findPrefixes(b)
 	tokens := w.tokensIn(b)
 	w.fitCapacity(tokens, train)
-	w.divideStore(tokens)
+	w.divideStore(tokens, train)
 	w.n, w.params, w.key, w.train, w.ids, w.y, w.weights = b.N, params, key, train, b.IDs, b.Y, b.W
 	w.scored, w.consumed, w.aborted, w.last = false, false, false, 0
 	w.resetProgress()
