@@ -76,12 +76,12 @@ const (
 )
 
 // NewEngine returns an engine for a number of threads, in a process that trains alone.
-func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 1) }
+func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 1, 0) }
 
 // NewNodeEngine returns the engine of one of some nodes, which has its data and its state already. Each thread gets a worker, as far as
-// memory allows and an update has work for it.
-func NewNodeEngine(t *Task, threads, nodes int) *Engine {
-	return newEngine(t, threads, t.allot(threads, nodes, memlimit.Spare))
+// memory allows and an update has work for it. The engine leaves some bytes to the observers of epochs.
+func NewNodeEngine(t *Task, threads, nodes int, observers int64) *Engine {
+	return newEngine(t, threads, t.allot(threads, nodes, func() int64 { return memlimit.SpareBeside(observers) }))
 }
 
 func newEngine(t *Task, threads int, a allotment) *Engine {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -40,7 +39,6 @@ func (t *Task) EvaluateWithProgress(ctx context.Context, params []float32, data 
 			return nil, err
 		}
 		exact.Commit(exps, seen)
-		debug.FreeOSMemory() // the next workers are allotted what is free
 	}
 	return t.evaluateFirst(ctx, params, data, data.Len(), exps, progress)
 }
@@ -51,8 +49,11 @@ func (t *Task) evaluateFirst(ctx context.Context, params []float32, data dataset
 	e.Validation, e.EvalPlan = data, shard.EvalPlan{N: n, Micro: t.Plan.Micro}
 	threads := runtime.GOMAXPROCS(0)
 	workers := min(threads, e.EvalPlan.Microbatches())
-	memory := e.allot(workers, 1, memlimit.Spare)
-	memory.quantized = 0 // only training reads them
+	memory, needed := e.allotEvaluation(workers, memlimit.SpareFor)
+	if err := memlimit.CheckMore(needed); err != nil {
+		err.What, err.Remedy = "evaluating the longest microbatch", "use shorter samples or more memory"
+		return nil, err
+	}
 	p := newPool(newEngine(e, workers, memory), team.Config{Threads: threads})
 	defer p.Close()
 	return p.evaluate(ctx, params, exps, progress)

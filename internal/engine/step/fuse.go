@@ -18,16 +18,30 @@ const (
 // fusion limits the passes of a worker. The zero value fuses nothing.
 type fusion struct{ microbatches, tokens int }
 
-// fusion returns the limits that suit the task.
+// fusion returns the limits that suit the updates of the task, if there is enough memory.
 func (t *Task) fusion() fusion {
-	if t.Backbone != nil || !t.Trained.Fuses() || !t.Trained.SkipsPadding() || !t.unitsAreMicrobatches() {
+	if !t.Trained.Fuses() || !t.unitsAreMicrobatches() {
 		return fusion{}
 	}
-	most, long := min(mostFused, UpdateUnits(t, 0)), t.Plan.Micro*min(t.plannedLength(), t.Trained.InputLen())
-	if most < 2 || t.Plan.Micro > mostFused/2 && long >= fusedTokens { // the microbatches are large already
+	return t.fusionOf(UpdateUnits(t, 0))
+}
+
+// evaluationFusion is like fusion for an engine that only evaluates. Without gradients, any language model can fuse.
+func (t *Task) evaluationFusion() fusion {
+	if !t.Trained.Fuses() && !t.Trained.SharesPrefixes() {
 		return fusion{}
 	}
-	return fusion{most, max(fusedTokens, long)}
+	return t.fusionOf(t.EvalPlan.Microbatches())
+}
+
+// fusionOf returns the limits for passes of up to some microbatches.
+func (t *Task) fusionOf(microbatches int) fusion {
+	_, long := t.microbatchTokens()
+	most, large := min(mostFused, microbatches), t.Plan.Micro > mostFused/2 && long >= fusedTokens
+	if t.Backbone != nil || !t.Trained.SkipsPadding() || most < 2 || large {
+		return fusion{}
+	}
+	return fusion{most, min(most*long, max(fusedTokens, long))}
 }
 
 // unitsAreMicrobatches reports whether no unit of an update has more than one microbatch.
@@ -41,8 +55,14 @@ func (t *Task) passShape(f fusion) (samples, length int) {
 	if f.microbatches == 0 {
 		return t.Plan.Micro, t.plannedLength()
 	}
-	samples = f.microbatches * t.Plan.Micro
-	return samples, (f.tokens + samples - 1) / samples
+	_, long := t.microbatchTokens()
+	return t.shapeOf(f, max(f.tokens, long))
+}
+
+// shapeOf returns the samples of a full pass, and their mean length if they have some tokens.
+func (t *Task) shapeOf(f fusion, tokens int) (samples, length int) {
+	samples = max(1, f.microbatches) * t.Plan.Micro
+	return samples, (tokens + samples - 1) / samples
 }
 
 // fusedPass collects the microbatches of a worker's next pass. They are in its first slots.

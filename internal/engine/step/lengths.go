@@ -18,7 +18,16 @@ const (
 )
 
 // plannedLength returns the length of the microbatches whose activations a workspace can keep, as in nn.Model.BatchLength.
-func (t *Task) plannedLength() int { return cmp.Or(t.surveyed, t.longest()) }
+func (t *Task) plannedLength() int { return cmp.Or(t.surveyed.longest, t.longest()) }
+
+// survey holds the lengths of the first microbatches of a run. The zero value knows none.
+type survey struct{ mean, longest int }
+
+// microbatchTokens returns the tokens of a usual microbatch, and those of a long one.
+func (t *Task) microbatchTokens() (usual, long int) {
+	length := min(t.plannedLength(), t.Trained.InputLen())
+	return t.Plan.Micro * cmp.Or(t.surveyed.mean, length), t.Plan.Micro * length
+}
 
 // planLength surveys the lengths, if that may save memory and needs no download.
 func (t *Task) planLength() {
@@ -30,21 +39,21 @@ func (t *Task) planLength() {
 	}
 }
 
-// surveyLengths returns the length of the longest of the first microbatches, or 0 if one can't be read.
-func (t *Task) surveyLengths() (longest int) {
+// surveyLengths reads the first microbatches. It returns the zero value if one can't be read.
+func (t *Task) surveyLengths() survey {
 	var memory costMemory
-	left := surveyedMicrobatches
-	for step := uint64(0); step < t.TotalSteps() && left > 0; step++ {
-		for mb := range min(left, t.Plan.Microbatches(step)) {
+	var count, sum, longest int
+	for step := uint64(0); step < t.TotalSteps() && count < surveyedMicrobatches; step++ {
+		for mb := range min(surveyedMicrobatches-count, t.Plan.Microbatches(step)) {
 			b, err := memory.read(context.Background(), t, step, mb, new(atomic.Uint64))
 			if err != nil {
-				return 0 // its step reports the error
+				return survey{} // its step reports the error
 			}
-			longest = max(longest, (b.N*t.Trained.BatchLength(&b)+t.Plan.Micro-1)/t.Plan.Micro)
-			left--
+			length := (b.N*t.Trained.BatchLength(&b) + t.Plan.Micro - 1) / t.Plan.Micro
+			count, sum, longest = count+1, sum+length, max(longest, length)
 		}
 	}
-	return longest
+	return survey{sum / max(1, count), longest}
 }
 
 // longest returns an upper bound on the timesteps that a microbatch computes, divided by its size.

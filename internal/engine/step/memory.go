@@ -61,11 +61,19 @@ func (t *Task) Memory() Memory {
 
 // workerBytes returns the memory of a worker that recomputes nothing.
 func (t *Task) workerBytes(f fusion) int64 {
-	result, gradient, second := t.virtualLengths()
 	_, workspace := t.workspaceBytes(f)
-	slots, samples := int64(max(1, f.microbatches)), newSamples(t).bytes()
-	copies := 1 + int64(f.microbatches) // of samples: those that are prefetched, and those of a fused pass
-	return slots*(4*int64(t.Trained.NumParams()+result+gradient+second)+samples) + copies*samples + workspace
+	return t.gradientBytes(f) + t.sampleBytes(f) + workspace
+}
+
+// gradientBytes returns the memory of the vectors in a worker's slots.
+func (t *Task) gradientBytes(f fusion) int64 {
+	result, gradient, second := t.virtualLengths()
+	return int64(max(1, f.microbatches)) * 4 * int64(t.Trained.NumParams()+result+gradient+second)
+}
+
+// sampleBytes returns the memory of a worker's samples: those in its slots, those that are prefetched, and those of a fused pass.
+func (t *Task) sampleBytes(f fusion) int64 {
+	return int64(max(1, f.microbatches)+1+f.microbatches) * newSamples(t).bytes()
 }
 
 // HeapBytes returns the size of the vectors that the task itself has allocated. Unlike Memory.Start, it includes an initial optimizer
@@ -87,8 +95,12 @@ func (t *Task) HeapBytes() int64 {
 // workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none
 // for passes of the planned length.
 func (t *Task) workspaceBytes(f fusion) (least, most int64) {
-	a, b := t.Trained.WorkspaceBytes(t.Plan.Micro, t.longest())
-	if t.surveyed > 0 || f.microbatches > 0 {
+	samples, length := t.Plan.Micro, t.longest()
+	if f.microbatches > 0 {
+		samples, length = t.shapeOf(f, max(f.tokens, samples*min(length, t.Trained.InputLen())))
+	}
+	a, b := t.Trained.WorkspaceBytes(samples, length)
+	if t.surveyed.longest > 0 || f.microbatches > 0 {
 		_, b = t.Trained.WorkspaceBytes(t.passShape(f))
 	}
 	return int64(a), int64(max(a, b))

@@ -179,6 +179,6 @@ func TestOneLongChatDoesNotMultiplyTheMemoryOfAMicrobatch(t *testing.T) {
 	_, planned := task.workspaceBytes(fusion{})
 	allotted := task.allot(1024, 1, func() int64 { return 1 << 40 }).workspace
 	if 3*task.plannedLength() > task.longest() || planned >= bound || planned < least || int64(allotted) != planned {
-		t.Errorf("length %d of %d: %d bytes are planned, between %d and %d, and %d allotted", task.surveyed, task.longest(), planned, least, bound, allotted)
+		t.Errorf("length %d of %d: %d bytes are planned, between %d and %d, and %d allotted", task.surveyed.longest, task.longest(), planned, least, bound, allotted)
 	}
 }

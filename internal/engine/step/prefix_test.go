@@ -49,8 +49,8 @@ func TestMemoryAndCostsCountASharedPrefixOnce(t *testing.T) {
 			t.Errorf("%+v: a microbatch has up to %d tokens, and memory for %d", c, most, planned)
 		}
 		task.surveyed = task.surveyLengths()
-		if planned := micro * task.plannedLength(); planned < most || task.surveyed == 0 || task.surveyed > task.longest() {
-			t.Errorf("%+v: a microbatch has up to %d tokens, and the survey finds %d", c, most, micro*task.surveyed)
+		if planned := micro * task.plannedLength(); planned < most || task.surveyed.mean == 0 || task.surveyed.longest > task.longest() {
+			t.Errorf("%+v: a microbatch has up to %d tokens, and the survey finds %d", c, most, micro*task.surveyed.longest)
 		}
 	}
 }

@@ -26,7 +26,7 @@ type Task struct {
 	startNotes      []dataset.Note       // which pretrained weights were loaded, see LoadWeights
 	startDigest     [32]byte             // of start, without the run fingerprint
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
-	surveyed        int                  // the result of surveyLengths; 0 if there is none
+	surveyed        survey               // the result of surveyLengths, if planLength needs it
 	scheme          scheme               // how updates are computed
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation

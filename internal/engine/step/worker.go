@@ -66,7 +66,10 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 		ctx:     context.Background(), parallel: Sequential,
 	}
 	for range max(1, a.fusion.microbatches) {
-		s := &slot{current: newSamples(t), grads: pages.Float32s(t.Trained.NumParams()), virtual: newVirtualMemory(t)}
+		s := &slot{current: newSamples(t)}
+		if !a.noGradients {
+			s.grads, s.virtual = pages.Float32s(t.Trained.NumParams()), newVirtualMemory(t)
+		}
 		s.current.work, w.slots = &w.work, append(w.slots, s)
 	}
 	w.slot = w.slots[0]

@@ -50,6 +50,14 @@ func (a *agent) checkMemory() error {
 	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
 }
 
+// observerBytes returns the memory that the observers of epochs use while training continues, such as that of example answers.
+func (a *agent) observerBytes() int64 {
+	if a.cfg.Epoch == nil {
+		return 0
+	}
+	return a.task.EpochCopyBytes(!a.cfg.WithoutGradient) + a.task.EpochPredictorBytes(a.cfg.Threads)
+}
+
 // freeMemory returns the garbage that a large model has left to the operating system. It is called after a state was loaded or replaced.
 // The collector would not notice by itself, because a step allocates almost nothing.
 func (a *agent) freeMemory() {

@@ -133,7 +133,7 @@ func (a *agent) start(s *step.State) error {
 		return err
 	}
 	a.freeMemory()
-	a.engine = step.NewNodeEngine(a.task, a.cfg.Threads, a.plannedWorld())
+	a.engine = step.NewNodeEngine(a.task, a.cfg.Threads, a.plannedWorld(), a.observerBytes())
 	if note := a.engine.MemoryNote(); note != "" {
 		a.log.Info(note)
 	}

@@ -29,10 +29,29 @@ func Soft() int64 { return min(Bytes()/10*9, debug.SetMemoryLimit(-1)) }
 
 // Spare returns how many more bytes the process should allocate for what it can do without. Unlike Bytes, it leaves other processes the
 // memory that they are using.
-func Spare() int64 {
+func Spare() int64 { return SpareBeside(0) }
+
+// SpareBeside is Spare for a process that will also need some bytes for other work. That work may use the memory above Soft.
+func SpareBeside(needed int64) int64 {
+	heap := heapBytes()
+	free := min(available(), addressLimit().bytes-addressSpace())
+	return min(Soft()-heap, free/10*9, min(Bytes()-heap, free)-needed)
+}
+
+// SpareFor is Spare after a garbage collection, unless the wanted bytes are spare without one.
+func SpareFor(wanted int64) int64 {
+	if spare := Spare(); spare >= wanted {
+		return spare
+	}
+	debug.FreeOSMemory()
+	return Spare()
+}
+
+// heapBytes returns the size of the heap, including its garbage and the pages that have not been written yet.
+func heapBytes() int64 {
 	var heap runtime.MemStats
 	runtime.ReadMemStats(&heap)
-	return min(Soft()-int64(heap.HeapAlloc), min(available(), addressLimit().bytes-addressSpace())/10*9)
+	return int64(heap.HeapAlloc)
 }
 
 // Error reports work that needs more memory than the process may use.
@@ -57,4 +76,14 @@ func Check(resident, allocated int64) *Error {
 		return &Error{Need: need, Limit: l.bytes, Of: l.of}
 	}
 	return nil
+}
+
+// CheckMore is Check for a process that needs some bytes in addition to its heap, and to the memory of its code, runtime and garbage.
+func CheckMore(bytes int64) *Error {
+	const outsideHeap = 32 << 20
+	if bytes <= 0 {
+		return nil
+	}
+	heap := heapBytes() + bytes
+	return Check(outsideHeap+heap+Garbage(heap), bytes)
 }
