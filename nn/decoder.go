@@ -206,6 +206,18 @@ func (d *Decoder) Bytes() int {
 	return d.w.Bytes() + len(d.sequences)*(d.steps*d.pool.StepBytes()+4*d.stateLen)
 }
 
+// PassBytes estimates the memory that [Decoder.Extend] allocates for a pass over some timesteps, of which some have outputs. It excludes
+// the KV cache.
+func (d *Decoder) PassBytes(steps, outputs int) int {
+	// A few buffers serve all stages (outputPool), and each grows to the widest result that it has held.
+	const hiddenBuffers, outputBuffers = 4, 2
+	w, last, hidden := d.w, len(d.w.stages)-1, 0
+	for _, s := range w.stages[:last] {
+		hidden = max(hidden, s.outputs/w.maxBatch)
+	}
+	return 4 * (hiddenBuffers*steps*hidden + outputBuffers*outputs*(w.stages[last].outputs/w.maxBatch))
+}
+
 // positions returns the maximum sequence length for the current sample. The layers of a decoder treat each timestep as a sample.
 func (b *builder) positions() int {
 	if b.kept > 0 {

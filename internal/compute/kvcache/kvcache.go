@@ -44,6 +44,16 @@ func (p *Pool) Steps() int { return len(p.users) * kernel.PageSteps }
 // StepBytes returns the memory of one timestep.
 func (p *Pool) StepBytes() int { return 4 * p.width }
 
+// Bytes returns the memory that the pool holds, including the pages that it keeps for reuse.
+func (p *Pool) Bytes() int { return (len(p.users)+len(p.free))*p.pageBytes() + p.StateBytes() }
+
+// SequenceBytes returns the memory of a sequence of some timesteps that shares no page.
+func (p *Pool) SequenceBytes(steps int) int64 {
+	return int64(pagesFor(steps))*int64(p.pageBytes()) + 4*int64(p.stateLen)
+}
+
+func (p *Pool) pageBytes() int { return kernel.PageSteps * p.StepBytes() }
+
 // take returns a page with undefined contents.
 func (p *Pool) take() (page []float32) {
 	if last := len(p.free) - 1; last >= 0 {
@@ -100,6 +110,20 @@ func (p *Pool) Reserve(s *Sequence, lo, hi int) {
 			copy(s.pages[i], page)
 		}
 	}
+}
+
+// Growth returns the bytes that [Pool.Reserve] would allocate with the same arguments.
+func (p *Pool) Growth(s *Sequence, lo, hi int) (bytes int) {
+	if s.state == nil {
+		bytes = 4 * p.stateLen
+	}
+	pages := 0
+	for i := lo / kernel.PageSteps; i < pagesFor(hi); i++ {
+		if i >= len(s.pages) || p.users[&s.pages[i][0]] > 1 {
+			pages++
+		}
+	}
+	return bytes + max(0, pages-len(p.free))*p.pageBytes()
 }
 
 // Release empties a sequence.

@@ -32,6 +32,8 @@ type Predictor struct {
 	spec    nn.Spec
 	text    *dataset.Windows // nil unless the model is a language model
 	window  int              // the tokens of its context
+
+	sampleBytes int64 // of a forward pass, for each sample
 }
 
 // NewPredictor builds the model of a checkpoint for samples of the given shape. The model is frozen and shares the checkpoint's memory.
@@ -65,7 +67,7 @@ func Build(snap *checkpoint.Snapshot, input []int, frozen bool) (*Predictor, err
 	if err != nil {
 		return nil, fmt.Errorf("samples of shape %v: %w", input, err)
 	}
-	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels}
+	p := &Predictor{Model: model, micro: microbatchSize(model, m.Batch.Microbatch), target: labels, sampleBytes: sampleBytes(model)}
 	info.Target = labels.Len
 	p.outputs = recipe.Outputs(m, info, model)
 	for i, objective := range m.Objectives() {
@@ -93,7 +95,7 @@ func (p *Predictor) setLanguage(m *job.Maths, spec nn.Spec, text *dataset.Window
 func OfTask(t *task.Task, params []float32) *Predictor {
 	info := t.Train.Info()
 	p := &Predictor{Model: t.Model, params: params, micro: t.Plan.Micro, target: nn.Target{Len: info.Target, Classes: info.Classes, Sequence: info.Sequence}}
-	p.outputs = t.Outputs()
+	p.outputs, p.sampleBytes = t.Outputs(), sampleBytes(t.Model)
 	if pre := info.Preprocess; pre != nil && pre.Windows != nil {
 		spec, _ := t.Job.NetworkFor(info) // the task was built from it
 		p.setLanguage(&t.Job.Maths, spec, pre.Windows)
@@ -128,25 +130,25 @@ func labelsOf(spec nn.Spec, input []int, sequence bool) (nn.Target, error) {
 // Predict returns the model's outputs [n, Model.OutputLen] for samples x [n, Model.InputLen]. It fails if
 // a sample is invalid for the model, or if the length of x is not a multiple of the input length.
 //
-// Microbatches are distributed over one goroutine per core. Each output depends only on its own sample.
+// Microbatches are distributed over one goroutine per core, as far as memory allows. Each output depends only on its own sample.
 func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error) {
-	m, params, micro := p.Model, p.params, p.micro
+	m, params := p.Model, p.params
 	if err := checkPredict(m, params, x); err != nil {
 		return nil, err
 	}
 	in, out := m.InputLen(), m.OutputLen()
 	n := len(x) / in
 	y := make([]float32, n*out)
-	workers := min(runtime.GOMAXPROCS(0), (n+micro-1)/micro)
+	workers, micro := p.fitPredictions(min(runtime.GOMAXPROCS(0), (n+p.micro-1)/p.micro), min(p.micro, n), processMemory.spare)
 	g, ctx := errgroup.WithContext(ctx)
 	for rank := range workers {
 		g.Go(func() error {
 			var w *nn.Workspace
-			if n >= micro {
+			if n >= p.micro {
 				w, _ = p.spaces.Get().(*nn.Workspace)
 			}
 			if w == nil {
-				w = m.NewPredictionWorkspace(min(micro, n))
+				w = m.NewPredictionWorkspace(min(p.micro, n))
 			}
 			w.Cancelled = func() bool { return ctx.Err() != nil }
 			for lo := rank * micro; lo < n; lo += workers * micro {
@@ -157,7 +159,7 @@ func (p *Predictor) Predict(ctx context.Context, x []float32) ([]float32, error)
 				}
 				copy(y[lo*out:hi*out], got)
 			}
-			if n >= micro {
+			if n >= p.micro {
 				p.spaces.Put(w)
 			}
 			return nil

@@ -25,6 +25,7 @@ import (
 type scheduler struct {
 	*Predictor
 	limits
+	memory   memory
 	sampling Sampling
 
 	threads kernel.Team
@@ -42,13 +43,6 @@ type scheduler struct {
 	extensions []kvcache.Extension
 }
 
-// limits bound the memory of a scheduler.
-type limits struct {
-	rows       int // of a forward pass
-	sequences  int // that are active
-	cacheBytes int // above which sequences are evicted; a single one may need more
-}
-
 func (p *Predictor) newScheduler(sampling Sampling) (*scheduler, error) {
 	if p.text == nil {
 		return nil, errors.New("generate: the model is not a language model: it must be trained on data of the kind corpus or chats")
@@ -56,16 +50,7 @@ func (p *Predictor) newScheduler(sampling Sampling) (*scheduler, error) {
 	if err := sampling.Validate(); err != nil {
 		return nil, fmt.Errorf("generate: %w", err)
 	}
-	return &scheduler{Predictor: p, limits: p.defaultLimits(), sampling: sampling}, nil
-}
-
-// defaultLimits allows the KV cache one byte for each parameter of a large model.
-func (p *Predictor) defaultLimits() limits {
-	params := p.Model.NumParams()
-	for _, t := range p.Model.HeldTensors() {
-		params += t.Len
-	}
-	return limits{rows: 240, sequences: 96, cacheBytes: max(512<<20, params)}
+	return &scheduler{Predictor: p, limits: defaultLimits, memory: processMemory, sampling: sampling}, nil
 }
 
 // run generates until all sequences have finished. It calls visit after each token that it has chosen, and stops if that returns false.
@@ -75,13 +60,18 @@ func (s *scheduler) run(ctx context.Context, all []*sequence, visit func(*sequen
 	threads.Linger(true)
 	s.threads = threads.Submitter(0)
 	s.scratch.ShareWith(s.threads)
-	if err := s.fitDecoder(1); err != nil {
+	if err := s.fitDecoder(longestContext(all)); err != nil {
 		return err
 	}
 	s.pool = s.decoder.NewCache()
+	if err := s.fitLimits(all); err != nil {
+		return err
+	}
 	s.waiting = slices.SortedStableFunc(slices.Values(all), func(a, b *sequence) int { return slices.Compare(a.context(), b.context()) })
 	for len(s.waiting)+len(s.active) > 0 {
-		s.plan()
+		if err := s.plan(); err != nil {
+			return err
+		}
 		ready, err := s.forward(ctx)
 		if err != nil {
 			return err
@@ -115,27 +105,33 @@ func (s *scheduler) fitDecoder(length int) (err error) {
 }
 
 // plan chooses the rows of the next pass, for the oldest sequences first.
-func (s *scheduler) plan() {
+func (s *scheduler) plan() error {
 	s.input, s.extensions = s.input[:0], s.extensions[:0]
-	for i := 0; len(s.input) < s.rows && (i < len(s.active) || s.admit()) && s.makeRoom(i); i++ {
+	for i := 0; len(s.input) < s.rows && (i < len(s.active) || s.admit()); i++ {
 		q := s.active[i]
 		unread := q.context()[q.read:]
 		e := kvcache.Extension{Past: q.read, Steps: min(len(unread), s.rows-len(s.input))}
 		if e.Steps == len(unread) {
 			e.Outputs = 1
 		}
-		s.pool.Reserve(&q.cache, e.Past, e.Past+e.Steps)
+		if !s.makeRoom(i, e.Steps) {
+			break
+		}
+		if err := s.reserve(q, e.Past+e.Steps); err != nil {
+			return err
+		}
 		e.Sequence = q.cache
 		s.extensions = append(s.extensions, e)
 		for _, id := range unread[:e.Steps] {
 			s.input = append(s.input, float32(id))
 		}
 	}
+	return nil
 }
 
 // cacheWith returns the bytes of the KV cache with some more tokens. The prefix doesn't count, or a long one would prevent batching.
-func (s *scheduler) cacheWith(tokens int) int {
-	return (s.pool.Steps()-len(s.prefix)+tokens)*s.pool.StepBytes() + s.pool.StateBytes()
+func (s *scheduler) cacheWith(tokens int) int64 {
+	return int64(s.pool.Steps()-len(s.prefix)+tokens)*int64(s.pool.StepBytes()) + int64(s.pool.StateBytes())
 }
 
 // admit makes the first waiting sequence active, unless it should wait for a later pass.
@@ -159,9 +155,9 @@ func (s *scheduler) admit() bool {
 	return true
 }
 
-// makeRoom evicts sequences until active sequence i can grow by a page, and reports whether it is still active. The oldest always is.
-func (s *scheduler) makeRoom(i int) bool {
-	for len(s.active) > max(i, 1) && s.cacheWith(kernel.PageSteps) > s.cacheBytes {
+// makeRoom evicts sequences until active sequence i can grow by some tokens, and reports whether it is still active. The oldest always is.
+func (s *scheduler) makeRoom(i, tokens int) bool {
+	for len(s.active) > max(i, 1) && s.cacheWith(tokens-1+kernel.PageSteps) > s.cacheBytes {
 		s.evict()
 	}
 	return i < len(s.active)

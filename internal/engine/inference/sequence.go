@@ -41,6 +41,14 @@ func (p *Predictor) newSequence(prompt []int32, maxTokens int) (*sequence, error
 
 func (q *sequence) context() []int32 { return q.ids[q.begin:] }
 
+// longestContext returns the most tokens in the context window of some sequences.
+func longestContext(all []*sequence) (tokens int) {
+	for _, q := range all {
+		tokens = max(tokens, len(q.context()))
+	}
+	return tokens
+}
+
 func (q *sequence) answer() []int32 { return q.ids[q.prompt:] }
 
 // prefilling reports whether no token has been generated yet.
