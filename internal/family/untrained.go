@@ -2,6 +2,7 @@ package family
 
 import (
 	"cmp"
+	"math"
 	"path"
 	"slices"
 )
@@ -51,12 +52,13 @@ func withTwins(table []float32, d int, tokens []int32) (ids []int) {
 		}
 	}
 	for _, row := range rows {
-		variance += squaredDistance(row, mean) / float64(len(rows))
+		variance += squaredDistance(row, mean, math.Inf(1)) / float64(len(rows))
 	}
+	limit := maxTwinDistance * maxTwinDistance * variance
 	for _, token := range tokens {
 		id := int(token)
 		for other := 0; other < len(rows) && id < len(rows); other++ {
-			if other != id && squaredDistance(rows[id], rows[other]) <= maxTwinDistance*maxTwinDistance*variance {
+			if other != id && squaredDistance(rows[id], rows[other], limit) <= limit {
 				ids = append(ids, id)
 				break
 			}
@@ -65,10 +67,13 @@ func withTwins(table []float32, d int, tokens []int32) (ids []int) {
 	return ids
 }
 
-func squaredDistance(a, b []float32) (sum float64) {
+// squaredDistance stops adding once the sum exceeds limit.
+func squaredDistance(a, b []float32, limit float64) (sum float64) {
 	for k, v := range a {
 		d := float64(v - b[k])
-		sum += float64(d * d)
+		if sum += float64(d * d); sum > limit {
+			break
+		}
 	}
 	return sum
 }

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -33,7 +34,7 @@ func (m *Model) Digest(ctx context.Context) (string, error) {
 	}
 	all := sha256.New()
 	for _, path := range paths {
-		sum, err := fileSum(path, m.cache)
+		sum, err := fileSum(ctx, path, m.cache)
 		if files.IgnoreMissing(err) != nil {
 			return "", fmt.Errorf("model %s: %w", m.Name, err)
 		}
@@ -63,9 +64,9 @@ func (m *Model) definingPaths(ctx context.Context) (paths []string, err error) {
 	return paths, nil
 }
 
-// fileSum returns the SHA-256 of a file. A large file is read at most once: a download is named by its SHA-256, and that of any other
-// file is kept in dlnode's cache for as long as its size and its time stay the same.
-func fileSum(path, cache string) (string, error) {
+// fileSum returns the SHA-256 of a file. A large file is read at most once: a download from the Hub or of Ollama is named by its SHA-256,
+// and that of any other file is kept in dlnode's cache for as long as its size and its time stay the same.
+func fileSum(ctx context.Context, path, cache string) (string, error) {
 	const digits = 2 * sha256.Size
 	info, err := os.Stat(path)
 	switch {
@@ -74,17 +75,20 @@ func fileSum(path, cache string) (string, error) {
 	case !info.Mode().IsRegular():
 		return "", fmt.Errorf("%s is not a regular file", path)
 	case info.Size() < rememberedSize:
-		return readSum(path)
+		return readSum(ctx, path)
 	}
 	if blob, err := os.Readlink(path); err == nil && filepath.Base(filepath.Dir(blob)) == "blobs" && len(filepath.Base(blob)) == digits {
 		return filepath.Base(blob), nil
+	}
+	if blob := ollamaDigest.FindStringSubmatch(filepath.Base(path)); blob != nil && filepath.Base(filepath.Dir(path)) == "blobs" {
+		return blob[1], nil
 	}
 	if path, err = filepath.Abs(path); err != nil {
 		return "", err
 	}
 	if cache == "" {
 		if cache, err = dataset.DefaultCacheDir(); err != nil {
-			return readSum(path)
+			return readSum(ctx, path)
 		}
 	}
 	key := sha256.Sum256(fmt.Appendln(nil, path, info.Size(), info.ModTime().UnixNano()))
@@ -92,20 +96,27 @@ func fileSum(path, cache string) (string, error) {
 	if sum, err := os.ReadFile(memo); err == nil && len(sum) == digits {
 		return string(sum), nil
 	}
-	sum, err := readSum(path)
+	sum, err := readSum(ctx, path)
 	if err == nil {
 		_ = files.Write(memo, strings.NewReader(sum)) // with a read-only cache, the next call reads the file again
 	}
 	return sum, err
 }
 
-func readSum(path string) (string, error) {
+func readSum(ctx context.Context, path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close() // read-only
 	h := sha256.New()
-	_, err = io.Copy(h, f)
-	return hex.EncodeToString(h.Sum(nil)), err
+	for {
+		_, err := io.CopyN(h, f, 16<<20) // between two looks at ctx
+		if err == io.EOF {
+			return hex.EncodeToString(h.Sum(nil)), nil
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return "", err
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package hub
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -15,7 +17,7 @@ func TestALargeFileIsReadAgainOnlyIfItsSizeOrTimeChanges(t *testing.T) {
 		if err := errors.Join(os.WriteFile(path, []byte(start), 0o644), os.Truncate(path, rememberedSize), os.Chtimes(path, at, at)); err != nil {
 			t.Fatal(err)
 		}
-		sum, err := fileSum(path, cache)
+		sum, err := fileSum(t.Context(), path, cache)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -27,5 +29,24 @@ func TestALargeFileIsReadAgainOnlyIfItsSizeOrTimeChanges(t *testing.T) {
 	}
 	if sumAfterWriting("b", time.Unix(2000, 0)) == first {
 		t.Error("a newer file has the SHA-256 of the older one")
+	}
+}
+
+func TestABlobOfOllamaIsNotHashed(t *testing.T) {
+	t.Parallel()
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	dir, want := filepath.Join(t.TempDir(), "blobs"), strings.Repeat("ab", 32)
+	blob, other := filepath.Join(dir, "sha256-"+want), filepath.Join(dir, "model.gguf")
+	for _, path := range []string{blob, other} {
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(path, nil, 0o644), os.Truncate(path, rememberedSize)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if sum, err := fileSum(stopped, blob, t.TempDir()); err != nil || sum != want {
+		t.Errorf("got %q (%v), want the hash in the name", sum, err)
+	}
+	if _, err := fileSum(stopped, other, t.TempDir()); !errors.Is(err, context.Canceled) {
+		t.Errorf("hashing another file did not stop: %v", err)
 	}
 }
