@@ -20,13 +20,14 @@ import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator
 from typing import Any
 
 import peft
 import psutil
 import torch
 import transformers
+from cgroups import limited
 from torch.nn.utils.rnn import pad_sequence
 
 BATCH = 8
@@ -34,23 +35,6 @@ IGNORED = -100  # the label of a token outside the answer
 
 Chat = tuple[torch.Tensor, torch.Tensor]  # tokens and labels
 Steps = Generator[None, None, None]  # yields after the warm-up, and then after each step
-
-
-@contextlib.contextmanager
-def limited(gigabytes: float | None) -> Iterator[list[str]]:
-    """Yields the start of a command that runs in a cgroup with a memory limit. That needs Linux and root."""
-    if gigabytes is None:
-        yield []
-        return
-    parent, limit = pathlib.Path("/sys/fs/cgroup"), "memory.max"
-    if own := re.search(r":memory:/(.*)", pathlib.Path("/proc/self/cgroup").read_text()):
-        parent, limit = parent / "memory" / own[1], "memory.limit_in_bytes"
-    group = pathlib.Path(tempfile.mkdtemp(prefix="dlnode-", dir=parent))
-    try:
-        (group / limit).write_text(str(int(gigabytes * 1e9)))
-        yield ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(group)]
-    finally:
-        group.rmdir()
 
 
 def dlnode_steps(program: pathlib.Path, model: str, args: argparse.Namespace, gigabytes: float | None = None) -> Steps:
