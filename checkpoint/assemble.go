@@ -137,8 +137,7 @@ func (t *storedTensor) Read(b []byte) (int, error) {
 	if len(t.unread) == 0 {
 		if t.skip || t.Size == 0 && t.decoded == t.stored.Len() {
 			t.stored, t.wide, t.decoded, t.unread = floats.Values{}, floats.Values{}, 0, nil
-			_, err := io.CopyN(io.Discard, t.from, t.Size)
-			return 0, cmp.Or(err, io.EOF)
+			return 0, cmp.Or(skip(t.from.Reader, t.Size), io.EOF)
 		}
 		if err := t.advance(); err != nil {
 			return 0, fmt.Errorf("tensor %q: %w", t.Name, err)
@@ -169,4 +168,14 @@ func (t *storedTensor) advance() error {
 	t.stored.Copy(chunk.Float32, t.decoded)
 	t.unread, t.decoded = chunk.Bytes(), t.decoded+chunk.Len()
 	return nil
+}
+
+// skip passes over n bytes that a file is known to have. It reads them only if it can't seek.
+func skip(r io.Reader, n int64) (err error) {
+	if file, ok := unwatched(r).(io.Seeker); ok {
+		_, err = file.Seek(n, io.SeekCurrent)
+	} else {
+		_, err = io.CopyN(io.Discard, r, n)
+	}
+	return err
 }

@@ -9,6 +9,7 @@
 //	    │   ├── meta.json               the state other than tensors, as canonical JSON
 //	    │   ├── model.safetensors       parameters; or trained.safetensors, see Snapshot.Frozen
 //	    │   ├── state.safetensors       optimizer state, best weights
+//	    │   ├── whole.json              the manifest with the SHA-256 of the model, if manifest.json lacks it; optional
 //	    │   └── manifest.json           fingerprint, version, size and SHA-256 of each file
 //	    ├── 000000000800/
 //	    ├── .tmp-000000001200-8d1f…/    being written by a running process
@@ -37,7 +38,7 @@
 // # What is verified
 //
 // A file is valid if its size and SHA-256 match the manifest. The manifest is valid if its own digest, its canonical form and its path
-// in the store are correct. The shared base of an intermediate checkpoint is valid if the hashes of its pieces match its name. A corrupt
+// in the store are correct. A shared base that no manifest covers is valid if the hashes of its pieces match its name. A corrupt
 // checkpoint is skipped and reported, with the file and the reason.
 //
 // Architecture invariant: this package depends on nothing that defines models, optimizers or data. It does not interpret the tensors.

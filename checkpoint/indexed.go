@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/pieces"
 )
 
-// An indexed base is a shared base that is named after the digest of its pieces, which a run computes once. The manifest of an intermediate
-// checkpoint lists trainedFile in place of modelFile, so writing it reads no frozen tensor. Hashes still cover all of them:
+// An indexed base is a shared base that is named after the digest of its pieces, which a run computes once. The manifests of its
+// checkpoints list trainedFile in place of modelFile, so writing them hashes no frozen tensor. Hashes still cover all of them:
 //
 //	manifest ── SHA-256 ──► trainedFile ── name in its metadata ──► indexed base
 const indexedPrefix = basePrefix + "pieces-"
@@ -67,6 +67,10 @@ func (s *Store) keepIndexedBase(snap *Snapshot) (name string, err error) {
 	return name, nil
 }
 
+// ReuseHashes gives the store the BaseIndex of a snapshot. Tensors that share that snapshot's memory, because the Decoder knows them, are
+// then verified without being hashed again.
+func (s *Store) ReuseHashes(x pieces.Index) { s.index.Store(&x) }
+
 func (s *Store) knownIndex() pieces.Index {
 	if x := s.index.Load(); x != nil {
 		return *x
@@ -78,7 +82,7 @@ func (s *Store) knownIndex() pieces.Index {
 // has that.
 func (s *Store) storedParts(snap *Snapshot) ([]part, error) {
 	ps := parts(snap)
-	if !snap.Intermediate || !snap.hasIndexedBase() {
+	if !snap.hasIndexedBase() {
 		return ps, nil
 	}
 	trained, err := s.trainedPart(snap)
@@ -86,7 +90,7 @@ func (s *Store) storedParts(snap *Snapshot) ([]part, error) {
 	return ps, err
 }
 
-// assembleIndexed is like assemble for an intermediate checkpoint, whose trainedFile has been verified.
+// assembleIndexed is like assemble for a checkpoint whose manifest lists trainedFile, which has been verified.
 func (s *Store) assembleIndexed(path string) (*assembled, error) {
 	a, err := s.assemble(path)
 	if err != nil {
@@ -99,8 +103,8 @@ func (s *Store) assembleIndexed(path string) (*assembled, error) {
 	return a, nil
 }
 
-// loadIntermediate reads and verifies the model of an intermediate checkpoint.
-func (s *Store) loadIntermediate(snap *Snapshot, path string, trained FileSum) error {
+// loadIndexed reads and verifies the model of a checkpoint whose manifest lists trainedFile.
+func (s *Store) loadIndexed(snap *Snapshot, path string, trained FileSum) error {
 	if err := s.verifyFile(path, trained); err != nil { // before its header is believed
 		return err
 	}
@@ -148,7 +152,7 @@ func (s *Store) verifyIndexedBase(base Entry, w io.Writer) error {
 	return checkIndex(base, x)
 }
 
-// verifyBaseOf verifies the base of an intermediate checkpoint.
+// verifyBaseOf verifies the base of a checkpoint whose manifest lists trainedFile.
 func (s *Store) verifyBaseOf(path string) error {
 	a, err := s.assembleIndexed(path)
 	if err != nil {
@@ -169,24 +173,4 @@ func (s *Store) sumIndexedBase(base Entry) (Hash, error) {
 	}
 	s.baseSums.Store(base.Path, Hash(h.Sum(nil)))
 	return Hash(h.Sum(nil)), nil
-}
-
-// wholeManifest implements [Manifest.Whole] for the intermediate checkpoint at path.
-func (s *Store) wholeManifest(path string) (Manifest, error) {
-	defer s.Hold(path)()
-	m, err := s.verify(path)
-	if err != nil || m.IsWhole() { // another process may have replaced it
-		return m, err
-	}
-	a, err := s.assembleIndexed(path)
-	if err != nil {
-		return Manifest{}, err
-	}
-	defer a.Close() // read-only
-	h := sha256.New()
-	if _, err := io.Copy(h, a); err != nil {
-		return Manifest{}, unreadable(path, modelFile, err)
-	}
-	m.Files[m.find(trainedFile)] = FileSum{modelFile, a.size, Hash(h.Sum(nil))}
-	return newManifest(m.blank(), m.Files), nil
 }

@@ -15,13 +15,18 @@ import (
 // indexed is withBase for an intermediate checkpoint with an indexed base.
 func indexed(version uint64) *checkpoint.Snapshot {
 	s := withBase(version)
-	s.BaseIndex, s.Intermediate = pieces.Index{}, true
+	s.BaseIndex, s.Intermediate = indexOf(s), true
+	return s
+}
+
+func indexOf(s *checkpoint.Snapshot) pieces.Index {
+	index := pieces.Index{}
 	for name := range s.Frozen {
 		x, _ := checkpoint.Find(s.Model, name)
-		s.BaseIndex[name] = pieces.Tensor{Shape: x.Shape, Values: x.Values()}
+		index[name] = pieces.Tensor{Shape: x.Shape, Values: x.Values()}
 	}
-	s.BaseIndex.Hash(nil)
-	return s
+	index.Hash(nil)
+	return index
 }
 
 func final(version uint64) *checkpoint.Snapshot {
@@ -44,7 +49,7 @@ func TestAnIndexedBaseChangesNoDigest(t *testing.T) {
 		store := open(t, d.Process())
 		saved := save(t, store, snap)
 		m := store.Find(snap.Trajectory, 7).Manifest
-		if m.IsWhole() == snap.Intermediate || m.Digest() != want.Digest() || m.ModelDigest() != want.ModelDigest() || saved.Digest != want.Digest() {
+		if m.IsWhole() || m.Digest() != want.Digest() || m.ModelDigest() != want.ModelDigest() || saved.Digest != want.Digest() {
 			t.Errorf("the digests differ for %s", m.Encode())
 		}
 		got, err := store.Load(saved.Path)

@@ -15,9 +15,9 @@ const (
 	manifestFormat = "dlnode checkpoint"
 
 	// The manifest version determines which files it lists.
-	versionPlain        = 1 // job, meta, model, state
-	versionData         = 2 // job, data, meta, model, state
-	versionIntermediate = 3 // job, data if there is any, meta, trained, state
+	versionPlain   = 1 // job, meta, model, state
+	versionData    = 2 // job, data, meta, model, state
+	versionIndexed = 3 // job, data if there is any, meta, trained, state
 
 	maxManifest = 64 << 10 // bytes; a manifest has about 900
 )
@@ -60,7 +60,7 @@ type Manifest struct {
 	// Seal is the SHA-256 of this manifest, encoded with a zero Seal. It protects the other fields.
 	Seal Hash `json:"seal"`
 
-	whole func() (Manifest, error) // see Whole; set by the Store that has read the manifest of an intermediate checkpoint
+	whole func() (Manifest, error) // see Whole; set by the Store that has read a manifest that is not whole
 }
 
 // Describe returns the manifest of a snapshot. It reads the tensors once and panics as Digest does.
@@ -76,7 +76,7 @@ func newManifest(s *Snapshot, files []FileSum) Manifest {
 		Files: files,
 	}
 	if m.find(trainedFile) >= 0 {
-		m.Version = versionIntermediate
+		m.Version = versionIndexed
 	} else if m.find(dataFile) >= 0 {
 		m.Version = versionData
 	}
@@ -89,17 +89,18 @@ func (m Manifest) find(name string) int {
 	return slices.IndexFunc(m.Files, func(f FileSum) bool { return f.Name == name })
 }
 
-// IsWhole reports whether the manifest lists model.safetensors. That of a [Snapshot.Intermediate] lists only the trained tensors.
-func (m Manifest) IsWhole() bool { return m.Version != versionIntermediate }
+// IsWhole reports whether the manifest lists model.safetensors. That of a snapshot with a BaseIndex lists only the trained tensors.
+func (m Manifest) IsWhole() bool { return m.Version != versionIndexed }
 
-// Whole returns the manifest that [Describe] returns for the same state. Unless that is m, the first call verifies the checkpoint in the
-// Store that m came from, and hashes its model. The error then wraps a *Damage if the checkpoint is corrupt.
+// Whole returns the manifest that [Describe] returns for the same state. Unless that is m, or [Store.Complete] has stored it, the first
+// call verifies the checkpoint in the Store that m came from, and hashes its model. The error then wraps a *Damage if the checkpoint is
+// corrupt.
 func (m Manifest) Whole() (Manifest, error) {
 	switch {
 	case m.IsWhole():
 		return m, nil
 	case m.whole == nil:
-		return Manifest{}, errors.New("checkpoint: the manifest of an intermediate checkpoint was not read by a Store")
+		return Manifest{}, errors.New("checkpoint: a manifest that lists only the trained tensors was not read by a Store")
 	}
 	return m.whole()
 }
@@ -156,9 +157,9 @@ func parseManifest(b []byte) (Manifest, error) {
 	if err := json.Unmarshal(b, &m); err != nil {
 		return Manifest{}, fmt.Errorf("malformed: %w", err)
 	}
-	if m.Format != manifestFormat || m.Version < versionPlain || m.Version > versionIntermediate {
+	if m.Format != manifestFormat || m.Version < versionPlain || m.Version > versionIndexed {
 		return Manifest{}, fmt.Errorf("unsupported format %q version %d; this program reads %q versions %d to %d",
-			m.Format, m.Version, manifestFormat, versionPlain, versionIntermediate)
+			m.Format, m.Version, manifestFormat, versionPlain, versionIndexed)
 	}
 	if seal := m.seal(); seal != m.Seal {
 		return Manifest{}, fmt.Errorf("digest mismatch: the manifest records %s, but its fields hash to %s", m.Seal, seal)

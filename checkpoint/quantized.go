@@ -42,7 +42,7 @@ func (s *Store) readQuantized(base Entry) (all []Tensor, err error) {
 	}
 	for _, e := range entries {
 		if !e.DType.Quantized() {
-			if _, err := io.CopyN(io.Discard, r, e.Size); err != nil {
+			if err := skip(r, e.Size); err != nil {
 				return nil, err
 			}
 			continue

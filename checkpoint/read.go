@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -156,7 +155,7 @@ func (s *Store) load(path string, check func(Manifest) error) (*Snapshot, error)
 // loadFile reads a file of a checkpoint into the snapshot, and verifies it.
 func (s *Store) loadFile(snap *Snapshot, path string, f FileSum) error {
 	if f.Name == trainedFile {
-		return s.loadIntermediate(snap, path, f)
+		return s.loadIndexed(snap, path, f)
 	}
 	r, err := s.openSized(path, f)
 	if err != nil {
@@ -222,7 +221,8 @@ func (s *Store) readManifest(path string) (Manifest, error) {
 		return Manifest{}, &Damage{Path: path, File: manifestFile, Reason: err.Error()}
 	}
 	if !m.IsWhole() {
-		m.whole = sync.OnceValues(func() (Manifest, error) { return s.wholeManifest(path) })
+		e := Entry{Path: path, Manifest: m}
+		m.whole = sync.OnceValues(func() (Manifest, error) { return s.wholeManifest(e) })
 	}
 	return m, nil
 }
@@ -257,13 +257,17 @@ func (s *Store) readFile(path string, f FileSum, use func(io.Reader) error) erro
 // caused.
 func (s *Store) readChecked(r io.ReadCloser, path string, f FileSum, use func(io.Reader) error) error {
 	defer r.Close()
-	h := sha256.New()
-	tee := io.TeeReader(r, h)
-	used := use(tee)
-	if _, err := io.Copy(discard{}, tee); err != nil {
+	var used error
+	got, err := hashWrites(f.Size, func(h io.Writer) error {
+		tee := io.TeeReader(r, h)
+		used = use(tee)
+		_, err := io.Copy(discard{}, tee)
+		return err
+	})
+	if err != nil {
 		return unreadable(path, f.Name, err)
 	}
-	if got := Hash(h.Sum(nil)); got != f.SHA256 {
+	if got != f.SHA256 {
 		if a, ok := r.(*assembled); ok && a.base.Path != "" { // one of its two files is corrupt
 			return cmp.Or[error](s.verifyBase(a.base), &Damage{Path: path, File: trainedFile, Reason: "with its base, " + wrongDigest(got, f.SHA256)})
 		}

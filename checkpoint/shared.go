@@ -20,7 +20,7 @@ import (
 //   - a shared base, if the metadata of trainedFile name one: baseFile, in a directory of the store that is named after its SHA-256;
 //   - otherwise the modelFile of version 0 of the run.
 //
-// An indexed base differs in its name, and in the manifests of its intermediate checkpoints: see indexed.go.
+// An indexed base differs in its name, and in the manifests of its checkpoints: see indexed.go.
 const (
 	trainedFile = "trained.safetensors"
 	baseFile    = "frozen.safetensors"
@@ -92,10 +92,7 @@ func (s *Store) stamp(name string, content uint32) baseStamp {
 		return b
 	}
 	defer r.Close() // read-only
-	if w, ok := r.(*watchedReader); ok {
-		r = w.ReadCloser
-	}
-	if f, ok := r.(fs.File); ok {
+	if f, ok := unwatched(r).(fs.File); ok {
 		if info, err := f.Stat(); err == nil {
 			b.size, b.modified = info.Size(), info.ModTime().UnixNano()
 		}

@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -38,8 +37,9 @@ type Snapshot struct {
 	SharedBase bool
 
 	// BaseIndex has the hashes of the frozen tensors, or is empty until they are needed. Unless it is nil, a shared base is named after
-	// them. A snapshot that is also Intermediate is stored without the SHA-256 of its model (see [Manifest.Whole]), so a [Writer] needs no
-	// time for the frozen tensors. Set BaseIndex to nil if you modify those. Neither field affects a digest.
+	// them, and a [Writer] stores the snapshot without the SHA-256 of its model (see [Store.Complete]). If the snapshot is Intermediate, a
+	// Writer does not even compare the stored base with the frozen tensors. Set BaseIndex to nil if you modify those. Neither field affects
+	// a digest.
 	BaseIndex    pieces.Index
 	Intermediate bool
 }
@@ -73,9 +73,8 @@ func Digest(s *Snapshot) [32]byte { return Describe(s).Digest() }
 
 // ModelDigest returns the SHA-256 of the file model.safetensors, by which runs are compared.
 func ModelDigest(s *Snapshot) [32]byte {
-	h := sha256.New()
-	_, _ = safetensors.NewEncoder(s.Model).WriteTo(h) // a hash never fails
-	return [32]byte(h.Sum(nil))
+	sum, _ := writePart(io.Discard, modelPart(s)) // that writer never fails
+	return sum.SHA256
 }
 
 // The files of a checkpoint, in the order in which they are written.
@@ -103,16 +102,21 @@ func parts(s *Snapshot) []part {
 	if s.Epoch < 0 {
 		panic(fmt.Sprintf("checkpoint: epoch %d of a snapshot is negative", s.Epoch))
 	}
-	model, state := safetensors.NewEncoder(s.Model), safetensors.NewEncoder(s.State)
+	state := safetensors.NewEncoder(s.State)
 	ps := []part{{jobFile, int64(len(s.Job)), plain(s.Job)}}
 	if len(s.Data) > 0 {
 		ps = append(ps, part{dataFile, int64(len(s.Data)), plain(s.Data)})
 	}
 	return append(ps,
 		part{metaFile, int64(len(s.Meta)), plain(s.Meta)},
-		part{modelFile, model.Size(), model},
+		modelPart(s),
 		part{stateFile, state.Size(), state},
 	)
+}
+
+func modelPart(s *Snapshot) part {
+	model := safetensors.NewEncoder(s.Model)
+	return part{modelFile, model.Size(), model}
 }
 
 // plain is the content of a small file.
@@ -145,12 +149,15 @@ func writeAll(s *Snapshot, ps []part, write func(part) (FileSum, error)) (Manife
 
 // writePart writes a file and returns its entry in the manifest.
 func writePart(w io.Writer, p part) (FileSum, error) {
-	h := sha256.New()
-	n, err := p.content.WriteTo(io.MultiWriter(w, h))
+	var n int64
+	sum, err := hashWrites(p.size, func(h io.Writer) (err error) {
+		n, err = p.content.WriteTo(io.MultiWriter(w, h))
+		return err
+	})
 	if err == nil && n != p.size {
 		panic(fmt.Sprintf("checkpoint: %s has %d bytes, want %d", p.name, n, p.size))
 	}
-	return FileSum{Name: p.name, Size: n, SHA256: Hash(h.Sum(nil))}, err
+	return FileSum{Name: p.name, Size: n, SHA256: sum}, err
 }
 
 // readPart decodes a file into its field of the snapshot. r must have exactly size bytes.

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -65,7 +66,7 @@ func isFile(fsys FS, path string) bool {
 // Dir returns the store's directory.
 func (s *Store) Dir() string { return s.dir }
 
-// Saved is the result of Save. A [Writer] leaves the digests zero unless the manifest [Manifest.IsWhole].
+// Saved is the result of Save. A [Writer] leaves the digests zero unless the manifest [Manifest.IsWhole]: see [Store.Complete].
 type Saved struct {
 	Path        string   // the checkpoint's directory
 	Digest      [32]byte // Digest(snapshot)
@@ -85,11 +86,15 @@ func (s *Store) Save(snap *Snapshot) (Saved, error) {
 		snap.BaseIndex = snap.indexBase(snap.BaseIndex)
 	}
 	saved, err := s.put(snap)
-	if err == nil && saved.Digest == [32]byte{} {
-		m := s.describe(snap, parts(snap))
-		saved.Digest, saved.ModelDigest = m.Digest(), m.ModelDigest()
+	if err != nil || saved.Digest != [32]byte{} {
+		return saved, err
 	}
-	return saved, err
+	whole, err := s.Complete(context.Background(), snap)
+	if err != nil { // another process has removed the checkpoint, or it can't be read back
+		whole = s.describe(snap, parts(snap))
+	}
+	saved.Digest, saved.ModelDigest = whole.Digest(), whole.ModelDigest()
+	return saved, nil
 }
 
 // describe returns the manifest of a snapshot with the given files.

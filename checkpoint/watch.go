@@ -119,3 +119,11 @@ func (r *watchedReader) Read(b []byte) (int, error) {
 	defer r.w.count()
 	return r.ReadCloser.Read(b[:min(len(b), watchPiece)])
 }
+
+// unwatched returns the reader of the underlying file system, which may have more methods.
+func unwatched(r io.Reader) io.Reader {
+	if w, ok := r.(*watchedReader); ok {
+		return w.ReadCloser
+	}
+	return r
+}

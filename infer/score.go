@@ -116,6 +116,7 @@ func (m *Model) Score(ctx context.Context, o ScoreOptions) (*Scorecard, error) {
 	req.Notify = func(n dataset.Note) { card.addRemark(run.NoteText(n)) }
 	if o.Against != "" {
 		var err error
+		req.Loader.BaseIndex = m.run.Snapshot.BaseIndex
 		if req.Against, err = req.Loader.OpenToEvaluate(ctx, o.Against, m.run.Snapshot.Model); err != nil {
 			return nil, fmt.Errorf("ScoreOptions.Against: %w", err)
 		}

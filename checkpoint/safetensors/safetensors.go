@@ -131,18 +131,28 @@ func (e *Encoder) Size() int64 { return e.size }
 // WriteTo writes the file. It may be called any number of times.
 func (e *Encoder) WriteTo(w io.Writer) (n int64, err error) {
 	out := bufio.NewWriterSize(struct{ io.Writer }{w}, chunkBytes) // a buffer of its own, even if w has one
-	write := func(b []byte) {
-		k, _ := out.Write(b) // Flush returns the error
-		n += int64(k)
-	}
-	write(e.prefix)
-	for i, t := range e.tensors {
-		for chunk := range t.Values().Chunks(e.entries[i].DType) {
-			write(chunk)
+	for chunk := range e.chunks {
+		k, err := out.Write(chunk)
+		if n += int64(k); err != nil { // Flush returns it, too
+			break
 		}
 	}
 	err = out.Flush()
 	return n - int64(out.Buffered()), err
+}
+
+// chunks yields the file in small parts, each of which is valid until the next.
+func (e *Encoder) chunks(yield func([]byte) bool) {
+	if !yield(e.prefix) {
+		return
+	}
+	for i, t := range e.tensors {
+		for chunk := range t.Values().Chunks(e.entries[i].DType) {
+			if !yield(chunk) {
+				return
+			}
+		}
+	}
 }
 
 // Pieces returns the file as a sequence of slices. On a little-endian machine, they share their memory with the tensors that need no

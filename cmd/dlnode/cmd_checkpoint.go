@@ -70,7 +70,8 @@ func listCheckpoints(dir string, quick bool) (rows []checkpointRow, err error) {
 		return nil, err
 	}
 	for _, e := range found.Entries {
-		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick || !e.Manifest.IsWhole())}
+		_, completed := found.Store.Completed(e)
+		r := checkpointRow{Path: e.Path, Version: e.Transition, Damage: corruption(found, e, quick || !completed)}
 		if e.Err == nil {
 			own, _, _ := found.Store.Stored(e) // without a shared base; e itself after an error, which verifying reports
 			r.Run, r.Step, r.Epoch, r.Bytes = e.Manifest.Trajectory.String(), e.Manifest.Step, e.Manifest.Epoch, own.Manifest.Bytes()

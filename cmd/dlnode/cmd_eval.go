@@ -187,6 +187,7 @@ func (cmd *evalCommand) request(ctx context.Context, model string) (req evaluate
 	if req.Data, err = cmd.data(); err != nil || cmd.against == "" {
 		return req, err
 	}
+	req.Loader.BaseIndex = req.Model.Snapshot.BaseIndex
 	if req.Against, err = req.Loader.OpenToEvaluate(ctx, cmd.against, req.Model.Snapshot.Model); err != nil {
 		return req, fmt.Errorf("--against %s: %w", cmd.against, err)
 	}

@@ -2,12 +2,10 @@ package evaluate
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 
-	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -32,6 +30,7 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 	}
 	debug.FreeOSMemory() // of the training
 	initial := saved.InitialState()
+	req.Loader.BaseIndex = saved.BaseIndex
 	if req.Model, err = req.Loader.OpenToEvaluate(ctx, filepath.Dir(initial), saved.Base); err != nil {
 		return nil, err
 	}
@@ -56,5 +55,5 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 // StoredFor returns the scores that [Final] has stored beside the checkpoints of a model, or nil if there are none.
 func StoredFor(model *run.Run) (*scorecard.Card, error) {
 	saved := &run.Saved{Dir: rundir.Dir(filepath.Dir(rundir.StoreOf(model.Path)))}
-	return Stored(saved, fmt.Sprintf("%x", checkpoint.Describe(model.Snapshot).ModelDigest()))
+	return Stored(saved, model.ModelSHA256())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/family"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/net/bucketurl"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
@@ -30,6 +31,9 @@ type Loader struct {
 	ReadJob func(path string) (*job.Job, error)
 	// Remote opens the store to which checkpoints are uploaded, like mirror.Store.
 	Remote func(context.Context) (store *checkpoint.Store, failed func() error, err error)
+
+	// BaseIndex has the hashes of frozen tensors that are in memory. Opening a checkpoint that shares them does not hash them again.
+	BaseIndex pieces.Index
 
 	// Skipped receives the error of each corrupt checkpoint that Notify has reported.
 	Skipped func(error)

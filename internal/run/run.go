@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
@@ -62,6 +63,16 @@ func (r *Run) Ledger() (*ledger.Ledger, error) {
 	return l, nil
 }
 
+// ModelSHA256 returns the hash that a run prints for the model. It hashes the weights unless their checkpoint has the result.
+func (r *Run) ModelSHA256() string {
+	if c := r.Checkpoints; c != nil {
+		if whole, ok := c.Store.Completed(c.Store.Find(r.Snapshot.Trajectory, r.Snapshot.Transition)); ok {
+			return checkpoint.Hash(whole.ModelDigest()).String()
+		}
+	}
+	return checkpoint.Hash(checkpoint.ModelDigest(r.Snapshot)).String()
+}
+
 // SameRun reports whether both models are checkpoints of one run.
 func (r *Run) SameRun(other *Run) bool {
 	return r.Checkpoints != nil && other.Checkpoints != nil && r.Snapshot.Trajectory == other.Snapshot.Trajectory
@@ -89,6 +100,7 @@ func (l Loader) openRun(path string, known []checkpoint.Tensor) (*Run, error) {
 		return nil, err
 	}
 	found.Store.Decoder.Known = known
+	found.Store.ReuseHashes(l.BaseIndex)
 	snap, at, err := found.LoadNewest(l.ReportCorrupt)
 	return &Run{path, at, snap, found}, err
 }
@@ -131,6 +143,7 @@ type Saved struct {
 	Fingerprint [32]byte
 	HeldOut     string              // the split on which to score the model; "" if there is none
 	Base        []checkpoint.Tensor // the initial weights, if they are trained ones
+	BaseIndex   pieces.Index        // of the frozen tensors of Base, for [Loader]
 }
 
 // SavedBy describes the model of a task.
@@ -142,7 +155,8 @@ func SavedBy(t *step.Task, dir rundir.Dir, checkpoints string) *Saved {
 		s.HeldOut = "validation"
 	}
 	if t.StartsTrained() {
-		s.Base = t.ForkStart().Model
+		start := t.ForkStart()
+		s.Base, s.BaseIndex = start.Model, start.BaseIndex
 	}
 	return s
 }

@@ -14,7 +14,8 @@ type Line struct {
 	Result   *Result   `json:"result,omitempty"`   // when the node has stopped
 }
 
-// Result describes how a node's run ended.
+// Result describes how a node's run ended. A node that is stopped does not wait for the digests of a model that has more than 1 GiB in
+// float32, so ModelSHA256 and StateSHA256 may then be empty. [checkpoint.ModelDigest] and [checkpoint.Digest] compute them.
 type Result struct {
 	Node        string      `json:"node"`                  // name of the node
 	Finished    bool        `json:"finished"`              // whether training is complete; false if the node stopped earlier

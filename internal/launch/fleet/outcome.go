@@ -32,19 +32,21 @@ func agree(results map[string]*train.Result) (*train.Result, error) {
 	saved := false
 	for _, id := range slices.Sorted(maps.Keys(results)) {
 		if r := results[id]; r.Finished {
-			text := fmt.Sprintf("step %d, model %s, state %s", r.Step, r.ModelSHA256, r.StateSHA256)
-			nodes[text] = append(nodes[text], id)
+			if r.ModelSHA256 != "" { // else it was stopped while it hashed the model
+				text := fmt.Sprintf("step %d, model %s, state %s", r.Step, r.ModelSHA256, r.StateSHA256)
+				nodes[text] = append(nodes[text], id)
+			}
 			assessment = cmp.Or(assessment, r.Assessment)
 			saved = saved || r.Error == ""
-			if common == nil || r.Checkpoint != "" {
+			if common == nil || r.Checkpoint != "" && (r.ModelSHA256 != "" || common.ModelSHA256 == "") {
 				common = r
 			}
 		}
 	}
 	switch {
-	case len(nodes) == 0, len(nodes) == 1 && !saved: // failure says why
+	case len(nodes) <= 1 && !saved: // failure says why
 		return nil, nil
-	case len(nodes) == 1:
+	case len(nodes) <= 1:
 		common.Assessment = assessment
 		return common, nil
 	}

@@ -26,6 +26,17 @@ func TestTheResultIsThatOfAllFinishedNodes(t *testing.T) {
 	}
 }
 
+func TestANodeThatHasSkippedTheHashAgreesWithTheOthers(t *testing.T) {
+	hashed := train.Result{Finished: true, Step: 9, ModelSHA256: "m", StateSHA256: "s", Checkpoint: "dir"}
+	skipped := train.Result{Finished: true, Step: 9, Checkpoint: "dir"}
+	if got, err := agree(map[string]*train.Result{"node-1": &skipped, "node-2": &hashed, "node-3": &skipped}); err != nil || got != &hashed {
+		t.Errorf("agree: %+v, %v", got, err)
+	}
+	if got, err := agree(map[string]*train.Result{"node-1": &skipped}); err != nil || got != &skipped {
+		t.Errorf("agree without any hash: %+v, %v", got, err)
+	}
+}
+
 func TestOnlyAFinishedNodeThatExitsCleanlyConfirmsTheResult(t *testing.T) {
 	results := map[string]*train.Result{"failed": {Finished: true}, "killed": {Finished: true}, "left": {}, "good": {Finished: true}}
 	reports := []supervise.Report{

@@ -51,6 +51,8 @@ type node struct {
 	task   *train.Task      // nil until the data is open
 	ended  atomic.Bool      // the run is finished, and the node stays
 	result Result
+
+	stopExamples func() // cancels the example predictions of the page
 }
 
 func newNode(o Options, r Reporter) *node {
@@ -96,7 +98,10 @@ func (n *node) serve(ctx context.Context) (err error) {
 		}
 		defer n.cfg.Health.Close()
 	}
-	if n.page, err = n.openPage(ctx); err != nil {
+	examples, stopExamples := context.WithCancel(ctx)
+	defer stopExamples()
+	n.stopExamples = stopExamples
+	if n.page, err = n.openPage(examples); err != nil {
 		return err
 	}
 	if n.Mode == Solo {
@@ -231,6 +236,9 @@ func (n *node) train(ctx context.Context) error {
 	}
 	*bridge.Of(&result) = nil // the final state
 	n.result.Result, n.result.Took = result, time.Since(start)
+	if result.Finished && result.ModelSHA256 == "" { // the node was stopped meanwhile, and scores are stored under that hash
+		n.result.Saved = nil
+	}
 	n.finish(ctx)
 	if ctx.Err() != nil && !result.Finished {
 		return ErrLeft
@@ -290,6 +298,7 @@ func (n *node) observer() train.Observer {
 				_ = files.Remove(rundir.Dir(n.Dir).Roster()) // a killed node leaves it behind too
 			case l.Event != nil && l.Event.EventKind() == report.EventStopped:
 				n.result.Stopped = true
+				n.stopExamples()
 			case l.Event != nil && l.Event.EventKind() == report.EventFinished:
 				n.ended.Store(true)
 				if n.Stay { // otherwise finish draws them

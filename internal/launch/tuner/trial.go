@@ -113,7 +113,8 @@ func (r *trial) run(ctx context.Context) (*tune.Result, error) {
 	for idle := 0; ; {
 		o, err := r.fleet(ctx)
 		paused, yielded := r.halted()
-		if err == nil && (o.Finished || paused) {
+		hashed := o.Finished && o.Result.ModelSHA256 != "" // a stop does not wait for the hash of a large model
+		if err == nil && (hashed || paused) {
 			return r.result(o), nil
 		}
 		if err == nil || ctx.Err() != nil || yielded {

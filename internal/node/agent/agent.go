@@ -82,6 +82,8 @@ type Config struct {
 	fs    checkpoint.FS // for tests; nil is the operating system's
 	brake brake.Wait    // for tests; nil is none
 	fork  *joinedFork   // set if this node was started for another run and now joins a fork
+
+	quickHashBytes int64 // for tests; 0 is the constant
 }
 
 // Brake lets a test slow down a node.
@@ -94,6 +96,7 @@ func Brake(cfg *Config, f brake.File) (err error) {
 func (cfg Config) withDefaults() (Config, error) {
 	cfg.Threads = cmp.Or(cfg.Threads, cores.Threads())
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.quickHashBytes = cmp.Or(cfg.quickHashBytes, quickHashBytes)
 	cfg.Past = cmp.Or(cfg.Past, NewPast())
 	cfg.Health = cmp.Or(cfg.Health, NewHealth())
 	cfg.Gossip.Incarnation = cmp.Or(cfg.Gossip.Incarnation, cluster.NewIncarnation())
@@ -215,6 +218,7 @@ type agent struct {
 	cancel context.CancelFunc
 	calls  sync.WaitGroup // all goroutines that this package starts for ctx
 
+	training  context.Context         // ends when the node has to leave or stop
 	interrupt context.CancelCauseFunc // makes the node leave, from any goroutine
 	runIsOver atomic.Bool             // a node has left the joined run with its final state
 	stopCopy  *checkpoint.Snapshot    // see describeCopy
@@ -228,6 +232,7 @@ type agent struct {
 
 	assessed chan *report.Assessment // nil before startAssessment
 
+	hashing       bool        // see hashModel
 	endReported   bool        // see reportEnd
 	faultInjected atomic.Bool // Config.Flip has flipped its bit
 	runData       [32]byte    // data fingerprint of the run that openPeerData found; zero if it has not searched
@@ -262,7 +267,7 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 	defer func() { a.epochs.close() }() // start sets it
 	training, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	a.interrupt = interrupt
+	a.training, a.interrupt = training, interrupt
 	if a.task == nil {
 		if err := a.openPeerData(training); err != nil {
 			return a.endWithoutData(err)
@@ -315,7 +320,7 @@ func (a *agent) loop(ctx, parent context.Context) {
 		case now := <-tick.C:
 			a.turn.Lock()
 			a.tick(now)
-			if a.endReported {
+			if a.endReported || a.hashing && a.host.Node().Ended() {
 				a.startAssessment(ctx)
 			}
 		case <-leave:

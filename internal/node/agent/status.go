@@ -45,8 +45,7 @@ func (a *agent) updateStatus(now time.Time) {
 		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(), PositiveClass: a.task.PositiveText(),
 	}
 	if n := a.host.Node(); n.Ended() && !n.Saving() {
-		model, _ := a.host.Digests()
-		status.Model = hex.EncodeToString(model[:])
+		status.Model, _ = a.digests()
 	}
 	if a.cfg.Mirror != nil {
 		if err := a.cfg.Mirror.Trouble(); err != nil {
@@ -128,7 +127,9 @@ func (a *agent) progress(now time.Time) report.Progress {
 	s := n.State()
 	coordinator, _ := n.Views().Status(now)
 	waiting := n.Waiting(now)
-	if waiting == view.ForOthers && a.unanswered != "" {
+	if a.hashing {
+		waiting = forModelHash
+	} else if waiting == view.ForOthers && a.unanswered != "" {
 		waiting += " at " + a.unanswered
 	}
 	p := report.Progress{

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
@@ -28,8 +27,11 @@ func (a *agent) reportEnd(now time.Time) {
 	if a.cfg.Stay {
 		until = "until it is stopped"
 	}
-	model, _ := a.host.Digests()
-	text := fmt.Sprintf("the run is finished, the model has SHA-256 %x; this node stays %s", model, until)
+	text := "the run is finished"
+	if model, _ := a.digests(); model != "" {
+		text += ", the model has SHA-256 " + model
+	}
+	text += "; this node stays " + until
 	a.Report(report.Event{Time: now, Kind: string(report.EventFinished), Step: n.State().Step, Text: text})
 }
 
@@ -85,14 +87,13 @@ func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 
 func (a *agent) result(exit replica.Exit) report.Result {
 	s := a.host.Node().State()
-	model, state := a.host.Digests()
 	r := report.Result{
 		Node: a.self.ID, Finished: exit.Finished, Reason: exit.Reason, Transition: s.Transition, Step: s.Step,
-		ModelSHA256: hex.EncodeToString(model[:]), StateSHA256: hex.EncodeToString(state[:]),
 		Checkpoint: a.saver.newest, Scalars: a.task.Scalars(), History: s.History, Repeats: s.Repeats,
 		Phases: phaseMeans(a.phaseTotals()), ClassNames: a.task.ClassNames(), Speedup: a.host.Node().Speedup(),
 		PositiveClass: a.task.PositiveText(), Standby: a.host.Node().OnStandby() && exit.Reason == "left",
 	}
+	r.ModelSHA256, r.StateSHA256 = a.digests()
 	*bridge.Of(&r) = step.Snapshot(a.task, s)
 	if exit.Err != nil {
 		r.Error = exit.Err.Error()

@@ -158,9 +158,12 @@ func (a *agent) describeCopy(r *report.Result) {
 	if a.stopCopy == nil || json.Unmarshal(a.stopCopy.Meta, &state) != nil {
 		return
 	}
-	m := checkpoint.Describe(a.stopCopy)
 	r.Transition, r.Step, r.History, r.Repeats = state.Transition, state.Step, state.History, state.Repeats
-	r.ModelSHA256, r.StateSHA256 = fmt.Sprintf("%x", m.ModelDigest()), fmt.Sprintf("%x", m.Digest())
+	r.ModelSHA256, r.StateSHA256 = "", ""
+	if a.hashesQuickly() {
+		m := checkpoint.Describe(a.stopCopy)
+		r.ModelSHA256, r.StateSHA256 = fmt.Sprintf("%x", m.ModelDigest()), fmt.Sprintf("%x", m.Digest())
+	}
 	*bridge.Of(r) = a.stopCopy
 }
 

@@ -48,9 +48,10 @@ func (w *wait) reminder(now time.Time, waiting string) (text string, due bool) {
 	return text, due
 }
 
-// remind reports what a running node is waiting for, if that is due. Standby is no wait, and that for --join has a report of its own.
+// remind reports what a running node is waiting for, if that is due. Standby is no wait, and those for --join and for the model's
+// SHA-256 have reports of their own.
 func (r *reporter) remind(now time.Time, p report.Progress) (due bool) {
-	if strings.HasSuffix(p.Waiting, "on standby") || strings.HasPrefix(p.Waiting, view.ForOthers) {
+	if strings.HasSuffix(p.Waiting, "on standby") || strings.HasPrefix(p.Waiting, view.ForOthers) || p.Waiting == forModelHash {
 		p.Waiting = ""
 	}
 	text, due := r.wait.reminder(now, p.Waiting)

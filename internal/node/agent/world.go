@@ -42,7 +42,15 @@ func (a *agent) Soon(do func()) { a.queue.post(do) }
 func (a *agent) Announce(f view.Fact) { a.gossip.Update(f) }
 
 // Save implements World.
-func (a *agent) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) { a.saver.save(s, done) }
+func (a *agent) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
+	a.saver.save(s, func(r checkpoint.Result) {
+		if r.Err == nil && !s.Intermediate && r.Saved.Digest == [32]byte{} {
+			a.hashModel(r, done)
+		} else {
+			done(r)
+		}
+	})
+}
 
 // deliverTimeout is the time in which a message must be received.
 const deliverTimeout = 2 * time.Second

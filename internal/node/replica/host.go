@@ -129,12 +129,17 @@ func (h *Host) Exit() *Exit { return h.exit }
 // Digests returns the SHA-256 of the model and of the whole state. If a manifest on disk has them, these are the digests of what was
 // written, even if the memory was corrupted since.
 func (h *Host) Digests() (model, state [32]byte) {
-	s := h.node.State()
-	if s.Transition > 0 && h.savedVersion == s.Transition && h.saved.Digest != [32]byte{} {
+	if h.KnowsDigests() {
 		return h.saved.ModelDigest, h.saved.Digest
 	}
-	m := checkpoint.Describe(step.Snapshot(h.task, s))
+	m := checkpoint.Describe(step.Snapshot(h.task, h.node.State()))
 	return m.ModelDigest(), m.Digest()
+}
+
+// KnowsDigests reports whether Digests returns without hashing the state.
+func (h *Host) KnowsDigests() bool {
+	version := h.node.State().Transition
+	return version > 0 && h.savedVersion == version && h.saved.Digest != [32]byte{}
 }
 
 // Pong returns the answer to a ping as of the last event. AnswerPing completes it.

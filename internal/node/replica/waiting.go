@@ -14,7 +14,7 @@ func (n *Node) Waiting(now time.Time) string {
 	_, forView := n.views.Status(now)
 	switch {
 	case n.snapshots.writing && (n.exiting != nil || g != nil && g.paused != nil):
-		return "the disk to write a checkpoint"
+		return "a checkpoint to be written"
 	case n.stop != nil:
 		return n.stop.waiting()
 	case !n.handover.began.IsZero() && !n.leaving:

@@ -1,0 +1,66 @@
+package agent
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/dlnode/dlnode/checkpoint"
+)
+
+// A checkpoint with an indexed base is saved without the SHA-256 of its model (see checkpoint.Store.Complete). A node computes that once,
+// when its final checkpoint is safe, and keeps serving other nodes meanwhile. A stop waits for it only if the model is small.
+
+// quickHashBytes is the size of the largest model, in float32, whose SHA-256 a stop waits for. That takes about four seconds on a
+// processor without SHA instructions.
+const quickHashBytes = 1 << 30
+
+// forModelHash is the Progress.Waiting of a node that hashes its final model.
+const forModelHash = "the SHA-256 of the saved model"
+
+// modelBytes returns the size of the model in float32.
+func (a *agent) modelBytes() int64 { return 4 * int64(a.task.Model.NumParams()) }
+
+func (a *agent) hashesQuickly() bool { return a.modelBytes() <= a.cfg.quickHashBytes }
+
+// hashModel adds the digests to the result of the final checkpoint, unless the node is stopped first, and then calls done.
+func (a *agent) hashModel(r checkpoint.Result, done func(checkpoint.Result)) {
+	ctx, cancel := context.WithCancel(a.ctx)
+	unwatch := func() bool { return false }
+	if !a.hashesQuickly() {
+		if unwatch = context.AfterFunc(a.training, cancel); a.training.Err() != nil {
+			cancel()
+		}
+	}
+	a.hashing = true
+	hashed := func(whole checkpoint.Manifest, err error) {
+		switch {
+		case err == nil:
+			r.Saved.ModelDigest, r.Saved.Digest = whole.ModelDigest(), whole.Digest()
+		case ctx.Err() != nil:
+			a.log.Info("the model is saved; its SHA-256 was skipped, and 'dlnode checkpoint ls' computes it")
+		default:
+			a.log.Warn("cannot compute the SHA-256 of the saved model", "error", err)
+		}
+		unwatch()
+		cancel()
+		a.hashing = false
+		done(r)
+	}
+	call(a, hashed, func() (checkpoint.Manifest, error) {
+		store := a.saver.store
+		if _, known := store.Completed(store.Find(r.Snapshot.Trajectory, r.Snapshot.Transition)); !known && !a.hashesQuickly() && ctx.Err() == nil {
+			a.log.Info(fmt.Sprintf("the model is saved; computing its SHA-256 over %.1f GB of float32 weights", float64(a.modelBytes())/1e9))
+		}
+		return store.Complete(ctx, r.Snapshot)
+	})
+}
+
+// digests returns the SHA-256 of the model and of the whole state, in hex. Both are empty if they would take long to compute.
+func (a *agent) digests() (model, state string) {
+	if !a.host.KnowsDigests() && !a.hashesQuickly() {
+		return "", ""
+	}
+	m, s := a.host.Digests()
+	return hex.EncodeToString(m[:]), hex.EncodeToString(s[:])
+}
