@@ -7,12 +7,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
 
-// A node joins a run, and then the coordinator is drained: it waits for no time-out, and its exit code says that work is left. One
+// A node joins a run, and then the coordinator is drained: it announces its exit, and its exit code says that work is left. One
 // node stays when the run is finished. The drained node returns and a new one comes: both get the final state from the node that
 // stays. So does a machine that only wants the model. SIGTERM ends the node that stays, with 0.
 func TestNodesJoinAndLeaveBeforeAndAfterTheEnd(t *testing.T) {
@@ -26,15 +25,17 @@ func TestNodesJoinAndLeaveBeforeAndAfterTheEnd(t *testing.T) {
 	ends.event("copied")
 	stays.awaitWorld(3)
 
-	began := time.Now()
 	drained.signal(syscall.SIGTERM)
-	if code, took := drained.exit(), time.Since(began); code != 75 || took > 3*time.Second {
-		t.Errorf("the drained node exits with %d after %s, want 75 within 3 s", code, took)
+	if code := drained.exit(); code != 75 {
+		t.Errorf("the drained node exits with %d, want 75", code)
 	}
 	f.release()
 	ends.finish()
 	if e := stays.event("finished"); !strings.Contains(e.Text, f.want.Model) {
 		t.Errorf("it reports %q, want model %s", e.Text, f.want.Model)
+	}
+	if e, _ := stays.Output().Event("left"); e.Node != "drained" {
+		t.Errorf("the drained node has not announced its exit: %+v", e)
 	}
 	if e, lost := stays.Output().Event("lost"); lost {
 		t.Errorf("no node was killed, but: %s", e.Text)

@@ -22,6 +22,13 @@ type countingConn struct {
 	writes int
 	fails  error
 	on     atomic.Bool // a write is in progress
+
+	deadlines atomic.Int64 // calls of SetWriteDeadline, which TLS makes before it sends a closing alert
+}
+
+func (w *countingConn) SetWriteDeadline(at time.Time) error {
+	w.deadlines.Add(1)
+	return w.Conn.SetWriteDeadline(at)
 }
 
 func (w *countingConn) Read(b []byte) (int, error) {
@@ -190,12 +197,12 @@ func TestABlockedTLSConnectionIsClosedAtOnce(t *testing.T) {
 			done <- err
 		}()
 		under.hangs(t)
-		start := time.Now()
+		before := under.deadlines.Load()
 		if err := a.Close(); err != nil {
 			t.Errorf("closing: %v", err)
 		}
-		if took := time.Since(start); took > 3*time.Second {
-			t.Errorf("%d bytes: closing took %v, as if it had sent an alert", size, took)
+		if under.deadlines.Load() != before {
+			t.Errorf("%d bytes: Close has tried to send an alert", size)
 		}
 		if err := <-done; err == nil {
 			t.Errorf("%d bytes were written, though the other end does not read", size)

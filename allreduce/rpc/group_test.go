@@ -341,7 +341,7 @@ func TestADoneCallbackMayClose(t *testing.T) {
 	}
 	for _, n := range nodes {
 		if d := wait(t, "Down of "+n.id, n.down); d.Ending != allreduce.Orderly || d.Blame != "" || d.Reason != "done" {
-			t.Errorf("%s: %+v", n.id, d.ClosingNote)
+			t.Errorf("%s: %+v", n.id, d)
 		}
 		if p := n.group.Progress(); p.Op != 1 {
 			t.Errorf("%s: %+v", n.id, p)
@@ -365,7 +365,7 @@ func TestFramesBeforeAClosingNoteCount(t *testing.T) {
 		}
 	}
 	if d := wait(t, "Down", nodes[1].down); d.By != "node-0" || len(nodes[1].done) != 1 {
-		t.Errorf("%+v after %d results", d.ClosingNote, len(nodes[1].done))
+		t.Errorf("%+v after %d results", d, len(nodes[1].done))
 	}
 }
 
@@ -378,7 +378,7 @@ func TestAllMembersMayCloseAtOnce(t *testing.T) {
 	all.Wait()
 	for _, n := range nodes {
 		if d := wait(t, "Down of "+n.id, n.down); d.Reason != "enough" {
-			t.Errorf("%s: %+v", n.id, d.ClosingNote)
+			t.Errorf("%s: %+v", n.id, d)
 		}
 	}
 }
@@ -405,7 +405,7 @@ func TestAllMembersLearnWhichNodeWasKilled(t *testing.T) {
 			for _, rank := range []int{0, 2, 3} {
 				d := wait(t, "Down of "+nodes[rank].id, nodes[rank].down)
 				if d.Blame != "node-1" || d.By == "node-1" || !strings.HasPrefix(d.Reason, "stream reset after ") {
-					t.Errorf("%s: %+v", nodes[rank].id, d.ClosingNote)
+					t.Errorf("%s: %+v", nodes[rank].id, d)
 				}
 			}
 		})
@@ -440,7 +440,7 @@ func TestEveryMemberGetsTheClosingNoteOnce(t *testing.T) {
 	nodes[2].group.Close(allreduce.Broken, "node-8", "again")
 	for _, n := range nodes {
 		d := wait(t, "Down of "+n.id, n.down)
-		if d.ClosingNote != (allreduce.ClosingNote{By: "node-2", Blame: "node-9", Reason: "a member leaves", Ending: allreduce.Orderly}) {
+		if d != (allreduce.ClosingNote{By: "node-2", Blame: "node-9", Reason: "a member leaves", Ending: allreduce.Orderly}) {
 			t.Errorf("%s blames %q: %v", n.id, d.Blame, d.Reason)
 		}
 		n.group.Wait()
@@ -454,7 +454,7 @@ func TestClosingTheServerEndsItsGroup(t *testing.T) {
 	up(t, nodes)
 	nodes[0].server.Close()
 	for _, n := range nodes {
-		if d := wait(t, "Down of "+n.id, n.down); d.ClosingNote != (allreduce.ClosingNote{By: "node-0", Reason: "the node is shutting down"}) {
+		if d := wait(t, "Down of "+n.id, n.down); d != (allreduce.ClosingNote{By: "node-0", Reason: "the node is shutting down"}) {
 			t.Errorf("%s blames %q: %v", n.id, d.Blame, d.Reason)
 		}
 	}
@@ -481,13 +481,13 @@ func TestAStreamOfAnotherViewIsRejected(t *testing.T) {
 	nodes := []*node{newNode(t, 0), newNode(t, 1)}
 	nodes[1].start(1, nodes, func(c *GroupConfig) { c.Group.Config.Fence[0]++; c.SetupTimeout = time.Minute })
 	start := time.Now()
-	nodes[0].start(0, nodes, nil)
+	nodes[0].start(0, nodes, func(c *GroupConfig) { c.SetupTimeout = time.Minute })
 	d := wait(t, "Down", nodes[0].down)
 	if d.Blame != "" || d.Reason != "refused by node-1: this node has no all-reduce group for view fece0000, at generation 7" {
-		t.Fatalf("%+v", d.ClosingNote)
+		t.Fatalf("%+v", d)
 	}
-	if took := time.Since(start); took < 300*time.Millisecond || took > time.Second {
-		t.Fatalf("rejected after %v", took)
+	if took := time.Since(start); took < groupWait {
+		t.Fatalf("rejected after %v, without waiting for the group", took)
 	}
 }
 
@@ -498,7 +498,7 @@ func TestALateStreamGetsTheClosingNote(t *testing.T) {
 	wait(t, "Down of the first", nodes[1].down)
 	nodes[0].start(0, nodes, nil)
 	d := wait(t, "Down of the late one", nodes[0].down)
-	if d.ClosingNote != (allreduce.ClosingNote{By: "node-1", Blame: "node-2", Reason: "no answer", Ending: allreduce.Fatal}) {
+	if d != (allreduce.ClosingNote{By: "node-1", Blame: "node-2", Reason: "no answer", Ending: allreduce.Fatal}) {
 		t.Fatalf("blames %q: %v", d.Blame, d.Reason)
 	}
 }
@@ -672,7 +672,7 @@ func TestNoLinkIsOpenedAgainAfterTheEnd(t *testing.T) {
 		n.start(rank, nodes, func(c *GroupConfig) {
 			c.SetupTimeout = 300 * time.Millisecond
 			if rank == 0 {
-				c.Addrs[2], c.Linger = silent(t), 4*time.Second // the group does not need this link
+				c.Addrs[2], c.Linger = silent(t), time.Minute // the group does not need this link
 			}
 		})
 	}
@@ -680,11 +680,8 @@ func TestNoLinkIsOpenedAgainAfterTheEnd(t *testing.T) {
 		conn := nodes[0].group.links[2].conn.Load()
 		return conn != nil && conn.dialErr() == net.ErrClosed
 	})
-	start := time.Now()
 	nodes[0].group.Close(allreduce.Orderly, "", "done")
-	if d := wait(t, "Down", nodes[0].down); d.at.Sub(start) > 500*time.Millisecond {
-		t.Errorf("it took %v", d.at.Sub(start))
-	}
+	wait(t, "Down, which a new call to the silent peer would delay by Linger", nodes[0].down)
 }
 
 func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
@@ -705,12 +702,11 @@ func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 	if before.Computing || before.Peers[1].WaitingSince.IsZero() || before.Op != 2 {
 		t.Fatalf("%+v", before)
 	}
-	closed := time.Now()
 	nodes[0].group.Close(allreduce.Broken, "node-1", "no answer for 3 s")
 	for _, rank := range []int{0, 2} {
-		d := wait(t, "Down of "+nodes[rank].id, nodes[rank].down)
-		if took := d.at.Sub(closed); d.Blame != "node-1" || took > 6*linger { // otherwise it hangs until the node is disconnected
-			t.Errorf("%s: after %v blames %q: %v", nodes[rank].id, took, d.Blame, d.Reason)
+		d := wait(t, "Down of "+nodes[rank].id, nodes[rank].down) // while node 1 is still connected
+		if d.Blame != "node-1" {
+			t.Errorf("%s blames %q: %v", nodes[rank].id, d.Blame, d.Reason)
 		}
 	}
 	nodes[1].listener.cut()
@@ -774,15 +770,16 @@ func TestSendingAtOnceDoesNotBlock(t *testing.T) {
 			eventually(t, "gRPC has the vector", func() bool {
 				return n.group.Progress().BytesOut == uint64(8*length) && l.activity.sendStarted.Load() == 0
 			})
-			start := time.Now()
-			n.group.Head([]byte(n.id))
-			for range 2 * streamWindow >> 10 {
-				l.queue.addSmall(allreduce.Frame{Fence: fence, Kind: allreduce.Echo, Payload: make([]byte, 1<<10)})
-				n.group.move(func() {})
-			}
-			if took := time.Since(start); took > tolerance {
-				t.Errorf("it took %v", took)
-			}
+			sent := make(chan struct{})
+			go func() {
+				defer close(sent)
+				n.group.Head([]byte(n.id))
+				for range 2 * streamWindow >> 10 {
+					l.queue.addSmall(allreduce.Frame{Fence: fence, Kind: allreduce.Echo, Payload: make([]byte, 1<<10)})
+					n.group.move(func() {})
+				}
+			}()
+			wait(t, "the sender returns, although the peer never reads", sent)
 		})
 	}
 }

@@ -100,7 +100,7 @@ type node struct {
 	server   *Server
 	group    *Group
 	done     chan outcome
-	down     chan downfall
+	down     chan allreduce.ClosingNote
 }
 
 type outcome struct {
@@ -110,17 +110,15 @@ type outcome struct {
 	out     []float32
 }
 
-type downfall struct {
-	allreduce.ClosingNote
-	at time.Time
-}
+// groupWait is how long the server of a node holds a stream whose group has not started.
+const groupWait = 300 * time.Millisecond
 
 func newNode(t testing.TB, rank int) *node {
 	n := &node{
 		id: fmt.Sprintf("node-%d", rank), listener: listen(t),
-		done: make(chan outcome, 1), down: make(chan downfall, 2),
+		done: make(chan outcome, 1), down: make(chan allreduce.ClosingNote, 2),
 	}
-	n.server = Serve(ServerConfig{Listener: n.listener, Local: TCP, GroupWait: 300 * time.Millisecond, Generation: func() uint64 { return 7 }})
+	n.server = Serve(ServerConfig{Listener: n.listener, Local: TCP, GroupWait: groupWait, Generation: func() uint64 { return 7 }})
 	t.Cleanup(func() { n.close(t) })
 	return n
 }
@@ -151,7 +149,7 @@ func (n *node) start(rank int, nodes []*node, change func(*GroupConfig)) {
 			}
 			n.done <- r
 		},
-		Down: func(note allreduce.ClosingNote) { n.down <- downfall{note, time.Now()} },
+		Down: func(note allreduce.ClosingNote) { n.down <- note },
 	}
 	for _, o := range nodes {
 		cfg.Group.Names = append(cfg.Group.Names, o.id)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -261,7 +262,7 @@ func TestNewConnectionsDoNotBlockClose(t *testing.T) {
 		{"tcp", ""}, {"tcp", preface[:5]}, {"tcp", preface}, {"unix", ""}, {"unix", "dlnode\x01\x00"},
 	} {
 		for _, secret := range []*tls.Config{nil, selfSigned(t)} {
-			s := Serve(ServerConfig{Listener: listen(t), TLS: secret})
+			s := Serve(ServerConfig{Listener: listen(t), TLS: secret, ConnectTimeout: time.Minute})
 			addr := s.Addr()
 			if c.network == "unix" {
 				names := samehost.SocketNames(netip.MustParseAddrPort(addr))
@@ -278,11 +279,12 @@ func TestNewConnectionsDoNotBlockClose(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(20 * time.Millisecond)
-			start := time.Now()
-			s.Close()
-			if took := time.Since(start); took > tolerance {
-				t.Errorf("%s connection that has sent %q (TLS %v): closing took %v", c.network, c.says, secret != nil, took)
-			}
+			closed := make(chan struct{})
+			go func() {
+				s.Close()
+				close(closed)
+			}()
+			wait(t, fmt.Sprintf("Close, with a %s connection that has sent %q (TLS %v)", c.network, c.says, secret != nil), closed)
 			conn.Close()
 		}
 	}
@@ -508,11 +510,9 @@ func TestAFrozenMemberDoesNotBlockClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.group.Start(n.op(1, 4<<20))
-	start := time.Now()
 	n.group.Close(allreduce.Broken, other.id, "it says nothing")
-	wait(t, "the end", n.down)
-	if took := time.Since(start); took > tolerance {
-		t.Errorf("closing took %v", took)
+	if d := wait(t, "the end", n.down); d.Reason != "it says nothing" {
+		t.Errorf("the group has ended for another reason than Close: %v", d.Reason)
 	}
 }
 

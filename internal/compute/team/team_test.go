@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
@@ -61,12 +63,25 @@ func meet(n int) func() {
 
 // Tasks may wait for files, so they run at the same time even without CPUs.
 func TestEachTaskGetsAThread(t *testing.T) {
-	team := New(Config{Threads: 5, CPUs: 1})
-	defer team.Close()
-	for range 100 {
-		arrive := meet(5)
-		team.Tasks(5, func(int) { arrive() })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const tasks = 5
+		team := New(Config{Threads: tasks, CPUs: 1})
+		defer team.Close()
+		for round := range 100 {
+			var started atomic.Int32
+			release := make(chan struct{})
+			go team.Tasks(tasks, func(int) {
+				started.Add(1)
+				<-release
+			})
+			synctest.Wait()
+			if got := started.Load(); got != tasks {
+				t.Errorf("round %d: %d of %d tasks run at the same time", round, got, tasks)
+			}
+			close(release)
+			synctest.Wait()
+		}
+	})
 }
 
 func TestThreadsWhoseTasksHaveEndedHelp(t *testing.T) {
@@ -120,7 +135,9 @@ func TestThreadsWithoutWorkFallAsleep(t *testing.T) {
 	defer team.Close()
 	team.Linger(true)
 	checkLoops(t, team.ParallelFor)
-	for team.awake() > 1 {
-		runtime.Gosched()
+	for giveUp := time.Now().Add(time.Minute); team.awake() > 1; runtime.Gosched() { // a thread polls for some milliseconds
+		if time.Now().After(giveUp) {
+			t.Fatalf("%d threads still poll for work", team.awake()-1)
+		}
 	}
 }

@@ -137,17 +137,19 @@ func TestNodeWithoutUsableDataIsSkipped(t *testing.T) {
 func TestNodeThatDoesNotAnswerIsSkippedAfterATimeout(t *testing.T) {
 	longtest.OnlyOrRaced(t)
 	t.Parallel()
+	asked := make(chan struct{}, 100)
 	silent := dataServer(t, "silent", func(ctx context.Context, _ rpc.PartRequest) ([]byte, error) {
+		asked <- struct{}{}
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})
 	p, _ := newTestData(t, silent)
 	done := make(chan error, 1)
 	go func() { done <- get(t.Context(), p, 7) }()
+	<-asked
 	p.up(dataServer(t, "good", good))
-	started := time.Now()
-	if err := <-done; err != nil || time.Since(started) > 2*pull.Data.Silence {
-		t.Errorf("%v after %v", err, time.Since(started))
+	if err := <-done; err != nil || len(asked) > 0 {
+		t.Errorf("%v after %d further requests to the silent node", err, len(asked))
 	}
 }
 

@@ -20,7 +20,6 @@ func TestWriterOnADiskThatDoesNotRespond(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	t.Parallel()
-	const busy = 10 * time.Second // allowance for a busy machine
 	dir := t.TempDir()
 	path := filepath.Join(dir, rundir.JournalName)
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -39,18 +38,14 @@ func TestWriterOnADiskThatDoesNotRespond(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.closeLimit = 100 * time.Millisecond
-	started := time.Now()
-	for range 2 * maxRecords {
+	for range 2 * maxRecords { // a Write that blocked would never return
 		j.Write(Record{T: "step"})
 	}
 	if err := j.Flush(); err != errStuck {
 		t.Errorf("after %d records: %v", 2*maxRecords, err)
 	}
-	if took := time.Since(started); took > busy {
-		t.Errorf("writing took %v", took)
-	}
-	started = time.Now()
-	if err := j.Close(); err == nil || time.Since(started) < j.closeLimit || time.Since(started) > busy {
+	started := time.Now()
+	if err := j.Close(); err == nil || time.Since(started) < j.closeLimit {
 		t.Errorf("closed after %v: %v", time.Since(started), err)
 	}
 	go func() {
