@@ -26,6 +26,7 @@ type exportCommand struct {
 	onnx.Options
 	adapter bool
 	raw     bool
+	eval    bool
 	dtype   string
 
 	dtypeGiven bool
@@ -52,7 +53,8 @@ func newExportCommand(m *Main) *cobra.Command {
 	c.PreRun = func(*cobra.Command, []string) { cmd.dtypeGiven = c.Flags().Changed("dtype") }
 	c.Flags().BoolVar(&cmd.adapter, "adapter", false, "write only the LoRA adapters to DIR/, in the format of PEFT, or to FILE.gguf, for llama.cpp")
 	c.Flags().BoolVar(&cmd.raw, "raw", false, "write the checkpoint's model.safetensors, whose SHA-256 the run prints, to FILE.safetensors: float32, with adapters unmerged")
-	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF, and its default for a quantized base), or auto for the published one")
+	c.Flags().StringVar(&cmd.dtype, "dtype", "float32", "`type` of a published model's weights: float32, bfloat16, float16, q8_0 (only GGUF), or auto for the published one; a GGUF file from a quantized base has auto by default")
+	c.Flags().BoolVar(&cmd.eval, "eval", false, "also compute the held-out loss of FILE.gguf, beside that of the run and its base")
 	c.Flags().IntVar(&cmd.Opset, "opset", onnx.DefaultOpset, fmt.Sprintf("ONNX opset `version`, %d to %d; older runtimes support only older versions", onnx.OldestOpset, onnx.NewestOpset))
 	c.Flags().IntSliceVar(&cmd.Input, "shape", nil, "input `shape`, such as 28,28,1, if the checkpoint does not record it")
 	return c
@@ -67,12 +69,14 @@ func (cmd *exportCommand) run(ctx context.Context, args []string) error {
 	}
 	switch {
 	case dtype == nil && strings.HasPrefix(strings.ToLower(cmd.dtype), "q"):
-		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto); fewer bits can round away what was trained, "+
-			"but llama-quantize and 'ollama create --quantize' take an export in float16", cmd.dtype)
+		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto); auto keeps the types of a quantized base, "+
+			"and llama-quantize and 'ollama create --quantize' take an export in float16", cmd.dtype)
 	case dtype == nil && cmd.dtype != family.PublishedDType:
 		return usage("--dtype: %q is not allowed (want float32, bfloat16, float16, q8_0 or auto)", cmd.dtype)
 	case dtype == gguf.Q8 && ext != ".gguf":
 		return usage("%s: --dtype q8_0 needs a file whose name ends in .gguf", to)
+	case cmd.eval && (ext != ".gguf" || cmd.adapter):
+		return usage("%s: --eval measures a whole model in a file whose name ends in .gguf", to)
 	case cmd.raw && (ext != ".safetensors" || cmd.dtype != "float32"):
 		return usage("%s: --raw writes a float32 file whose name ends in .safetensors", to)
 	case ext == "":

@@ -15,17 +15,38 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// writeGGUF writes a language model and its Modelfile, and prints how to run it.
+// writeGGUF writes a language model and its Modelfile, prints how to run it, and measures it if --eval is given.
 func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error {
-	open := cmd.tunedGGUF
 	if run.IsPublished(from) {
-		open = cmd.publishedGGUF
+		if cmd.eval {
+			return usage("--eval needs the held-out records of a run, which %s is not (use dlnode eval with --on)", from)
+		}
+		model, name, err := cmd.publishedGGUF(ctx, from, to)
+		if err != nil {
+			return err
+		}
+		return cmd.writeModel(ctx, model, name, to)
 	}
-	model, description, err := open(ctx, from, to)
+	r, err := cmd.loader().OpenToEvaluate(ctx, from, nil)
+	if err != nil {
+		return exit(codeData, err)
+	}
+	cmd.noteUnfinished(r)
+	model, description, err := cmd.tunedGGUF(ctx, r, to)
 	if err != nil {
 		return err
 	}
-	notes, err := model.Write(ctx, to)
+	if err := cmd.writeModel(ctx, model, description, to); err != nil || !cmd.eval {
+		return err
+	}
+	if err := cmd.measure(ctx, r, to); err != nil {
+		return dataError(ctx, fmt.Errorf("%s is written, but --eval failed: %w", to, err))
+	}
+	return nil
+}
+
+func (cmd *exportCommand) writeModel(ctx context.Context, model *family.GGUF, description, to string) error {
+	types, notes, err := model.Write(ctx, to)
 	if errors.Is(err, context.Canceled) {
 		return dataError(ctx, err)
 	} else if err != nil {
@@ -38,7 +59,7 @@ func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error 
 	if err != nil {
 		return err
 	}
-	cmd.stdout.printf("%s: %s, %s\n\n", to, byteCount(info.Size()), description)
+	cmd.stdout.printf("%s: %s in %s, %s\n\n", to, byteCount(info.Size()), strings.Join(types, " + "), description)
 	cmd.stdout.printf("To run it in Ollama:\n  ollama create NAME -f %s\n  ollama run NAME\n", shellText([]string{family.ModelfileOf(to)}))
 	cmd.stdout.printf("To serve it with llama.cpp:\n  llama-server -m %s\n", shellText([]string{to}))
 	return nil
@@ -94,12 +115,7 @@ func (cmd *exportCommand) writeGGUFAdapter(r *run.Run, tuned *family.Run, to str
 }
 
 // tunedGGUF opens the model of a run.
-func (cmd *exportCommand) tunedGGUF(ctx context.Context, path, to string) (_ *family.GGUF, description string, _ error) {
-	run, err := cmd.openRun(path)
-	if err != nil {
-		return nil, "", err
-	}
-	cmd.noteUnfinished(run)
+func (cmd *exportCommand) tunedGGUF(ctx context.Context, run *run.Run, to string) (_ *family.GGUF, description string, _ error) {
 	tuned, err := family.Restore(run.Snapshot)
 	if errors.Is(err, family.ErrNoOrigin) {
 		return nil, "", usage("%s: %w, so llama.cpp does not know its architecture (export it to FILE.onnx)", run.Path, err)
@@ -110,7 +126,7 @@ func (cmd *exportCommand) tunedGGUF(ctx context.Context, path, to string) (_ *fa
 		return nil, "", err
 	}
 	tuned.DType = tuned.GGUFDType(cmd.chosenDType())
-	if tuned.DType == family.PublishedDType {
+	if tuned.DType == family.PublishedDType && !tuned.GGUFType.Quantized() {
 		if err := locate.ReadBase(ctx, tuned, run.Path, cmd.dataEnv()); err != nil {
 			return nil, "", dataError(ctx, fmt.Errorf("--dtype auto needs the published model: %w", err))
 		}

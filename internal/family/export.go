@@ -67,12 +67,15 @@ func Restore(snap *checkpoint.Snapshot) (*Run, error) {
 	}
 	r := &Run{Origin: *o, Job: m, Preprocessing: data, Weights: slices.Clone(snap.Model)}
 	for i, t := range r.Weights {
-		if strings.Contains(t.Name, "/lora_kernel_") || len(t.Shape) < 2 {
+		if IsAdapter(t.Name) || len(t.Shape) < 2 {
 			r.Weights[i] = t.Widened()
 		}
 	}
 	return r, nil
 }
+
+// IsAdapter reports whether the name of a tensor is that of a LoRA matrix or of trainable tokens.
+func IsAdapter(name string) bool { return strings.Contains(name, "/lora_kernel_") }
 
 // contents holds the files of a directory by their relative paths. A file that is nil is written separately.
 type contents map[string]io.WriterTo

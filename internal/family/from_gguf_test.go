@@ -51,9 +51,8 @@ func TestAGGUFFileGivesTheOutputsOfTransformers(t *testing.T) {
 	}
 }
 
-// widened returns a file like f whose rows can be quantized: each size of the model is 16 times as large, and the weights are random.
-func widened(f gguf.File) gguf.File {
-	const factor = 16
+// widened returns a file like f whose rows can be quantized: each size of the model is multiplied by factor, and the weights are random.
+func widened(f gguf.File, factor int) gguf.File {
 	for key, v := range f.Metadata {
 		if strings.HasSuffix(key, "_length") && !strings.HasSuffix(key, "context_length") || strings.HasSuffix(key, "dimension_count") {
 			f.Metadata[key] = factor * v.(int)
@@ -91,7 +90,7 @@ func widened(f gguf.File) gguf.File {
 func TestBlocksAreHeldAsTheyAreAndMeanTheSameWeights(t *testing.T) {
 	t.Parallel()
 	for _, model := range []string{"llama", "qwen3", "gemma3", "gpt2", "granite", "mistral", "qwen3_5"} {
-		f := widened(ggufOf(t, changed(t, model, ConfigFile, `{"attention_bias": null}`)))
+		f := widened(ggufOf(t, changed(t, model, ConfigFile, `{"attention_bias": null}`)), 16)
 		load := func(stored *gguf.Type) (*Model, []checkpoint.Tensor) {
 			f.Type = stored
 			dir, err := unpacked(t, f)
@@ -122,7 +121,7 @@ func TestBlocksAreHeldAsTheyAreAndMeanTheSameWeights(t *testing.T) {
 				t.Errorf("%s: %s is exported differently (%v)", model, row.Name, err)
 			}
 		}
-		if m.GGUFDType("") != "q8_0" || m.GGUFDType("float16") != "float16" {
+		if m.GGUFDType("") != PublishedDType || m.GGUFDType("float16") != "float16" {
 			t.Errorf("%s: the default dtype for %s is %s", model, m.GGUFType, m.GGUFDType(""))
 		}
 	}

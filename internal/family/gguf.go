@@ -14,9 +14,11 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
+	"github.com/dlnode/dlnode/job"
 )
 
 // GGUF is a language model that llama.cpp can run. Its weights come from [Run.GGUF] or [GGUF.UseWeights].
@@ -24,7 +26,8 @@ type GGUF struct {
 	model      *Model
 	text       dataset.Windows // its Length is that of the training samples, or 0
 	vocabulary *gguf.Vocabulary
-	weights    safetensors.Stream // in the published layout, with the token embeddings first
+	weights    safetensors.Stream // in the published layout, with the token embeddings first; its DType may be PublishedDType
+	held       *Run               // has the same weights, some of them in quantized blocks; may be nil
 }
 
 // newGGUF fails if llama.cpp would compute something else than the model does.
@@ -46,7 +49,7 @@ func newGGUF(m *Model, data *dataset.Preprocessing) (*GGUF, error) {
 	return &GGUF{model: m, text: *text, vocabulary: vocabulary}, nil
 }
 
-// GGUF returns the model with LoRA adapters merged into the weights. Its DType may also be q8_0.
+// GGUF returns the model with LoRA adapters merged into the weights. Its DType is a result of [Origin.GGUFDType].
 func (r *Run) GGUF() (*GGUF, error) {
 	m, err := describe(inMemory(r.Files[ConfigFile], r.Files[processorFile]), Options{Head: r.Head})
 	if err != nil {
@@ -56,17 +59,21 @@ func (r *Run) GGUF() (*GGUF, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.GGUFType.Quantized() {
+		merged, err := r.merger()
+		g.weights, g.held = r.stream(r.Tensors, merged, cmp.Or(r.DType, gguf.F32.DType)), r
+		return g, err
+	}
 	g.weights, _, err = r.encodeWeights(false) // the notes are about encoders
 	return g, err
 }
 
 // GGUFDType returns the dtype of an export to GGUF, given the user's choice, which may be empty. It resolves [PublishedDType] only for a
-// model from a GGUF file. Merged weights are no longer on the grid of a quantized base, so rounding them to its type would lose much of
-// what was trained.
+// GGUF file that is not quantized. For a quantized base, that dtype is the default, and means that each matrix keeps its type.
 func (o *Origin) GGUFDType(chosen string) string {
 	switch {
 	case o.GGUFType.Quantized() && (chosen == "" || chosen == PublishedDType):
-		return gguf.Q8.DType
+		return PublishedDType
 	case o.GGUFType != "" && chosen == PublishedDType:
 		return string(o.GGUFType)
 	}
@@ -82,7 +89,8 @@ func (m *Model) GGUF() (*GGUF, error) {
 	return g, err
 }
 
-// UseWeights selects the published weights in a file, which Write reads one tensor at a time. See [Origin.GGUFDType] for dtype.
+// UseWeights selects the published weights in a file, which Write reads one tensor at a time unless they keep their quantized types.
+// See [Origin.GGUFDType] for dtype.
 func (g *GGUF) UseWeights(path, dtype string) error {
 	net, err := g.model.matchAll(path)
 	if err != nil {
@@ -92,7 +100,13 @@ func (g *GGUF) UseWeights(path, dtype string) error {
 	for _, t := range net.Tensors() {
 		shapes = append(shapes, checkpoint.Tensor{Name: t.Name, Shape: t.Shape})
 	}
-	if dtype = g.model.GGUFDType(dtype); dtype == PublishedDType {
+	if dtype = g.model.GGUFDType(dtype); dtype == PublishedDType && g.model.GGUFType.Quantized() {
+		snap, err := g.model.Snapshot(path)
+		if err != nil {
+			return err
+		}
+		g.held = &Run{Origin: g.model.Origin, Job: &job.Maths{}, Weights: snap.Model}
+	} else if dtype == PublishedDType {
 		dtype = dtypeOf(openDirectory(filepath.Dir(path)).config) // the kept config.json says float32
 	}
 	g.weights = safetensors.Stream{DType: dtype}
@@ -127,26 +141,45 @@ func ModelfileOf(path string) string {
 	return strings.TrimSuffix(path, filepath.Ext(path)) + "." + modelfileName
 }
 
-// Write writes the GGUF file and its Modelfile. The notes say what llama.cpp or Ollama lose.
-func (g *GGUF) Write(ctx context.Context, path string) (notes []string, err error) {
+// Write writes the GGUF file and its Modelfile. It returns the names of the matrices' types, beginning with the most common. The notes say
+// what llama.cpp or Ollama lose.
+func (g *GGUF) Write(ctx context.Context, path string) (types, notes []string, err error) {
 	file, err := g.file()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i, t := range file.Tensors {
-		file.Tensors[i].Data = func() ([]float32, error) {
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
-			return t.Data()
-		}
+		file.Tensors[i] = cancelable(ctx, t)
 	}
 	if err := files.Write(path, file); err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	for _, t := range file.Types() {
+		types = append(types, t.Name)
 	}
 	text, warnings := modelfile("./"+filepath.Base(path), &g.text, g.model.Length)
 	notes, err = writeModelfile(ModelfileOf(path), text)
-	return slices.Concat(g.warnings(), warnings, notes), err
+	return types, slices.Concat(g.requantized(file), g.warnings(), warnings, notes), err
+}
+
+// cancelable returns a tensor that fails to compute its elements once ctx has ended.
+func cancelable(ctx context.Context, t gguf.Tensor) gguf.Tensor {
+	data, rows := t.Data, t.Rows
+	t.Data = func() ([]float32, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		return data()
+	}
+	if rows != nil {
+		t.Rows = func(lo, hi int) (floats.Values, error) {
+			if err := ctx.Err(); err != nil {
+				return floats.Values{}, err
+			}
+			return rows(lo, hi)
+		}
+	}
+	return t
 }
 
 func (g *GGUF) warnings() []string {
@@ -164,7 +197,9 @@ func (g *GGUF) warnings() []string {
 }
 
 func (g *GGUF) file() (f gguf.File, err error) {
-	if f.Type = gguf.TypeNamed(g.weights.DType); f.Type == nil {
+	if f.Type = gguf.TypeNamed(g.weights.DType); g.keepsTypes() {
+		f.Type = gguf.Q8 // for the matrices that can't
+	} else if f.Type == nil {
 		return f, fmt.Errorf("cannot write the dtype %q (want float32, bfloat16, float16 or q8_0)", g.weights.DType)
 	}
 	a, size := g.model.gguf, g.weights.Tensors[0].Shape[0]
@@ -175,8 +210,27 @@ func (g *GGUF) file() (f gguf.File, err error) {
 		f.Metadata[a.name+"."+key] = value
 	}
 	maps.Copy(f.Metadata, generationMetadata(&g.text))
-	f.Tensors, err = a.tensors(g.weights.Tensors, g.model.prefix)
-	return f, err
+	if f.Tensors, err = a.tensors(g.weights.Tensors, g.model.prefix); err != nil || g.held == nil {
+		return f, err
+	}
+	return f, g.held.useBlocks(f.Tensors, g.model, g.keepsTypes())
+}
+
+// keepsTypes reports whether the matrices are written in the types of a quantized base.
+func (g *GGUF) keepsTypes() bool { return g.held != nil && g.weights.DType == PublishedDType }
+
+// requantized returns a note on the matrices of a file that were to keep the types of the base, but don't.
+func (g *GGUF) requantized(f gguf.File) (notes []string) {
+	var names []string
+	for _, t := range f.Tensors {
+		if g.keepsTypes() && t.Type == nil && f.TypeOf(t) == gguf.Q8 {
+			names = append(names, t.Name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return []string{"these tensors are written in Q8_0, since they no longer fit the blocks of the base: " + field.FirstFew(names)}
 }
 
 // templateAsTrained returns the chat template with the date and the shared system prompt of training.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/gguf"
@@ -73,7 +72,7 @@ func (a *architecture) adapter(t Tensor, down, up checkpoint.Tensor, rank int, p
 		x, shape = transpose(nil, x, shape, linearAxes), reorder(shape, linearAxes)
 	}
 	converted, other := checkpoint.Tensor{Name: ".lora_b", Shape: shape, Data: x}, checkpoint.Tensor{Name: ".lora_a", Shape: down.Shape, Data: down.Data}
-	if a.adjustsInputs != "" && strings.HasSuffix(t.module(), a.adjustsInputs) {
+	if a.reordersColumns(t) {
 		converted, other = other, converted
 	}
 	parts, err := a.tensors([]safetensors.Lazy{{Name: t.Name, Shape: converted.Shape, Data: func() ([]float32, error) { return converted.Data, nil }}}, prefix)

@@ -98,7 +98,7 @@ func TestARunAndItsDirectoryGiveTheSameGGUF(t *testing.T) {
 	t.Parallel()
 	content := func(g *GGUF) []byte {
 		path := filepath.Join(t.TempDir(), "a.gguf")
-		_, errWrite := g.Write(t.Context(), path)
+		_, _, errWrite := g.Write(t.Context(), path)
 		b, err := os.ReadFile(path)
 		must(t, cmp.Or(errWrite, err))
 		return b
@@ -155,7 +155,7 @@ func TestACanceledGGUFLeavesNoFile(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	dir := t.TempDir()
-	if _, err := openGGUF(t, "testdata/llama").Write(ctx, filepath.Join(dir, "a.gguf")); !errors.Is(err, context.Canceled) {
+	if _, _, err := openGGUF(t, "testdata/llama").Write(ctx, filepath.Join(dir, "a.gguf")); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

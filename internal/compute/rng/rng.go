@@ -30,6 +30,7 @@ const (
 
 	Generate Purpose = 9  // token sampling in text generation: (token)
 	Quantize Purpose = 10 // stochastic rounding: (step, virtual worker from 1, or 0 for their mean)
+	Export   Purpose = 11 // stochastic rounding of an exported matrix: (checksum of its adapter)
 )
 
 // Stream is an unbounded, randomly accessible sequence of 32-bit words.

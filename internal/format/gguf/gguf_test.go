@@ -2,11 +2,15 @@ package gguf
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 func tensor(name string, x []float32, shape ...int) Tensor {
@@ -48,7 +52,7 @@ func TestTheChunksOfATensorAreContiguous(t *testing.T) {
 	x := slices.Repeat([]float32{1, 2}, chunkLen+512)
 	for _, kind := range []*Type{F32, F16, BF16, Q8} {
 		var got bytes.Buffer
-		_, err := File{Type: kind, Tensors: []Tensor{tensor("x", x, 1, len(x))}}.WriteTo(&got)
+		_, err := File{Type: kind, Tensors: []Tensor{tensor("x", x, len(x)/32, 32)}}.WriteTo(&got)
 		if want, _ := kind.encode(nil, x); err != nil || !bytes.HasSuffix(got.Bytes(), want) {
 			t.Errorf("%s: wrong bytes, or the error %v", kind.Name, err)
 		}
@@ -63,6 +67,39 @@ func TestValuesOutOfRangeAreRejected(t *testing.T) {
 			_, err := File{Type: kind, Tensors: []Tensor{tensor("x", x, 1, 32)}}.WriteTo(io.Discard)
 			if err == nil || !strings.Contains(err.Error(), "out of the range of "+kind.Name) {
 				t.Errorf("%s: got %v for %g", kind.Name, err, v)
+			}
+		}
+	}
+}
+
+func TestBlocksOfEveryFormatAreReadAsTheyWereWritten(t *testing.T) {
+	t.Parallel()
+	const rows, width = 3, chunkLen / 2
+	matrix := func(name string, v floats.Values) Tensor {
+		return Tensor{Name: name, Shape: []int{v.Len() / width, width}, Type: TypeOf(v), Rows: func(lo, hi int) (floats.Values, error) {
+			return v.Slice(lo*width, hi*width), nil
+		}}
+	}
+	// The values of llama_ftype for a file without Q6_K in its layers, and with it.
+	fileTypes := map[string][2]int{"Q4_0": {2, 2}, "Q4_1": {3, 3}, "Q5_0": {8, 8}, "Q5_1": {9, 9}, "Q8_0": {7, 7}, "Q4_K": {14, 15}, "Q5_K": {16, 17}, "Q6_K": {18, 18}}
+	for _, format := range kernel.BlockFormats {
+		want := floats.Make(floats.Type(format.Name), rows*width)
+		for i := range want.Blocks.Data {
+			want.Blocks.Data[i] = byte(i % 251)
+		}
+		for i, other := range []string{"output.weight", "blk.0.ffn_down.weight"} {
+			var file bytes.Buffer
+			_, errWrite := File{Type: Q8, Tensors: []Tensor{matrix(other, floats.Make("Q6_K", width)), matrix("blk.0.x", want)}}.WriteTo(&file)
+			metadata, entries, err := parse(bytes.NewReader(file.Bytes()), int64(file.Len()))
+			if err := errors.Join(errWrite, err); err != nil {
+				t.Fatal(err)
+			}
+			got := floats.Make(entries[1].Type, want.Len())
+			if err := got.Read(entries[1].Part(0, 1)); err != nil || got.Type() != want.Type() || !got.Equal(want) {
+				t.Errorf("%s: got other blocks, of the type %s (%v)", format.Name, got.Type(), err)
+			}
+			if got := metadata["general.file_type"]; got != fileTypes[format.Name][i] {
+				t.Errorf("%s beside %s: general.file_type is %v, want %d", format.Name, other, got, fileTypes[format.Name][i])
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/dtype"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // Type is an element type. It encodes blocks of consecutive elements of a row.
@@ -13,27 +14,45 @@ type Type struct {
 	Name  string // in llama.cpp
 	DType string // in PyTorch, if that has the type
 
-	code       uint32 // in the entry of a tensor
-	fileCode   int    // in general.file_type
-	blockLen   int
-	blockBytes int64
-	encode     func(b []byte, x []float32) (_ []byte, inRange bool) // appends whole blocks
+	code     uint32 // in the entry of a tensor
+	fileCode int    // in general.file_type
+
+	// encode appends whole blocks. It is nil for a type whose blocks must come from another file.
+	encode func(b []byte, x []float32) (_ []byte, inRange bool)
 }
 
-// The types.
+// The types in which any weights can be written.
 var (
-	F32  = &Type{Name: "F32", DType: "float32", code: 0, fileCode: 0, blockLen: 1, blockBytes: 4, encode: appendF32}
-	F16  = &Type{Name: "F16", DType: "float16", code: 1, fileCode: 1, blockLen: 1, blockBytes: 2, encode: halves(dtype.RoundFloat16)}
-	BF16 = &Type{Name: "BF16", DType: "bfloat16", code: 30, fileCode: 32, blockLen: 1, blockBytes: 2, encode: halves(dtype.RoundBFloat16)}
-	Q8   = &Type{Name: "Q8_0", DType: "q8_0", code: 8, fileCode: 7, blockLen: q8Len, blockBytes: 2 + q8Len, encode: appendQ8}
+	F32  = &Type{Name: "F32", DType: "float32", code: 0, fileCode: 0, encode: appendF32}
+	F16  = &Type{Name: "F16", DType: "float16", code: 1, fileCode: 1, encode: halves(dtype.RoundFloat16)}
+	BF16 = &Type{Name: "BF16", DType: "bfloat16", code: 30, fileCode: 32, encode: halves(dtype.RoundBFloat16)}
+	Q8   = &Type{Name: "Q8_0", DType: "q8_0", code: 8, fileCode: 7, encode: appendQ8}
 )
+
+// The types of llama.cpp's mixtures Q4_K_S and Q5_K_S. The next file codes are those of Q4_K_M and Q5_K_M, which have Q6_K in their layers.
+var (
+	q4K = &Type{Name: "Q4_K", code: 12, fileCode: 14}
+	q5K = &Type{Name: "Q5_K", code: 13, fileCode: 16}
+	q6K = &Type{Name: "Q6_K", code: 14, fileCode: 18}
+)
+
+var allTypes = []*Type{
+	F32, F16, BF16, Q8, q4K, q5K, q6K,
+	{Name: "Q4_0", code: 2, fileCode: 2}, {Name: "Q4_1", code: 3, fileCode: 3}, {Name: "Q5_0", code: 6, fileCode: 8}, {Name: "Q5_1", code: 7, fileCode: 9},
+}
 
 const (
 	q8Len               = 32
 	quantizationVersion = 2 // of the layout of quantized blocks
 )
 
-// TypeNamed returns the type with a Name, in any case, or with a DType. It returns nil if there is none.
+// TypeOf returns the type in which some values are stored.
+func TypeOf(v floats.Values) *Type {
+	v.Blocks.Rows = 0
+	return allTypes[slices.IndexFunc(allTypes, func(t *Type) bool { return floats.Type(t.Name) == v.Type() })]
+}
+
+// TypeNamed returns the type with a Name, in any case, or with a DType. It returns nil unless any weights can be written in that type.
 func TypeNamed(name string) *Type {
 	for _, t := range []*Type{F32, F16, BF16, Q8} {
 		if strings.EqualFold(name, t.Name) || name == t.DType {
