@@ -4,7 +4,6 @@ import (
 	"context"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/run"
@@ -29,15 +28,8 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 		return nil, err
 	}
 	debug.FreeOSMemory() // of the training
-	initial := saved.InitialState()
-	req.Loader.BaseIndex = saved.BaseIndex
-	if req.Model, err = req.Loader.OpenToEvaluate(ctx, filepath.Dir(initial), saved.Base); err != nil {
+	if req.Model, req.Against, err = req.Loader.OpenSaved(ctx, saved); err != nil {
 		return nil, err
-	}
-	if saved.Base != nil {
-		if req.Against, err = req.Loader.OpenToEvaluate(ctx, initial, slices.Concat(saved.Base, req.Model.Snapshot.Model)); err != nil {
-			return nil, err
-		}
 	}
 	req.Data, req.Scores = Data{Split: saved.HeldOut}, AffordableScores
 	r, err := Run(ctx, req)

@@ -12,7 +12,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"runtime/debug"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -20,7 +19,6 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/ledger"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/internal/format/pieces"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/job"
 )
@@ -134,34 +132,4 @@ func (l Loader) openModel(ctx context.Context, path string, known []checkpoint.T
 		return l.published(ctx, path, embeddings)
 	}
 	return l.openRun(path, known)
-}
-
-// Saved describes where a node saves its model. It refers to neither the node nor its task, whose memory an evaluation needs.
-type Saved struct {
-	Dir         rundir.Dir
-	Checkpoints string
-	Fingerprint [32]byte
-	HeldOut     string              // the split on which to score the model; "" if there is none
-	Base        []checkpoint.Tensor // the initial weights, if they are trained ones
-	BaseIndex   pieces.Index        // of the frozen tensors of Base, for [Loader]
-}
-
-// SavedBy describes the model of a task.
-func SavedBy(t *step.Task, dir rundir.Dir, checkpoints string) *Saved {
-	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory}
-	if t.Test != nil {
-		s.HeldOut = "test"
-	} else if t.Validation != nil {
-		s.HeldOut = "validation"
-	}
-	if t.StartsTrained() {
-		start := t.ForkStart()
-		s.Base, s.BaseIndex = start.Model, start.BaseIndex
-	}
-	return s
-}
-
-// InitialState returns the path of the checkpoint from before the first step, which only a run with a Base has.
-func (s *Saved) InitialState() string {
-	return filepath.Join(s.Checkpoints, checkpoint.Name(s.Fingerprint, 0))
 }

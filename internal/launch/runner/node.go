@@ -234,7 +234,10 @@ func (n *node) train(ctx context.Context) error {
 	if err = errors.Join(err, n.out.Close()); err != nil {
 		return err
 	}
-	*bridge.Of(&result) = nil // the final state
+	if result.Finished && n.result.Saved != nil {
+		n.result.Saved.Keep(*bridge.Of(&result))
+	}
+	*bridge.Of(&result) = nil // it has the optimizer state
 	n.result.Result, n.result.Took = result, time.Since(start)
 	if result.Finished && result.ModelSHA256 == "" { // the node was stopped meanwhile, and scores are stored under that hash
 		n.result.Saved = nil

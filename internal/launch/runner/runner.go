@@ -125,7 +125,7 @@ type Reporter interface {
 	Result(Result)
 }
 
-// A Result says how a node has ended. It holds none of the memory of training.
+// A Result says how a node has ended. Of the memory of training, it holds only the weights in Saved.
 type Result struct {
 	train.Result
 	Job              *job.Job
