@@ -179,7 +179,7 @@ func (c command) exits(code int, patterns ...string) {
 	}
 }
 
-// finishes releases the brake, and checks that the command ends with scores and the model of one process.
+// finishes releases the brake, and checks that the command ends with the scores and the model of one process.
 func (c command) finishes() {
 	c.s.t.Helper()
 	const model = `model SHA-256 +([0-9a-f]{64})`
@@ -188,6 +188,10 @@ func (c command) finishes() {
 	alone := c.s.train("--dir", "alone", "--http", "off")
 	if alone.exits(0); c.says(model) != alone.says(model) {
 		c.s.t.Errorf("the model is %s, but that of one process is %s", c.says(model), alone.says(model))
+	}
+	scores := func(dir string) string { return readFile(c.s.t, filepath.Join(c.s.laptop, dir, "scores.json")) }
+	if got, want := scores("runs/chats"), scores("alone"); got != want {
+		c.s.t.Errorf("the scores are\n%s\nbut those of one process are\n%s", got, want)
 	}
 }
 

@@ -124,11 +124,18 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cmp.Or(cmd.threads, cores.Threads())))
+	loaded := cmd.meter.loading()
+	defer loaded()
 	req, err := cmd.request(ctx, args[0])
 	if err != nil {
 		return dataError(ctx, err)
 	}
+	req.Progress = func(p evaluate.Progress) {
+		loaded()
+		cmd.showPass(p)
+	}
 	r, err := evaluate.Run(ctx, req)
+	loaded()
 	switch {
 	case ctx.Err() != nil && !is[run.DataError](err):
 		return errInterrupted

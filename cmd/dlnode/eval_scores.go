@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -15,27 +14,23 @@ import (
 
 // evaluation returns a request that prints its progress.
 func (m *Main) evaluation() evaluate.Request {
-	return evaluate.Request{Loader: m.loader(), Progress: m.lateProgress(), Answered: func(model string, t time.Duration) {
-		m.stderr.messagef("%s: generated the answers in %s\n", model, took(t))
+	return evaluate.Request{Loader: m.loader(), Progress: m.showPass, Generated: func(g evaluate.Generated) {
+		copied := ""
+		if g.Copied > 0 {
+			copied = fmt.Sprintf(", %d of them on other machines", g.Copied)
+		}
+		m.stderr.messagef("generated %s in %s%s\n", ui.Plural(g.Answers, "answer"), took(g.Took), copied)
 	}}
 }
 
-// lateProgress returns a function that shows progress once a pass over the records turns out to take a while.
-func (m *Main) lateProgress() func(dataset.Progress) {
+// showPass shows the progress of a pass over the records once that turns out to take a while.
+func (m *Main) showPass(p evaluate.Progress) {
 	quiet := 5 * time.Second
 	if m.stderr.interactive() {
 		quiet = time.Second / 2
 	}
-	var began time.Time
-	var last dataset.Progress
-	return func(p dataset.Progress) {
-		if p.File != last.File || p.Done < last.Done {
-			began = time.Now()
-		}
-		last = p
-		if time.Since(began) > quiet {
-			m.meter.show(p)
-		}
+	if p.Elapsed > quiet {
+		m.meter.showWithETA(p.Progress, p.Left)
 	}
 }
 

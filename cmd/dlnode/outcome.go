@@ -29,6 +29,7 @@ type outcome struct {
 
 	assessment *train.Assessment // nil if there is none, or if the log has shown it
 	solo       bool              // of dlnode train or join
+	scored     bool              // the scores follow, with the example answers
 }
 
 // print prints the result of a run, or how to resume it. On a terminal, and for dlnode train, it ends with the commands that use the model.
@@ -87,7 +88,9 @@ func (o outcome) print(w *printer) {
 			w.messagef("warning: %s\n", text)
 		}
 	}
-	printAnswers(w, o.dir, r.SavedEpoch)
+	if !o.scored {
+		printAnswers(w, o.dir, r.SavedEpoch, nil)
+	}
 	if w.interactive() || o.solo {
 		o.printUses(w)
 	}

@@ -5,17 +5,21 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/observe/samples"
 )
 
-// printAnswers prints how a chat model answered some prompts before training, and how the saved model does. dir is the run directory.
-// It prints nothing for other models, or if no node has recorded the answers.
-func printAnswers(w *printer, dir string, savedEpoch int) {
+// printAnswers prints how a chat model answered some prompts before training, and how the saved model does. It takes the answers from the
+// final scores, which may be nil, or else from the run directory. It prints nothing for other models, or if no node has the answers.
+func printAnswers(w *printer, dir string, savedEpoch int, card *scorecard.Card) {
 	results, err := samples.NewFiles(dir).Read()
 	if err != nil {
 		w.messagef("warning: cannot read the example predictions: %v\n", err)
+	}
+	if card != nil {
+		results = results.WithScored(card, savedEpoch, savedEpoch)
 	}
 	before, after := results.Of(0), results.Of(savedEpoch)
 	if after == nil || !slices.ContainsFunc(after.Samples, func(s observe.Prediction) bool { return s.Reply != nil }) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"runtime"
+	"fmt"
 	"strconv"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
@@ -18,35 +18,34 @@ import (
 // printFinalScores prints the scores of a finished run that has held-out records. The training has succeeded, so no failure is more than a
 // warning.
 func (f *nodeFlags) printFinalScores(ctx context.Context, result runner.Result) {
-	saved, out := result.Saved, f.messages()
-	if saved == nil || saved.HeldOut == "" {
+	if !result.HasScores() {
 		return
 	}
-	waiting := func(node string) {
+	out := f.messages()
+	o := runner.ScoreOptions{Request: f.evaluation()}
+	o.Loader.Env.KeepBytes = f.node.Data.CacheBytes
+	o.Waiting = func(node string) {
 		out.messagef("\n%s is scoring the saved model; Ctrl-C skips this.\n", ui.Clean(node))
 	}
-	card, err := result.Scores(ctx, waiting, func() *scorecard.Card { return f.computeScores(ctx, out, result) })
+	o.Computing = func(machines int) {
+		where := ""
+		if machines > 1 {
+			where = fmt.Sprintf(" on %d machines", machines)
+		}
+		out.messagef("\nScoring the saved model%s; Ctrl-C skips this.\n", where)
+	}
+	card, err := result.Scores(ctx, o)
+	if card == nil {
+		out.messagef("The model is saved, but not scored: %v. To score it:\n  %s\n", cmp.Or(context.Cause(ctx), err), scoreCommand(result.Saved, err))
+		return
+	}
 	if err != nil {
 		out.messagef("warning: %v\n", err)
 	}
-	if card != nil {
-		printStoredCard(out, card)
+	if f.isWatched() {
+		printAnswers(out, result.Dir, result.SavedEpoch, card)
 	}
-}
-
-// computeScores returns nil if the model can't be scored, and says why.
-func (f *nodeFlags) computeScores(ctx context.Context, out *printer, result runner.Result) *scorecard.Card {
-	out.messagef("\nScoring the saved model; Ctrl-C skips this.\n")
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(f.node.Threads))
-	req := f.evaluation()
-	req.Loader.Env.KeepBytes = f.node.Data.CacheBytes
-	card, err := evaluate.Final(ctx, result.Saved, result.ModelSHA256, req)
-	if card == nil {
-		out.messagef("The model is saved, but not scored: %v. To score it:\n  %s\n", cmp.Or(context.Cause(ctx), err), scoreCommand(result.Saved, err))
-	} else if err != nil {
-		out.messagef("warning: cannot store the scores: %v\n", err)
-	}
-	return card
+	printStoredCard(out, card)
 }
 
 // printStoredCard prints the scores that end a run.

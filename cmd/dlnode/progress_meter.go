@@ -24,26 +24,29 @@ type progressMeter struct {
 	transient    bool      // it is erased instead of ended
 }
 
-func (m *progressMeter) show(p dataset.Progress) {
+func (m *progressMeter) show(p dataset.Progress) { m.showWithETA(p, 0) }
+
+// showWithETA also shows the time that is left, unless that is 0.
+func (m *progressMeter) showWithETA(p dataset.Progress, left time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	terminal, changed := m.out.interactive(), p.File != m.file || p.Source != m.source
 	m.file, m.source = p.File, p.Source
 	redraw := changed || p.Done == p.Total || time.Since(m.drawn) > 100*time.Millisecond
 	switch {
-	case !terminal && changed:
+	case !terminal && changed && left == 0:
 		m.drawn = time.Now()
 		if p.Source != "" {
 			m.printf("downloading %s (%s) from %s\n", p.File, byteCount(p.Total), p.Source)
 		} else {
 			m.printf("%s %s\n", p.Doing, p.File)
 		}
-	case !terminal && time.Since(m.drawn) > 10*time.Second:
+	case !terminal && (changed || time.Since(m.drawn) > 10*time.Second):
 		m.drawn = time.Now()
-		m.printf("%s\n", progressLine(p))
+		m.printf("%s%s\n", progressLine(p), ui.ETA(left))
 	case terminal && redraw:
 		m.drawn, m.open, m.transient = time.Now(), true, false
-		m.printf("\r\x1b[K%s", progressLine(p))
+		m.printf("\r\x1b[K%s%s", progressLine(p), ui.ETA(left))
 	}
 }
 

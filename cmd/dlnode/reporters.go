@@ -106,7 +106,7 @@ func (r *personReporter) Close() error {
 }
 
 func (r *personReporter) Result(result runner.Result) {
-	o := outcome{solo: r.solo, job: result.Job, data: result.Data, model: result.Dir, dir: result.Dir, resume: r.resume}
+	o := outcome{solo: r.solo, scored: result.HasScores(), job: result.Job, data: result.Data, model: result.Dir, dir: result.Dir, resume: r.resume}
 	o.Finished, o.Result, o.Took, o.Nodes = result.Finished, result.Result, result.Took, map[string]*train.Result{result.Name: &result.Result}
 	if result.Checkpoints != rundir.Dir(result.Dir).Checkpoints() {
 		o.model = cmp.Or(result.Checkpoint, result.Checkpoints)

@@ -12,7 +12,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"time"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -37,10 +36,14 @@ type Request struct {
 	Plots     bool    // collect what the plots of a classifier show
 	Threshold float64 // of the positive class or of a label; 0 is the default
 
+	Team Team // shares the generation of answers; may be nil
+
 	// The functions are optional.
-	Notify   func(dataset.Note)                     // receives each of Result.Notes as it arises
-	Progress func(dataset.Progress)                 // of each pass over the records
-	Answered func(model string, took time.Duration) // a chat model has generated its answers
+	Notify    func(dataset.Note) // receives each of Result.Notes as it arises
+	Progress  func(Progress)     // of each pass over the records; it is called serially, but not always on the caller's goroutine
+	Generated func(Generated)    // the answers of chat models are complete
+
+	examples bool // add the example answers to the card
 }
 
 // Scoring says whether records are scored, which takes a pass over them.
@@ -51,7 +54,7 @@ const (
 	NoScores         Scoring = iota
 	UsualScores              // if they tell more than the task's metrics do, or if the request needs them
 	AllScores                // for any task
-	AffordableScores         // on as many records as take a tenth of the work of training
+	AffordableScores         // on enough records for a verdict, or on as many as take a tenth of the work of training
 )
 
 // A Result holds what was requested. Its JSON is the output of dlnode eval.
@@ -107,12 +110,13 @@ type evaluation struct {
 	set       *set
 	reference *reference // nil without Against
 	mistakes  *mistakes  // nil unless those of a classifier are wanted
+	meter     *meter
 	result    Result
 }
 
 // Run evaluates a model. If ctx ends while the data is opened, the error is a run.DataError.
 func Run(ctx context.Context, req Request) (*Result, error) {
-	e := &evaluation{Request: req}
+	e := &evaluation{Request: req, meter: &meter{show: req.Progress}}
 	defer e.close()
 	if err := e.open(ctx); ctx.Err() != nil {
 		return nil, run.DataError{Err: cmp.Or(err, ctx.Err())}
@@ -163,7 +167,7 @@ func (e *evaluation) open(ctx context.Context) (err error) {
 	for _, n := range e.set.notes {
 		e.note(n)
 	}
-	if err := e.set.load(e.Model, e.Threshold, e.Progress); err != nil {
+	if err := e.set.load(e.Model, e.Threshold, e.meter); err != nil {
 		return err
 	}
 	if classifierErr == nil && (e.Plots || e.Worst > 0) {

@@ -66,11 +66,11 @@ func TestARequestComputesWhatItAsksForInTwoPasses(t *testing.T) {
 			req, computed := c.req, int64(0)
 			req.Model, req.Loader, req.Data = base.Model, base.Loader, base.Data
 			var last dataset.Progress
-			req.Progress = func(p dataset.Progress) {
-				if p.Done == p.Total && p != last {
+			req.Progress = func(p Progress) {
+				if p.Done == p.Total && p.Progress != last {
 					computed += p.Total
 				}
-				last = p
+				last = p.Progress
 			}
 			r, err := Run(t.Context(), req)
 			must(t, err)

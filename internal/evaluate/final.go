@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
-// Stored returns the scores that [Final] has stored for the model with a SHA-256, or nil if there are none.
+// Stored returns the scores that [Store] has stored for the model with a SHA-256, or nil if there are none.
 func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
 	card, err := scorecard.Read(string(saved.Dir))
 	if card == nil || card.Model != modelSHA256 {
@@ -21,8 +21,7 @@ func Stored(saved *run.Saved, modelSHA256 string) (*scorecard.Card, error) {
 }
 
 // Final scores the model of a finished run on its held-out records, as far as that is affordable. It compares the model with its base and
-// with a trivial predictor, and stores the card. req has only the Loader and the functions. With an error, the card is nil unless it
-// could only not be stored.
+// with a trivial predictor. req has only the Loader, the Team and the functions.
 func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Request) (_ *scorecard.Card, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -31,7 +30,7 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 	if req.Model, req.Against, err = req.Loader.OpenSaved(ctx, saved); err != nil {
 		return nil, err
 	}
-	req.Data, req.Scores = Data{Split: saved.HeldOut}, AffordableScores
+	req.Data, req.Scores, req.examples = Data{Split: saved.HeldOut}, AffordableScores, true
 	r, err := Run(ctx, req)
 	if err != nil {
 		return nil, err
@@ -41,10 +40,15 @@ func Final(ctx context.Context, saved *run.Saved, modelSHA256 string, req Reques
 	for _, n := range r.Notes {
 		card.Notes = append(card.Notes, run.NoteText(n))
 	}
-	return card, jsonfile.WriteIndented(saved.Dir.Scores(), card, "  ")
+	return card, nil
 }
 
-// StoredFor returns the scores that [Final] has stored beside the checkpoints of a model, or nil if there are none.
+// Store stores the scores of [Final] in the run directory.
+func Store(saved *run.Saved, card *scorecard.Card) error {
+	return jsonfile.WriteIndented(saved.Dir.Scores(), card, "  ")
+}
+
+// StoredFor returns the scores that [Store] has stored beside the checkpoints of a model, or nil if there are none.
 func StoredFor(model *run.Run) (*scorecard.Card, error) {
 	saved := &run.Saved{Dir: rundir.Dir(filepath.Dir(rundir.StoreOf(model.Path)))}
 	return Stored(saved, model.ModelSHA256())

@@ -3,10 +3,10 @@ package evaluate
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
@@ -17,7 +17,8 @@ type model struct {
 	output  recipe.Output
 	labelAt int // where the output's part begins in a label
 
-	mistakes *mistakes // sees each prediction; may be nil
+	mistakes *mistakes  // sees each prediction; may be nil
+	answers  *generator // set by evaluation.generate
 }
 
 // Samples replaces the labels of the time steps that the model masks by dataset.Padding.
@@ -49,7 +50,9 @@ func (m model) Predict(ctx context.Context, visit func(x, label, values []float3
 	nx, ny, width := p.Model.InputLen(), m.output.Label.Len, p.Model.OutputLen()
 	var xs, labels []float32
 	batch, done := m, 0
-	for batch.samples = range slices.Chunk(m.samples, p.BatchSize()) {
+	size := min(p.BatchSize(), 2*runtime.GOMAXPROCS(0)*m.task.Plan.Micro) // progress is reported only between batches
+	m.report("scoring", "records", 0, len(m.samples))
+	for batch.samples = range slices.Chunk(m.samples, size) {
 		xs, labels = xs[:0], labels[:0]
 		err := batch.Samples(ctx, func(x, label []float32) {
 			xs = append(xs, x...)
@@ -116,16 +119,10 @@ func (m model) Losses(ctx context.Context) (losses []float64, err error) {
 	return losses, nil
 }
 
-func (m model) Generate(ctx context.Context, requests []recipe.Request) (answers []recipe.Completion, err error) {
-	var all []inference.Request
+// Generate returns the answers that evaluation.generate has generated for the requests.
+func (m model) Generate(_ context.Context, requests []recipe.Request) (answers []recipe.Completion, err error) {
 	for _, r := range requests {
-		all = append(all, inference.Request{Prompt: r.Prompt, MaxTokens: r.MaxTokens})
+		answers = append(answers, m.answers.to(m.set, r))
 	}
-	progress := func(done int) { m.report("generating", "answers", done, len(all)) }
-	progress(0)
-	completions, err := inference.CompleteAll(ctx, m.predictor(), all, inference.Sampling{}, progress)
-	for _, c := range completions {
-		answers = append(answers, recipe.Completion{Tokens: c.Tokens, Ended: c.Ended})
-	}
-	return answers, err
+	return answers, nil
 }

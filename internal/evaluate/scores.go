@@ -3,12 +3,10 @@ package evaluate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -37,11 +35,8 @@ func (e *evaluation) recordsToScore(ctx context.Context) (int, error) {
 			return 0, nil
 		}
 	case AffordableScores:
-		n, err := e.set.affordable(ctx, e.Model.Snapshot.Step)
-		if err == nil && n < min(2, e.set.data.Len()) {
-			return 0, errors.New("that would take long compared with the training")
-		}
-		return n, err
+		cost, err := e.set.cost(ctx)
+		return e.set.affordable(cost, e.Model.Snapshot.Step), err
 	}
 	return cmp.Or(e.Records, e.set.scoredRecords()), nil
 }
@@ -61,20 +56,21 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	if s.samples, err = e.set.sample(ctx, n); err != nil {
 		return err
 	}
-	if s.own, err = e.resultsOf(ctx, "model", model{set: e.set, samples: e.set.samplesOf(s.samples), mistakes: e.mistakes}); err != nil {
+	models, err := e.models(s.samples)
+	if err != nil {
+		return err
+	}
+	examples, err := e.generate(ctx, models)
+	if err != nil {
+		return err
+	}
+	if s.own, err = models[0].results(ctx); err != nil {
 		return err
 	}
 	base := ""
 	if ref := e.reference; ref != nil {
-		if err := ref.set.load(e.Against, e.Threshold, e.Progress); err != nil {
-			return err
-		}
 		base = ref.name
-		records, byID := make([]int, len(s.samples)), ref.set.recordsByID()
-		for k, i := range s.samples {
-			records[k] = byID[e.set.data.ID(i)]
-		}
-		if s.against, err = e.resultsOf(ctx, base, model{set: ref.set, samples: ref.set.samplesOf(records)}); err != nil {
+		if s.against, err = models[1].results(ctx); err != nil {
 			return err
 		}
 		s.against.Model = base
@@ -85,7 +81,7 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	}
 	r := &e.result
 	r.Card, r.Scores = s.own.Card(s.against), map[string]float64{}
-	r.Card.Base, r.Card.Of = base, len(e.set.records())
+	r.Card.Base, r.Card.Of, r.Card.Examples = base, len(e.set.records()), examples
 	if ref := e.reference; ref != nil {
 		r.Card.BaseTrained, r.Card.Unreadable, r.Card.BaseUnreadable = ref.left.BaseTrained, ref.left.Unreadable, ref.left.BaseUnreadable
 	}
@@ -102,6 +98,23 @@ func (e *evaluation) score(ctx context.Context, n int) (err error) {
 	return nil
 }
 
+// models returns the first model, and then the reference if there is one, each with its own samples of some records.
+func (e *evaluation) models(records []int) ([]model, error) {
+	own := model{set: e.set, samples: e.set.samplesOf(records), mistakes: e.mistakes}
+	if e.reference == nil {
+		return []model{own}, nil
+	}
+	other := e.reference.set
+	if err := other.load(e.Against, e.Threshold, e.meter); err != nil {
+		return nil, err
+	}
+	same, byID := make([]int, len(records)), other.recordsByID()
+	for k, i := range records {
+		same[k] = byID[e.set.data.ID(i)]
+	}
+	return []model{own, {set: other, samples: other.samplesOf(same)}}, nil
+}
+
 func titlesOf(r *recipe.Results) string {
 	var titles []string
 	for _, m := range r.Measures {
@@ -110,19 +123,15 @@ func titlesOf(r *recipe.Results) string {
 	return strings.Join(titles, " and ")
 }
 
-// resultsOf scores a model on its samples. The results of several outputs are joined.
-func (e *evaluation) resultsOf(ctx context.Context, name string, m model) (*recipe.Results, error) {
-	debug.FreeOSMemory() // the buffers of the pass before, beside which the KV cache may not fit
+// results scores a model on its samples. The results of several outputs are joined.
+func (m model) results(ctx context.Context) (*recipe.Results, error) {
+	debug.FreeOSMemory() // the buffers of the pass before
 	all := &recipe.Results{Records: make([]recipe.RecordResult, len(m.samples))}
 	for i, o := range m.task.Outputs() {
 		m.output, m.labelAt = o, m.task.Objectives()[i].At
-		began := time.Now()
 		part, err := o.Kind.Score(ctx, o, m)
 		if err != nil {
 			return nil, err
-		}
-		if o.Kind == recipe.Chat && e.Answered != nil {
-			e.Answered(name, time.Since(began))
 		}
 		if o.Name == "" {
 			return part, nil

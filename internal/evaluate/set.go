@@ -33,12 +33,12 @@ type set struct {
 
 	joinsWindows bool // the windows of a tagged text are one record
 
-	progress func(dataset.Progress) // may be nil
+	*meter // nil until load is called
 }
 
 // load prepares the set for passes with the weights of a model. threshold is 0 for the default.
-func (s *set) load(model *run.Run, threshold float64, progress func(dataset.Progress)) (err error) {
-	s.progress = progress
+func (s *set) load(model *run.Run, threshold float64, progress *meter) (err error) {
+	s.meter = progress
 	if threshold != 0 {
 		if s.task, err = s.task.WithThreshold(threshold); err != nil {
 			return run.Invalid("--threshold: %w", inference.Incompatible(err))
@@ -51,12 +51,6 @@ func (s *set) load(model *run.Run, threshold float64, progress func(dataset.Prog
 }
 
 func (s *set) predictor() *inference.Predictor { return inference.OfTask(&s.task.Task, s.params) }
-
-func (s *set) report(doing, what string, done, total int) {
-	if s.progress != nil {
-		s.progress(dataset.Progress{Doing: doing, File: what, Done: int64(done), Total: int64(total)})
-	}
-}
 
 // close closes the datasets. s may be nil.
 func (s *set) close() {

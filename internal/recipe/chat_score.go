@@ -124,6 +124,19 @@ func (chat) Score(ctx context.Context, o Output, s Model) (*Results, error) {
 	return results, err
 }
 
+// Requests returns the requests that the Score of an output will pass to Generate.
+func Requests(ctx context.Context, o Output, s Model) (requests []Request, err error) {
+	if o.Kind != Chat {
+		return nil, nil
+	}
+	err = s.Samples(ctx, func(x, label []float32) {
+		if result, request := ask(o.data.Windows, chatdata.Turns(x, label), len(x)); !result.Truncated {
+			requests = append(requests, request)
+		}
+	})
+	return requests, err
+}
+
 // ask returns the unanswered result of a chat, whose sample has room for length tokens, and the request for its answer.
 func ask(text *dataset.Windows, turns []chatdata.Turn, length int) (RecordResult, Request) {
 	m := RecordResult{Values: slices.Repeat([]float64{math.NaN()}, len(answerMeasures)), Truncated: true}

@@ -22,7 +22,7 @@ type panel struct {
 	shown    []int                // their indices
 	counted  []int                // those in the confusion matrix
 	batch    int                  // samples that are predicted together
-	prompts  [][]int32            // for chats, the tokens before the answer of each preview
+	examples []recipe.Example     // for chats, the prompt of each preview
 }
 
 // newPanel chooses the samples. first is the model's first output, or nil for chats.

@@ -10,10 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/panics"
 	"github.com/dlnode/dlnode/observe"
 	"github.com/dlnode/dlnode/train"
@@ -24,12 +26,14 @@ type Recorder struct {
 	path string
 	log  *slog.Logger
 
-	turn    sync.Mutex     // held by Begin and Watch, which also wait for the next field, and then own the following ones
-	before  sync.WaitGroup // generates the answers before training
-	stop    func()         // cancels that
-	panel   *panel         // of the last task; nil before it is needed
-	written time.Time      // when the file was written last
-	failed  bool           // an error was logged
+	wanted func(epoch int, last bool) bool // see LimitAnswers
+	before sync.WaitGroup                  // generates the answers before training
+	stop   func()                          // cancels that
+
+	turn    sync.Mutex // held while a model runs; it protects the following fields
+	panel   *panel     // of the last task; nil before it is needed
+	written time.Time  // when the file was written last
+	failed  bool       // an error was logged
 
 	// Epochs can be short, so both are throttled to 1 % of a processor in total. The last epoch always has both.
 	predictions, matrices throttle
@@ -42,17 +46,23 @@ type Recorder struct {
 const (
 	pause        = time.Second // minimum time between two writes of the file
 	modelTimeout = time.Minute // time limit for the results of one model, whose samples may come from another node
+	wantedPoll   = time.Second / 4
 )
 
 // New returns a Recorder for the run directory of a node. It loads the results of an earlier process.
 func New(dir string, log *slog.Logger) *Recorder {
 	r := &Recorder{path: rundir.Dir(dir).Samples(), log: log, stop: func() {}, predictions: throttle{rest: 200}, matrices: throttle{rest: 200}}
+	r.wanted = func(int, bool) bool { return true }
 	var err error
 	if r.results, err = jsonfile.ReadOptional[Results](r.path); err != nil {
 		r.warn(err)
 	}
 	return r
 }
+
+// LimitAnswers makes the Recorder generate the answers of a chat model only when wanted reports true, since that slows down training. The
+// answers before training have epoch 0; they are also generated with the first ones of a later epoch. Call it before Begin and Watch.
+func (r *Recorder) LimitAnswers(wanted func(epoch int, last bool) bool) { r.wanted = wanted }
 
 // Begin returns a function for train.Observer.Task. For chats, it records the answers before training in the background, unless an
 // earlier process has. It stops early when ctx is canceled.
@@ -61,27 +71,52 @@ func (r *Recorder) Begin(ctx context.Context) func(*train.Task) {
 		if !isChats(t) {
 			return
 		}
+		r.stop() // that of an earlier task
+		r.before.Wait()
 		r.turn.Lock()
 		defer r.turn.Unlock()
-		r.before.Wait()
-		ctx, cancel := context.WithTimeout(ctx, modelTimeout)
-		r.stop = cancel
-		if err := r.choose(ctx, t, nil); err != nil { // now, since the datasets may be closed before the answers are complete
-			r.warnUnless(ctx, err)
+		reading, cancel := context.WithTimeout(ctx, modelTimeout)
+		defer cancel()
+		if err := r.choose(reading, t, nil); err != nil { // now, since the datasets may be closed before the answers are complete
+			r.warnUnless(reading, err)
 			return
 		}
-		if known := r.Results().Of(0); known != nil && slices.EqualFunc(known.Samples, r.panel.previews, sameSample) {
-			return
-		}
-		panel := r.panel
+		ctx, stop := context.WithCancel(ctx)
+		r.stop = stop
 		r.before.Go(func() {
 			defer panics.Log(r.log, "the example answers")
-			answers, err := panel.answers(ctx, *bridge.Of(t.InitialState().Predictor()))
-			r.warnUnless(ctx, err)
-			r.add(0, Results{Samples: answers})
+			for !r.wanted(0, false) {
+				if !notify.Wait(ctx, nil, wantedPoll) {
+					return
+				}
+			}
+			r.turn.Lock()
+			defer r.turn.Unlock()
+			r.warnUnless(ctx, r.addInitialAnswers(ctx))
 			r.save()
 		})
 	}
+}
+
+// addInitialAnswers adds the answers before training to the prompts of the panel, unless they are known.
+func (r *Recorder) addInitialAnswers(ctx context.Context) error {
+	if known := r.Results().Of(0); known != nil && slices.EqualFunc(known.Samples, r.panel.previews, sameSample) {
+		return nil
+	}
+	answers, err := r.panel.answers(ctx, *bridge.Of(r.panel.task.InitialState().Predictor()))
+	r.add(0, Results{Samples: answers})
+	return err
+}
+
+// AddScored records what [Results.WithScored] adds. It is called after Close.
+func (r *Recorder) AddScored(card *scorecard.Card, saved, epochs int) {
+	if len(card.Examples) == 0 {
+		return
+	}
+	r.mu.Lock()
+	r.results, r.unsaved = r.results.WithScored(card, saved, epochs), true
+	r.mu.Unlock()
+	r.save()
 }
 
 // Watch returns a function for train.Observer.Epoch. The function stops early when ctx is canceled.
@@ -89,7 +124,9 @@ func (r *Recorder) Watch(ctx context.Context) func(train.EpochState) {
 	return func(e train.EpochState) {
 		r.turn.Lock()
 		defer r.turn.Unlock()
-		r.before.Wait()
+		if isChats(e.Task) && !r.wanted(e.Epoch.Epoch, e.Last()) {
+			return
+		}
 		now, err := r.ask(ctx, e)
 		r.add(e.Epoch.Epoch, now)
 		if err == nil {
@@ -152,6 +189,11 @@ func (r *Recorder) ask(ctx context.Context, e train.EpochState) (now Results, er
 	chats := isChats(e.Task)
 	if chats && e.Last() {
 		r.log.Info("generating example answers")
+	}
+	if chats {
+		if err := r.addInitialAnswers(ctx); err != nil {
+			return now, err
+		}
 	}
 	err = r.predictions.take(func() (err error) {
 		now.Samples, err = r.panel.predictions(ctx, m)

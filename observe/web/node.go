@@ -28,7 +28,8 @@ type Node struct {
 	joined  notify.Signal // there may be a node to backfill from
 	read    notify.Signal // the page was read while the node is on standby
 
-	about atomic.Pointer[observe.Run] // what doesn't change: see Describe
+	about  atomic.Pointer[observe.Run] // what doesn't change: see Describe
+	readAt atomic.Pointer[time.Time]   // of the last call of Read
 }
 
 // NodeConfig configures the data sources of a Node.
@@ -87,8 +88,15 @@ func (n *Node) Run(ctx context.Context) {
 // Knows implements Source.
 func (n *Node) Knows(page string) bool { return n.peers.knows(page) }
 
+// Watched reports whether the page is open in a browser.
+func (n *Node) Watched() bool {
+	at := n.readAt.Load()
+	return at != nil && time.Since(*at) < 10*interval
+}
+
 // Read implements Source.
 func (n *Node) Read(ctx context.Context) observe.Update {
+	n.readAt.Store(new(time.Now()))
 	s := n.status.Load()
 	if s == nil {
 		return observe.Update{}

@@ -49,6 +49,9 @@ func Complete(ctx context.Context, p *Predictor, prompt []int32, sampling Sampli
 type Request struct {
 	Prompt    []int32
 	MaxTokens int // 0: that of the Sampling
+
+	// Report receives the completion after each of its tokens. It must not modify them. It is optional.
+	Report func(c Completion, finished bool)
 }
 
 // A Completion is the continuation of a prompt.
@@ -78,6 +81,9 @@ func (s *scheduler) completeAll(ctx context.Context, requests []Request, done fu
 	err = s.run(ctx, all, func(q *sequence) bool {
 		if q.finished() {
 			finished++
+		}
+		if report := requests[slices.Index(all, q)].Report; report != nil {
+			report(Completion{q.answer(), q.ended}, q.finished())
 		}
 		if done != nil {
 			done(finished)

@@ -32,6 +32,31 @@ type Card struct {
 	BaseCalls int `json:"base_unexpected_calls,omitempty"`
 
 	Excluded
+
+	Examples []Example `json:"examples,omitempty"` // only at the end of a run of a chat model
+}
+
+// An Example shows how the models answer a chat's first prompt.
+type Example struct {
+	Split    string `json:"split"`
+	Sample   int    `json:"sample"` // its index in the split
+	Prompt   string `json:"prompt"`
+	Expected string `json:"expected"`
+	Tuned    Reply  `json:"model"`
+	Base     *Reply `json:"base,omitempty"`
+}
+
+// A Reply is the text of a generated answer.
+type Reply struct {
+	Text string `json:"text"`
+	Cut  bool   `json:"cut,omitempty"` // it has reached its limit of tokens
+}
+
+// An Answer is a generated answer as the machines of a run exchange it. Greedy decoding is deterministic, so all compute the same one.
+type Answer struct {
+	Key    string  `json:"key"` // identifies the model, the prompt and the limit of tokens
+	Tokens []int32 `json:"tokens"`
+	Ended  bool    `json:"ended"`
 }
 
 // Excluded counts what a comparison treats apart, so that both models face the same expected answers.

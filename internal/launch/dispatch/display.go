@@ -22,6 +22,7 @@ type display struct {
 	log    *slog.Logger
 	merged *fleet.Output
 	said   map[string]bool // the warnings of nodes that were shown
+	scored time.Time       // when showScoring last wrote a line
 
 	mu        sync.Mutex
 	training  bool                     // a node reports its steps, which then take the place of transfers
@@ -62,6 +63,14 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 	}
 	if r.Progress != nil && (r.Phase == host.Running || m.report.Phase == host.Running) {
 		d.merged.Report(now, m.Node, report.Line{Progress: r.Progress})
+	}
+}
+
+// showScoring shows the progress of the final scores every ten seconds. text is host.State.Scored.
+func (d *display) showScoring(text string) {
+	if text != "" && time.Since(d.scored) >= 10*time.Second {
+		d.scored = time.Now()
+		d.log.Info(text)
 	}
 }
 

@@ -125,8 +125,11 @@ func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, erro
 			c.drop(m, errors.New(m.report.Error))
 		}
 	}
-	if len(c.inPhase(host.Scoring)) > 0 {
+	if scoring := c.inPhase(host.Scoring); len(scoring) > 0 {
 		c.sayOnce("scoring the saved model; Ctrl-C skips this")
+		for _, m := range scoring {
+			c.showScoring(m.report.Scored)
+		}
 		return false, nil
 	}
 	if len(c.those(func(m *machine) bool { return m.dropped == nil })) == 0 {

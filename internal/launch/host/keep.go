@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os/exec"
@@ -12,9 +13,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/evaluate"
-	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/startup"
@@ -206,19 +207,23 @@ func (k *keeper) train(ctx context.Context, o *Orders, last State) (_ Phase, err
 
 // score stores the scores of a finished run. Without them, the client computes them.
 func (k *keeper) score(ctx context.Context, result runner.Result) {
-	if result.Saved == nil || result.Saved.HeldOut == "" {
+	if !result.HasScores() {
 		return
 	}
-	_, err := result.Scores(ctx, func(string) {}, func() *scorecard.Card {
-		request := evaluate.Request{Loader: k.Node.Loader}
-		request.Loader.Env.KeepBytes = allData
-		card, err := evaluate.Final(ctx, result.Saved, result.ModelSHA256, request)
-		if err != nil && ctx.Err() == nil {
-			k.warn("cannot score the model: " + err.Error())
+	o := runner.ScoreOptions{Request: evaluate.Request{Loader: k.Node.Loader}}
+	o.Loader.Env.KeepBytes = allData
+	o.Progress = func(p evaluate.Progress) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if p.Elapsed > 5*time.Second {
+			k.state.Scored = fmt.Sprintf("%s %s: %d of %d%s", p.Doing, p.File, p.Done, p.Total, ui.ETA(p.Left))
 		}
-		return card
-	})
-	if err != nil {
-		k.warn("cannot share the scores: " + err.Error())
+	}
+	switch card, err := result.Scores(ctx, o); {
+	case err == nil || ctx.Err() != nil:
+	case card == nil:
+		k.warn("cannot score the model: " + err.Error())
+	default:
+		k.warn("cannot store or share the scores: " + err.Error())
 	}
 }

@@ -83,11 +83,12 @@ func (p Phase) Ended() bool { return p == Finished || p == Stopped || p == Faile
 // State is what Keep knows of its node. Later releases must read state.json, so the JSON names are fixed.
 type State struct {
 	Phase    Phase            `json:"Phase"`
-	Attempt  string           `json:"Attempt"`  // of the Orders with which it has started
-	Found    bool             `json:"Found"`    // it has reached a node that has the run
-	Ready    *report.Ready    `json:"Ready"`    // nil until it has the data and the weights
-	Holds    bool             `json:"Holds"`    // it could continue the run alone
-	Progress *report.Progress `json:"Progress"` // the last one
+	Attempt  string           `json:"Attempt"`          // of the Orders with which it has started
+	Found    bool             `json:"Found"`            // it has reached a node that has the run
+	Ready    *report.Ready    `json:"Ready"`            // nil until it has the data and the weights
+	Holds    bool             `json:"Holds"`            // it could continue the run alone
+	Progress *report.Progress `json:"Progress"`         // the last one
+	Scored   string           `json:"Scored,omitempty"` // the progress of the final scores, once they take a while
 	Result   *report.Result   `json:"Result"`
 	Error    string           `json:"Error"`
 	Fatal    bool             `json:"Fatal"`  // the error is that of the run, not of the machine

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/run"
@@ -25,7 +27,7 @@ const warmUp = 5 * time.Second
 
 // narrate makes a node log the memory that its run needs when the model is built, where it resumes, how to join it if it has
 // steps left, and the time that it needs when the first steps are done. It is called when the node has all other observers.
-func (n *node) narrate() {
+func (n *node) narrate(ctx context.Context) {
 	a := &narrator{node: n, threads: cmp.Or(n.Threads, cores.Threads())}
 	n.hidden.Built = func(t *step.Task) {
 		a.built = t
@@ -36,7 +38,7 @@ func (n *node) narrate() {
 			a.joinAt = l.Ready.GRPC
 		}
 		if l.Progress != nil {
-			a.progress(l.Progress)
+			a.progress(ctx, l.Progress)
 		}
 	}
 }
@@ -69,7 +71,7 @@ func (a *narrator) logMemory(t *step.Task) {
 	a.log.Info(text)
 }
 
-func (a *narrator) progress(p *train.Progress) {
+func (a *narrator) progress(ctx context.Context, p *train.Progress) {
 	if a.joinAt != "" && p.Step < p.Steps {
 		a.logHowToJoin(a.joinAt)
 		a.joinAt = ""
@@ -83,7 +85,7 @@ func (a *narrator) progress(p *train.Progress) {
 			a.log.Warn(grown)
 		}
 	} else if trainsAlone && !a.estimated {
-		a.logTime(time.Duration(p.Left * float64(time.Second)))
+		a.logTime(ctx, p)
 	}
 }
 
@@ -98,13 +100,21 @@ func (a *narrator) logStart(p *train.Progress) {
 	}
 }
 
-// logTime logs the time that is left, unless the run is long and has only just begun.
-func (a *narrator) logTime(left time.Duration) {
-	if time.Since(a.began) < warmUp && left >= 4*warmUp {
+// logTime logs the time that is left for training and scoring, unless the run is long and has only just begun.
+func (a *narrator) logTime(ctx context.Context, p *train.Progress) {
+	seconds := p.Left
+	if time.Since(a.began) < warmUp && seconds >= 4*warmUp.Seconds() {
 		return
 	}
 	a.estimated = true
-	text := fmt.Sprintf("estimated time: about %s on this machine", draft.RoundedUp(left))
+	scoring, err := evaluate.ScoringWork(ctx, a.built)
+	if err != nil {
+		a.log.Debug("cannot estimate the time of the scores", "error", err)
+	}
+	if p.Rate > 0 {
+		seconds += scoring / p.Rate
+	}
+	text := fmt.Sprintf("estimated time: about %s on this machine", draft.RoundedUp(time.Duration(seconds*float64(time.Second))))
 	if a.Job.EarlyStopping != nil {
 		text += ", or less with early stopping"
 	}

@@ -65,7 +65,7 @@ func newNode(o Options, r Reporter) *node {
 func (n *node) run(ctx context.Context) (Result, error) {
 	defer n.out.Close() // train reports its error
 	err := n.serve(ctx)
-	n.result.Built = n.task != nil
+	n.result.Built = n.result.Built || n.task != nil
 	return n.result, err
 }
 
@@ -104,7 +104,7 @@ func (n *node) serve(ctx context.Context) (err error) {
 	if n.page, err = n.openPage(examples); err != nil {
 		return err
 	}
-	if n.Mode == Solo {
+	if n.endsWithScores() {
 		n.result.page = n.page
 	} else {
 		defer n.page.close()
@@ -217,7 +217,7 @@ func (n *node) train(ctx context.Context) error {
 		events = writeEventFiles(&n.cfg, n.Job)
 	}
 	if n.Mode == Solo {
-		n.narrate()
+		n.narrate(ctx)
 	}
 	n.rememberPeers()
 	n.takePartInScoring()
@@ -251,20 +251,22 @@ func (n *node) train(ctx context.Context) error {
 
 // finish draws the curves of a finished run, and reports the result.
 func (n *node) finish(ctx context.Context) {
+	n.result.Built = n.task != nil
+	if n.task != nil && !n.cfg.DataFromPeers {
+		n.result.Data = new(n.task.Train.Info())
+		if skipped := dataset.SkippedText(n.task.Train); skipped != "" {
+			n.log.Warn(skipped)
+		}
+	}
 	if n.result.Finished {
 		if n.Group != nil {
+			n.helpLeader(ctx)
 			n.Group.member.Await(ctx, rendezvous.Ended) // the leader may have died
 		}
 		n.drawCurves()
 	}
 	if n.result.Finished || n.result.Stopped {
 		n.forgetPeers()
-	}
-	if n.task != nil && !n.cfg.DataFromPeers {
-		n.result.Data = new(n.task.Train.Info())
-		if skipped := dataset.SkippedText(n.task.Train); skipped != "" {
-			n.log.Warn(skipped)
-		}
 	}
 	n.out.Result(n.result)
 }

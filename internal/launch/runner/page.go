@@ -42,7 +42,7 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 			return nil, nil
 		}
 		p := &livePage{examples: samples.New(cfg.Dir, cfg.Log)}
-		cfg.Observers = append(cfg.Observers, train.Observer{Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
+		n.recordExamples(ctx, p)
 		return p, nil
 	}
 	peers, err := n.Access.Client()
@@ -76,7 +76,8 @@ func (n *node) openPage(ctx context.Context) (*livePage, error) {
 	p.stop = stop
 	p.running.Go(func() { p.node.Run(running) })
 	cfg.HTTP = p.server.URL(n.Page.Advertise)
-	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report, Task: p.examples.Begin(ctx), Epoch: p.examples.Watch(ctx)})
+	cfg.Observers = append(cfg.Observers, train.Observer{Status: p.node.Report})
+	n.recordExamples(ctx, p)
 	past.Tell(web.PastName, p.node.Past)
 	return p, nil
 }

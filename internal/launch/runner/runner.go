@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/draft"
+	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
@@ -139,11 +140,13 @@ type Result struct {
 
 	Stopped bool // the whole run was stopped, even if this node has failed meanwhile
 
-	page    *livePage
-	scoring *agent.Scoring // nil unless the run is finished
+	page    *livePage       // may be nil
+	scoring *agent.Scoring  // nil unless the run is finished
+	threads int             // that compute the scores; 0 is all
+	card    *scorecard.Card // set by helpLeader, in case the node becomes the leader
 }
 
-// Close stops what outlasts the training for the sake of the scores: the live page of a Solo node, and the server for the other nodes.
+// Close stops what outlasts the training for the sake of the scores: the live page, and the server for the other nodes.
 func (r Result) Close(ctx context.Context) {
 	if r.scoring != nil {
 		r.scoring.Close(ctx)

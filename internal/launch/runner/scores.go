@@ -3,40 +3,116 @@ package runner
 import (
 	"context"
 	"errors"
+	"runtime"
+	"sync"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/evaluate"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
-	"github.com/dlnode/dlnode/internal/sys/jsonfile"
+	"github.com/dlnode/dlnode/train"
 )
 
-// takePartInScoring makes a node of dlnode train or join share the final scores with the others. In a shared directory, the leader has them.
+// endsWithScores reports whether the node belongs to dlnode train or join, which score the final model.
+func (n *node) endsWithScores() bool { return n.joined != nil || n.Mode == Solo }
+
+// takePartInScoring makes a node share the final scores with the others.
 func (n *node) takePartInScoring() {
 	if n.joined != nil {
 		n.hidden.Built = func(t *step.Task) { n.result.Saved = run.SavedBy(t, rundir.Dir(n.Dir), n.Checkpoints.Dir) }
 	}
-	if n.joined != nil || n.Mode == Solo && n.Group == nil {
+	if n.endsWithScores() && (n.Group == nil || n.Job.Data.Kind() == "chats") { // in a shared directory, only generation is shared
 		n.hidden.Scoring = func(s *agent.Scoring) { n.result.scoring = s }
+	}
+	n.result.threads = n.Threads
+}
+
+// helpLeader generates answers for the leader of a shared directory, until that has ended. It first releases the memory of training.
+func (n *node) helpLeader(ctx context.Context) {
+	if n.Group.Leads() || n.result.scoring == nil || !n.result.HasScores() {
+		return
+	}
+	n.page.closeExamples()
+	n.task, n.cfg = nil, train.Config{}
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		if n.Group.member.Await(ctx, rendezvous.Ended) && !n.Group.Leads() {
+			cancel()
+		}
+	})
+	o := ScoreOptions{Request: evaluate.Request{Loader: n.Loader}}
+	o.Loader.Notify = nil // the leader has the same remarks
+	var err error
+	if n.result.card, err = n.result.obtainScores(ctx, o); err != nil && ctx.Err() == nil {
+		n.Group.note("warning: " + n.Name + " cannot help to score the model: " + err.Error())
 	}
 }
 
-// Scores returns the scores of a finished run: those in its directory, or those of another node, which it stores, or else those of compute.
-// It calls waiting before it waits for a node. The card is nil if compute returns that, or if ctx ends. It may come with an error.
-func (r Result) Scores(ctx context.Context, waiting func(node string), compute func() *scorecard.Card) (*scorecard.Card, error) {
-	card, err := evaluate.Stored(r.Saved, r.ModelSHA256)
-	if card == nil && r.scoring != nil {
-		if card = r.scoring.Await(ctx, waiting); card != nil {
-			return card, errors.Join(err, jsonfile.WriteIndented(r.Saved.Dir.Scores(), card, "  "))
-		}
+// ScoreOptions say how a node computes the final scores, and reports what it does. The functions are optional.
+type ScoreOptions struct {
+	evaluate.Request                    // as for evaluate.Final
+	Waiting          func(node string)  // called before the node waits for another one
+	Computing        func(machines int) // called before the node computes scores, with the number of machines that share the work
+}
+
+// HasScores reports whether the run has records on which its final model is scored.
+func (r Result) HasScores() bool { return r.Saved != nil && r.Saved.HeldOut != "" }
+
+// Scores returns the scores of a finished run that [Result.HasScores]: those in its directory, or else new ones, which it stores with
+// their example answers. A card may come with an error.
+func (r Result) Scores(ctx context.Context, o ScoreOptions) (card *scorecard.Card, err error) {
+	if card = r.card; card == nil {
+		card, err = r.obtainScores(ctx, o)
 	}
 	if card == nil {
-		card = compute()
+		return nil, err
+	}
+	if r.page != nil {
+		r.page.examples.AddScored(card, r.SavedEpoch, len(r.History))
+	}
+	if stored, _ := evaluate.Stored(r.Saved, r.ModelSHA256); stored != nil { // obtainScores has reported an error
+		return card, err
+	}
+	return card, errors.Join(err, evaluate.Store(r.Saved, card))
+}
+
+// obtainScores returns the stored scores, or those of another node, or else computes them. It offers them to the other nodes.
+func (r Result) obtainScores(ctx context.Context, o ScoreOptions) (*scorecard.Card, error) {
+	card, readErr := evaluate.Stored(r.Saved, r.ModelSHA256)
+	if o.Waiting == nil {
+		o.Waiting = func(string) {}
+	}
+	machines := 1
+	compute := func(ctx context.Context) (*scorecard.Card, error) {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(r.threads))
+		if o.Computing != nil {
+			o.Computing(machines)
+		}
+		return evaluate.Final(ctx, r.Saved, r.ModelSHA256, o.Request)
+	}
+	var err error
+	switch s := r.scoring; {
+	case card != nil:
+	case s == nil:
+		card, err = compute(ctx)
+	case r.Saved.Chats && s.Team() != nil:
+		o.Team = s.Team()
+		_, machines = o.Team.Place()
+		card, err = s.Compute(ctx, o.Waiting, compute)
+	default:
+		if card = s.Await(ctx, o.Waiting); card != nil {
+			return card, readErr
+		}
+		card, err = compute(ctx)
 	}
 	if card != nil && r.scoring != nil {
-		err = errors.Join(err, r.scoring.Offer(card))
+		err = r.scoring.Offer(card)
 	}
-	return card, err
+	return card, errors.Join(readErr, err)
 }

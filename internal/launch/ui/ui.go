@@ -69,10 +69,15 @@ func ActivityText(a report.Activity) (text string) {
 	if doing := doingText(a); doing != "" {
 		text = ", " + doing
 	}
-	if a.Left > 0 {
-		text += ", ETA " + Span(time.Duration(a.Left*float64(time.Second)))
+	return text + ETA(time.Duration(a.Left*float64(time.Second)))
+}
+
+// ETA returns the time that is left, after a comma. It returns "" for 0, which is an unknown time.
+func ETA(left time.Duration) string {
+	if left <= 0 {
+		return ""
 	}
-	return text
+	return ", ETA " + Span(left)
 }
 
 // Line writes progress in at most width columns. It omits the least important parts that don't fit; the

@@ -19,8 +19,8 @@ func ServeIdle(cfg Config, job, state string, waiting func() string) (stop func(
 	return serveIdle(cfg, job, state, waiting, nil)
 }
 
-// serveIdle is like ServeIdle, but also serves the payloads for which answer, unless it is nil, reports ok.
-func serveIdle(cfg Config, job, state string, waiting func() string, answer func(name string) (_ []byte, ok bool)) (stop func(), err error) {
+// serveIdle is like ServeIdle, but also serves payloads with answer, unless that is nil.
+func serveIdle(cfg Config, job, state string, waiting func() string, answer func(rpc.PartRequest) ([]byte, error)) (stop func(), err error) {
 	if cfg, err = cfg.withTLS(); err != nil {
 		return nil, err
 	}
@@ -39,9 +39,7 @@ func serveIdle(cfg Config, job, state string, waiting func() string, answer func
 		},
 		Part: func(_ context.Context, r rpc.PartRequest) ([]byte, error) {
 			if answer != nil {
-				if payload, ok := answer(r.Name); ok {
-					return payload, nil
-				}
+				return answer(r)
 			}
 			return nil, fmt.Errorf("the node there is %s", state)
 		},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -18,12 +19,21 @@ import (
 
 // Scoring lets the nodes that have finished a run compute its scores once. That needs the memory of training, so it follows the end of the
 // node. All nodes agree on an order. Each asks those before it for the scores, and computes them only if none of these is left.
+//
+// If the scores need generated answers, the nodes of a [Team] compute them while they ask, and exchange their answers.
 type Scoring struct {
 	payload pull.Payload
 	before  []view.Fact
-	after   int // number of the other nodes
+	after   int   // number of the other nodes
+	team    *Team // nil if this node is in none
 	client  *rpc.Client
 	stop    func() // ends the server
+
+	ctx    context.Context // of calls, until Close
+	cancel func()
+	calls  sync.WaitGroup
+	asked  chan struct{}   // closed once copied is final; nil before Compute
+	copied *scorecard.Card // from a node before this one
 
 	mu     sync.Mutex
 	scores []byte // nil until Offer
@@ -55,31 +65,73 @@ func (a *agent) beginScoring() *Scoring {
 	a.noteScorers()
 	own := slices.IndexFunc(a.scorers, func(f view.Fact) bool { return f.Node() == a.self.Node() })
 	s := &Scoring{payload: pull.Scores.Join(fmt.Sprintf("%x", a.task.Trajectory)), before: a.scorers[:own], after: len(a.scorers) - own - 1, stop: func() {}}
+	s.team = newTeam(s.payload.Join(fmt.Sprintf("/%d/answers", a.host.Node().State().Transition)), a.scorers, own)
 	s.client = rpc.NewClient(rpc.ClientConfig{TLS: a.cfg.TLS, TrustUser: a.cfg.TLS != nil})
-	if s.after == 0 {
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if s.after == 0 && s.team == nil {
 		return s
 	}
 	cfg := Config{Gossip: a.cfg.Gossip, GRPC: a.server.rpc.Addr(), TLS: a.cfg.TLS, Log: a.log} // it must not refer to the task
 	stop, err := serveIdle(cfg, a.task.Job.Name, "finished", func() string { return "the scores of the final model" }, s.answer)
 	if err != nil {
 		a.log.Warn("cannot share the scores, so the other machines compute them too", "error", err)
-		s.after = 0
+		s.after, s.team = 0, nil
 		return s
 	}
 	s.stop = stop
 	return s
 }
 
-func (s *Scoring) answer(name string) ([]byte, bool) {
-	if name != s.payload.Name {
-		return nil, false
+func (s *Scoring) answer(r rpc.PartRequest) ([]byte, error) {
+	if s.team != nil && r.Name == s.team.payload.Name {
+		return s.team.encode(r.Offset)
+	}
+	if r.Name != s.payload.Name {
+		return nil, errors.New("the node there is finished")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.scores != nil {
 		s.served++
 	}
-	return s.scores, true
+	return s.scores, nil
+}
+
+// Team returns the nodes with which this one can generate answers. It is nil if there are none, and after a call of Compute.
+func (s *Scoring) Team() *Team {
+	if s.asked != nil {
+		return nil
+	}
+	return s.team
+}
+
+// Compute calls compute while it copies the answers of the [Scoring.Team], which must exist. If a node before this one has the scores
+// sooner, it cancels compute and returns these. If compute fails, it is like Await.
+func (s *Scoring) Compute(ctx context.Context, waiting func(node string), compute func(context.Context) (*scorecard.Card, error)) (*scorecard.Card, error) {
+	for _, addr := range s.team.others {
+		s.calls.Go(func() { s.team.copyFrom(s.ctx, s.client, addr) })
+	}
+	computing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.asked = make(chan struct{})
+	s.calls.Go(func() {
+		s.copied = s.Await(s.ctx, func(string) {})
+		close(s.asked)
+		if s.copied != nil {
+			cancel()
+		}
+	})
+	card, err := compute(computing)
+	if err == nil || ctx.Err() != nil || len(s.before) == 0 {
+		return card, err
+	}
+	if !notify.Closed(s.asked) {
+		waiting(s.before[0].ID)
+	}
+	if notify.Wait(ctx, s.asked, 0) && s.copied != nil {
+		return s.copied, nil
+	}
+	return nil, err
 }
 
 // Await returns the scores of another node, or nil if this one has to compute them or ctx ends. It calls waiting for each node that it
@@ -120,16 +172,22 @@ func (s *Scoring) Offer(card *scorecard.Card) (err error) {
 	return err
 }
 
-// Close gives the other nodes a moment to copy the scores that this one offers, and stops answering them.
+// Close gives the other nodes a moment to copy the answers and the scores that this one offers, and stops answering them.
 func (s *Scoring) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, scoresPatience)
 	defer cancel()
-	for awaited := s.scores != nil && s.after > 0; awaited && ctx.Err() == nil; {
+	offers := s.scores != nil
+	if offers && s.asked != nil && notify.Wait(ctx, s.asked, 0) && s.copied != nil { // an earlier node has all answers, and serves the scores
+		offers = false
+	}
+	for awaited := offers && s.after > 0; awaited && ctx.Err() == nil; {
 		s.mu.Lock()
 		awaited = s.served < s.after
 		s.mu.Unlock()
 		notify.Wait(ctx, nil, scoresPoll) // also after the last request, whose answer is on its way
 	}
+	s.cancel()
+	s.calls.Wait()
 	s.stop()
 	s.client.Close()
 }

@@ -29,6 +29,7 @@ var (
 	// Large has no meaning. It fills packets of the largest size, and so tests the MTU of a path.
 	Large = Payload{"large", 1 << 16, 2 * time.Second}
 	// Scores holds the scores of the final model as JSON, under the hexadecimal run fingerprint. They are empty until they are computed.
+	// Below that are the answers that the node has generated for them, whose offsets count answers.
 	Scores = Payload{"scores/", 16 << 20, 10 * time.Second}
 	// Start holds the initial state of a fork: see swarm.State.Answer. Offsets count pieces.
 	Start = Payload{"start/", 256 << 20, 30 * time.Second}
