@@ -222,7 +222,7 @@ func (c *Chats) decode(ctx context.Context, env Env, spec Spec, text *Windows, p
 // identify gives the chats their keys. An edit of the system prompt makes no new record, unless it is what tells most chats apart.
 func (c *chatWriter) identify(ctx context.Context) error {
 	by := func(rows *source.Records, scheme record.Scheme) error {
-		return rows.Identify(ctx, scheme, record.SameStart, func(dst []byte, fields [][]byte) []byte {
+		return rows.Identify(ctx, scheme, record.SameStart, func(dst []byte, _ int, fields [][]byte) []byte {
 			parsed, parseErr := c.parse(fields)
 			if parseErr != nil { // it is reported when it is encoded
 				return dst

@@ -85,6 +85,19 @@ func TestAFieldThatLooksLikeAVerdictMustBeSettled(t *testing.T) {
 	}
 }
 
+func TestOnlyAFieldOfWholeSentencesIsAVerdictOnWords(t *testing.T) {
+	t.Parallel()
+	for rows, want := range map[string]string{
+		"$n,the,O,$2\n$n,soup,B-X,$2": "error: dataset: ok has values",
+		"$n,the,O,$2\n$n,soup,B-X,":   "error: dataset: ok has values",
+		"$n,the,O,$2\n$n,soup,B-X,1":  "60 samples",
+	} {
+		if got := guessed(t, tableOfPairs(t, "t.csv", "sentence_id,word,tag,ok\n", rows), Hints{}, 0); !strings.HasPrefix(got, want) {
+			t.Errorf("%q: got %s, want %q", rows, got, want)
+		}
+	}
+}
+
 func TestAJobFileWithAVerdictStillTrains(t *testing.T) {
 	t.Parallel()
 	env, p := Env{CacheDir: t.TempDir(), Fitted: tinyEncoder(t, "bert")}, newPairs()

@@ -124,7 +124,7 @@ func arrangeFiles(ctx context.Context, r *source.Records, decode func(file []byt
 	if decode == nil {
 		scheme, alike = record.Image, record.SameBytes
 	}
-	err := r.Identify(ctx, scheme, alike, func(dst []byte, fields [][]byte) []byte {
+	err := r.Identify(ctx, scheme, alike, func(dst []byte, _ int, fields [][]byte) []byte {
 		if decode == nil {
 			return fields[source.ContentField]
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -149,5 +150,29 @@ func TestOnlySmallGroupsOfTextsChangeTheSplit(t *testing.T) {
 		if prints[0] != prints[1] || !strings.Contains(notes, c.note) {
 			t.Errorf("%s: the training sets of numerics 6 and 7 have the fingerprints %x, and the notes are %s", name, prints, notes)
 		}
+	}
+}
+
+func TestCopiesOfAnImageInATableAreOneGroup(t *testing.T) {
+	t.Parallel()
+	tree := map[string][]byte{"t.csv": []byte("photo,y\n")}
+	for n := range 100 {
+		tree["t.csv"] = fmt.Appendf(tree["t.csv"], "p%d.png,%d\n", n, n%2)
+		tree[fmt.Sprintf("p%d.png", n)] = asPNG(t, 1, 1, fmt.Sprintf("%02x", n/2))
+	}
+	spec := newCSV()
+	spec.Path, spec.Target, spec.Pictures, spec.Size = filepath.Join(writeTree(t, tree), "t.csv"), "y", []string{"photo"}, []int{1, 1}
+	var keys [][]record.Key
+	for version, cut := range map[int]int{7: 1, 8: 2} {
+		d, _ := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: version})
+		if got := SplitPoint(d, 1); got != cut {
+			t.Errorf("numerics %d: the first possible split is at %d, want %d", version, got, cut)
+		}
+		list, err := KeysOf(t.Context(), d)
+		must(t, err)
+		keys = append(keys, slices.Sorted(slices.Values(list.Keys)))
+	}
+	if !slices.Equal(keys[0], keys[1]) {
+		t.Error("the keys differ, so a fork would not recognize the records in the ledger of an earlier run")
 	}
 }

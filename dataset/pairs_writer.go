@@ -59,7 +59,7 @@ func (c *pairWriter) account(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *pairWriter) appendInputs(dst []byte, fields [][]byte) []byte {
+func (c *pairWriter) appendInputs(dst []byte, _ int, fields [][]byte) []byte {
 	r, _ := c.reader.Read(fields) // scan reports an invalid record
 	for _, s := range r.Texts(1) {
 		dst = record.AppendText(dst, []byte(s))

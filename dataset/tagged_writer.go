@@ -76,7 +76,7 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 	if t.part != "" {
 		r.Select(t.part)
 	}
-	err := r.Identify(ctx, record.Text, record.SameTexts, func(dst []byte, fields [][]byte) []byte {
+	err := r.Identify(ctx, record.Text, record.SameTexts, func(dst []byte, _ int, fields [][]byte) []byte {
 		parsed, _ := tagged.Parse(r.Header, fields) // survey reports an invalid record
 		return record.AppendField(dst, []byte(parsed.Text))
 	})

@@ -79,4 +79,6 @@ const (
 	UngroupedRecords   Rule = 6 // Texts, pairs, chats and images with the same input may fall on both sides of a split.
 	LiteralAnnotations Rule = 6 // Each row of an annotation tool is a text, tags have one spelling, and offsets without a quote count code points.
 	DistinctCopies     Rule = 6 // Queries or documents that differ only in case or whitespace are different, and so negatives of each other.
+
+	ImagesByPath Rule = 7 // In a table, copies of an image under other names may fall on both sides of a split.
 )

@@ -21,9 +21,11 @@ type Order struct {
 	Grouped bool   // related records stay on one side of each cut
 }
 
-// Identify sets Scheme, Keys, Kin and Repeats. inputs appends what the model reads of a record to dst; it is called concurrently. A record that
-// can't be read gets some key, and is reported when it is encoded.
-func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike record.Likeness, inputs func(dst []byte, fields [][]byte) []byte) error {
+// An Inputs function appends what the model reads of a record to dst. It is called concurrently.
+type Inputs func(dst []byte, row int, fields [][]byte) []byte
+
+// Identify sets Scheme, Keys, Kin and Repeats. A record that can't be read gets some key, and is reported when it is encoded.
+func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike record.Likeness, inputs Inputs) error {
 	raw := *r
 	raw.Clean = nil // it depends on the job
 	rows := split.Permutation(0, 0, r.Len())
@@ -50,7 +52,7 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike reco
 				continue
 			}
 			id := r.ID(row)
-			content = inputs(content[:0], fields)
+			content = inputs(content[:0], row, fields)
 			r.Keys[id] = record.OfBytes(content)
 			if alike == record.Unrelated {
 				continue
@@ -94,12 +96,24 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, alike record
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder
 		scheme = record.Text
 	}
-	return r.Identify(ctx, scheme, alike, func(dst []byte, fields [][]byte) []byte {
+	err := r.Identify(ctx, scheme, alike, func(dst []byte, _ int, fields [][]byte) []byte {
 		for _, at := range places {
 			dst = record.AppendField(dst, fields[at])
 		}
 		return dst
 	})
+	if err != nil || r.Dereference == nil {
+		return err
+	}
+	byContent := *r // the keys stay those of the fields, which the ledgers of earlier runs hold
+	err = byContent.Identify(ctx, scheme, alike, func(dst []byte, row int, fields [][]byte) []byte {
+		for _, at := range places {
+			dst = record.AppendField(dst, r.Dereference(row, at, fields[at]))
+		}
+		return dst
+	})
+	r.Kin = byContent.Kin
+	return err
 }
 
 // Arrange shuffles the rows of the training files by their keys, and cuts off the test set again. The splits keep their sizes, unless that

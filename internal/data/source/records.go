@@ -66,6 +66,9 @@ type Records struct {
 
 	// Clean, if set, changes the fields of each row before they are returned. It must be safe for concurrent use.
 	Clean func(fields [][]byte)
+	// Dereference, if set, returns the text by which [Records.IdentifyBy] finds copies of a field that names a file, and any other
+	// field as it is. It must be safe for concurrent use.
+	Dereference func(row, column int, field []byte) []byte
 
 	parts   []part
 	ids     []uint64 // by row, if a column has changed them

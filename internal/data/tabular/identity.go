@@ -1,10 +1,15 @@
 package tabular
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 )
 
@@ -35,12 +40,33 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 	if names == nil {
 		names = r.likelyFeatures()
 	}
+	r.compareImagesByContent()
 	if err := r.IdentifyBy(ctx, names, r.likeness(names)); err != nil {
 		return err
 	}
 	r.Order.Grouped = r.Order.Grouped && r.Grouping.Time == "" && r.Grouping.Group == ""
 	r.Arrange()
 	return nil
+}
+
+// compareImagesByContent makes rows duplicates of each other if they differ only in the names of their image files.
+func (r *Fitted) compareImagesByContent() {
+	isImage := map[int]bool{}
+	for _, name := range r.Pictures {
+		isImage[match.Column(r.Header, name)] = true
+	}
+	for _, c := range cmp.Or(r.Given.Features, &Transform{}).Pictures {
+		isImage[match.Column(r.Header, c.Name)] = true
+	}
+	if len(isImage) == 0 || numerics.ImagesByPath.In(r.Numerics) {
+		return
+	}
+	r.Dereference = func(row, at int, field []byte) []byte {
+		if !isImage[at] {
+			return field
+		}
+		return fmt.Appendf(nil, "image %x", imagefile.Digest(r.ImageDir(r.Directory, row), field))
+	}
 }
 
 // likeness says when rows with some features are the same input.
@@ -50,7 +76,7 @@ func (r *Fitted) likeness(features []string) record.Likeness {
 		texts = r.Given.Features.Texts
 	}
 	switch {
-	case len(texts)+len(r.Pictures) == 0:
+	case len(texts)+len(r.Pictures) == 0 && r.Dereference == nil:
 		return record.Unrelated
 	case len(texts) == 2 && len(slices.Compact(slices.Sorted(slices.Values(features)))) == 2:
 		return record.SamePair

@@ -1,6 +1,7 @@
 package tagged
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -104,14 +105,23 @@ func (c *columns) annotations(ctx context.Context, o Options, filter account.Fil
 // sentences reads rows that are sentences with lists of tags, or words with a tag. The first row of a sentence decides whether it is kept.
 func (c *columns) sentences(ctx context.Context, filter account.Filter, uses *account.Census) (all []record, err error) {
 	var s sentence
+	var first [][]byte // row of s
 	begins := c.sentenceStarts(uses)
 	err = c.each(ctx, filter, func(i int, fields [][]byte, kept bool) {
 		line, text, tags := c.Line(i), decode(fields[c.text]), decode(fields[c.tags])
-		if begins(line, fields) {
+		if begins(line, fields) || first == nil {
 			all = s.end(all)
 			s.splits, s.Omitted = c.splits(fields), ""
+			first = fields
 			if !kept {
 				s.Omitted = account.NotSelected
+			} else if account.Sampled(i, c.Len()) {
+				uses.Observe(c.Columns(), fields)
+			}
+		}
+		for at, field := range fields {
+			if len(field) > 0 && !bytes.Equal(field, first[at]) { // the column describes single words
+				uses.Excuse(c.Columns()[at])
 			}
 		}
 		if !c.lists {
@@ -119,9 +129,6 @@ func (c *columns) sentences(ctx context.Context, filter account.Filter, uses *ac
 			return
 		}
 		c.addWords(&s, line, listOf(structured(text), unicode.IsSpace), c.tagsIn(structured(tags)))
-		if kept && account.Sampled(i, c.Len()) {
-			uses.Observe(c.Columns(), fields)
-		}
 	})
 	const longSentence = 200
 	if c.Len() > longSentence*(len(all)+1) && err == nil && !slices.ContainsFunc(c.Columns(), sentenceColumn.MatchString) {

@@ -22,6 +22,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "NearlyAllChats|HugeChats", "UnanimousSystem UnlimitedMessages"},
 	{"dataset", "EditsLeaveOtherRecords", "SplitByPosition"},
 	{"dataset", "RepeatedRecords", "UngroupedRecords"},
+	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"dataset", "ExportsOfAnnotationTools", "LiteralAnnotations"},
 	{"dataset", "CopiesOfADocument", "DistinctCopies"},
 	{"internal/node/startup", "CheckpointsIdentifyTheData", "UntrackedData"},
