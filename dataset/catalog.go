@@ -81,10 +81,10 @@ func Get(ctx context.Context, name string, env Env) (dir string, err error) {
 // Prepare downloads and decodes a dataset into the cache, so that processes that later open it concurrently do not repeat the
 // work. It does nothing for kinds that are not cached.
 func Prepare(ctx context.Context, spec Spec, env Env) error {
-	switch spec.(type) {
-	case *Files, *Synthetic, *Packed:
-		return nil
-	case *MNIST, *FashionMNIST:
+	if descriptorOf(spec).uncached {
+		if _, notPublished := lookup(spec.Kind()); notPublished != nil {
+			return nil
+		}
 		if env.Packed == "" && env.Peers == nil {
 			_, err := Get(ctx, spec.Kind(), env)
 			return err
@@ -180,11 +180,12 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 
 // checkArchive checks that an archive has the classes of the dataset, and returns its SHA-256.
 func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha256.Size]byte, err error) {
-	var spec folderSpec = &ImageFolder{Folder: Folder{Path: path}}
+	var spec Spec = &ImageFolder{Folder: Folder{Path: path}}
 	if e.Name == "imdb" {
 		spec = &TextFolder{Folder: Folder{Path: path, Classes: e.ClassNames}}
 	}
-	src, err := folderSource(ctx, spec, Env{CacheDir: env.CacheDir})
+	d := descriptorOf(spec)
+	src, err := d.folder.source(ctx, spec, d.files, Env{CacheDir: env.CacheDir})
 	if err != nil {
 		return sum, err
 	}

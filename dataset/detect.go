@@ -5,19 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/dlnode/dlnode/dataset/archive"
-	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/account"
-	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
-	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // Guess is the result of detecting the format of a file or folder.
@@ -32,7 +24,8 @@ type Guess struct {
 	ChatLengths []int
 
 	records int               // of chats or documents, valid or not
-	losses  map[string]string // Env.Targets of a job for the data, as far as the targets would otherwise be read differently
+	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
+	losses  map[string]string // likewise, Env.Targets
 }
 
 // Hints tell [GuessSpec] what is already known about the data.
@@ -55,216 +48,74 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 	if _, err := account.ParseFilter(known.Where); err != nil {
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
-	g, notes := guessTagged(ctx, path, known, env)
-	if g != nil && known.Input == "" {
-		return nil, fmt.Errorf("dataset: %s has texts with entities, which need a published encoder (add --from, with a model such as sentence-transformers/all-MiniLM-L6-v2, "+
-			"or name another column with --target)", path)
+	p := newProbe(ctx, path, known, env)
+	g, err := p.detect(ctx)
+	if err == nil {
+		err = p.applyHints(g)
 	}
-	if g == nil {
-		var err error
-		if g, err = guessPath(ctx, path, known, env); err != nil {
-			return nil, fmt.Errorf("dataset: %w", err)
-		}
-		g.Notes = append(g.Notes, notes...)
-	}
-	if known.Encoding != "" {
-		encoding := traitsOf(g.Spec).encoding
-		if encoding == nil {
-			return nil, fmt.Errorf("dataset: encoding: %s contains no text", path)
-		}
-		*encoding = known.Encoding
-	}
-	if Describe(g.Spec).Where != known.Where {
-		return nil, fmt.Errorf("dataset: where selects labeled rows or chats, but %s is read as %s", path, g.Spec.Kind())
-	}
-	if kind := g.Spec.Kind(); known.Prompt != "" && kind != "chats" && kind != "pairs" {
-		return nil, fmt.Errorf("dataset: prompt: %s is not read as chats for a published language model", path)
-	}
-	return g, nil
-}
-
-func guessPath(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	info, err := os.Stat(env.at(path))
-	switch table := source.TableIn(env.at(path)); {
-	case err != nil: // a pattern, or the reader reports the error
-		return guessTable(ctx, path, known, env)
-	case table != "":
-		return guessTableIn(ctx, path, table, known, env)
-	case source.IsArrays(env.at(path)):
-		return guessNPZ(ctx, path, known.Target, env)
-	case known.Input == languageInput && source.HasRecords(path):
-		return guessTable(ctx, path, known, env)
-	case !source.IsTable(path) && (!info.Mode().IsRegular() || source.IsArchive(path)):
-		return guessFolder(ctx, path, known, env)
-	}
-	if info.Mode().IsRegular() {
-		if err := guess.CheckFile(env.at(path), path); err != nil {
-			return nil, err
-		}
-	}
-	if known.Input == languageInput && isProse(path, nil) {
-		return guessCorpus(path), nil
-	}
-	g, err := guessTable(ctx, path, known, env)
-	mayBeCorpus := known.Target == "" && ctx.Err() == nil && !errors.Is(err, guess.ErrUnsupported)
-	if mayBeCorpus && isProse(path, g) {
-		return guessCorpus(path), nil
-	}
-	return g, err
-}
-
-const (
-	guessedTestSplit = 0.2 // fraction for the test set, if the data has none
-	guessedSequence  = 64  // context length of a language model, in characters
-)
-
-func guessFolder(ctx context.Context, path string, known Hints, env Env) (g *Guess, err error) {
-	src, err := env.openArchive(path, numerics.Newest)
-	if err != nil {
-		return nil, err
-	}
-	defer src.Close() // only read from
-	err = src.WithFiles(ctx, func(files *archive.Files) error {
-		if err := guess.CheckFolder(path, files.Members); err != nil {
-			return err
-		}
-		images, imagesErr := folder.Images.Samples(ctx, files, env.Numerics)
-		texts, textsErr := folder.Texts.Samples(ctx, files, env.Numerics)
-		switch tables, findErr := source.FindFiles(env.at(path)); {
-		case findErr == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != env.at(path):
-			g, err = guessTable(ctx, path, known, env)
-			return err
-		case imagesErr != nil && textsErr != nil:
-			return errors.Join(imagesErr, textsErr)
-		case len(texts) <= len(images):
-			size := guess.Images(len(images), func(i int) ([]byte, error) { return files.Read(images[i], folder.Images.MaxBytes) })
-			spec := newImageFolder(size.Side, size.Side)
-			spec.Path, spec.Color, spec.TestSplit = path, size.Color, guessedTestSplit
-			g = &Guess{Spec: &spec, Photos: size.Downscaled}
-		case guess.InOneFolder(texts):
-			g = guessCorpus(path)
-		default:
-			spec := newTextFolder()
-			spec.Path, spec.TestSplit = path, guessedTestSplit
-			spec.Options = guess.Texts(len(texts), func(i int) string {
-				file, _ := files.Read(texts[i], folder.Texts.MaxBytes) // errors are reported when the data is loaded
-				decoded, _ := DecodeText(file, cmp.Or(known.Encoding, "windows-1252"))
-				return decoded
-			})
-			g = &Guess{Spec: &spec}
-		}
-		return nil
-	})
-	return g, err
-}
-
-// guessCorpus returns the guess for unlabeled text: a language-modeling corpus.
-func guessCorpus(path string) *Guess {
-	spec := newCorpus()
-	spec.Path, spec.SequenceLength = path, guessedSequence
-	return &Guess{Spec: spec}
-}
-
-// isProse reports whether a file has a text extension and, read as a table, has fewer than two columns.
-func isProse(path string, table *Guess) bool {
-	noColumns := table == nil || len(table.Columns) < 2 && table.Spec.Kind() != "pairs"
-	return noColumns && slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(path)))
-}
-
-// guessTableIn is guessTable for a result of [source.TableIn].
-func guessTableIn(ctx context.Context, dir, table string, known Hints, env Env) (*Guess, error) {
-	g, err := guessTable(ctx, filepath.Join(dir, table), known, env)
-	if err != nil || table == "." { // the reader names the unused files of a directory
-		return g, err
-	}
-	files, err := source.FindFiles(env.at(dir))
-	others := slices.DeleteFunc(mapped(slices.Concat(files.All(), files.Unused, files.Others), filepath.Base), func(name string) bool { return name == table })
-	if len(others) > 0 {
-		g.Notes = append(g.Notes, fmt.Sprintf("Only %s is read, and not %s", table, diag.List(others)))
-	}
-	return g, err
-}
-
-// guessTable returns the guess for records of any kind.
-func guessTable(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	if err := guess.CheckTables(env.at(path), path); err != nil {
-		return nil, err
-	}
-	rows := tableDefaults()
-	rows.Path, rows.Encoding, rows.Where = path, known.Encoding, known.Where
-	if known.Input == languageInput {
-		return guessRecords(ctx, rows, known, env)
-	}
-	return guessPairsOrLabeled(ctx, rows, known, env)
-}
-
-// guessLabeled tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
-func guessLabeled(ctx context.Context, rows Table, known Hints, env Env) (*Guess, error) {
-	var first error
-	for _, delimiter := range []string{rows.Delimiter, reader.Blank} {
-		for _, header := range []bool{true, false} {
-			rows.Delimiter, rows.Header = delimiter, header
-			g, err := guessRows(ctx, rows, known, env)
-			if err == nil && delimiter == reader.Blank && len(g.Columns) < 2 { // whole lines, which would hide the first error
-				continue
-			}
-			if err == nil || ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported) {
-				return g, err
-			}
-			if first == nil {
-				first = err
-			}
-		}
-	}
-	return nil, first
-}
-
-func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, error) {
-	src, err := rows.source(env)
-	if err != nil {
-		return nil, err
-	}
-	var t *guess.Task
-	err = src.With(ctx, func(table *source.Records) (err error) {
-		if known.Target == "" {
-			if err := guess.CheckColumns(table.Header, rows.Path); err != nil {
-				return err
-			}
-		}
-		t, err = guess.Table(ctx, table, rows.Path, rows.Header, known.Target, known.Input)
-		if len(table.Test) == 0 {
-			rows.TestSplit = guessedTestSplit
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	g := &Guess{Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled, losses: t.Losses}
-	roles := RowRoles{SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, MultiLabel: t.MultiLabel}
-	if t.OnlyText {
-		g.Spec = &TextCSV{Table: rows, RowRoles: roles, Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions}
+	if err == nil {
 		return g, nil
 	}
-	spec := newCSV()
-	spec.Table, spec.RowRoles, spec.Targets, spec.Ignore, spec.Pictures = rows, roles, t.Targets, t.Ignore, t.Images
-	if len(t.Targets) == 1 {
-		spec.Target, spec.Targets = t.Targets[0], nil
+	err = fmt.Errorf("dataset: %w%s", err, p.alsoFailed)
+	if p.hasChatsWithoutModel(err) {
+		err = guess.ChatsError{Err: err}
 	}
-	if t.Texts != nil {
-		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
+	return nil, err
+}
+
+// A rank is the precedence of a kind in detection. The first kind that recognizes the files reads them.
+type rank int
+
+const (
+	ownFormat     rank = iota // the extension or the syntax tells the kind: tagged texts, arrays
+	pairedTexts               // two text columns, if no other column is a likely target
+	unlabeledText             // a text file that has no columns, texts in one folder, documents
+	labeledData               // chats, class folders and all other tables, which exclude each other
+	ranks
+)
+
+// detect asks the kinds by their ranks. Only the kinds with their own format come before the path is listed.
+func (p *probe) detect(ctx context.Context) (*Guess, error) {
+	for rank := range ranks {
+		if rank == ownFormat+1 {
+			if err := p.list(ctx); err != nil {
+				return nil, err
+			}
+		}
+		for _, newSpec := range kinds {
+			if d := descriptorOf(newSpec()); d.detect != nil && d.rank == rank {
+				if g, err := d.detect(ctx, p); g != nil || err != nil {
+					return g, err
+				}
+			}
+		}
 	}
-	if t.Impute {
-		spec.Missing = "median"
+	return nil, fmt.Errorf("%s is of no known kind", p.path)
+}
+
+// applyHints completes a guess. It fails for a hint that the kind cannot follow.
+func (p *probe) applyHints(g *Guess) error {
+	g.Notes = append(g.Notes, p.notes...)
+	switch d := descriptorOf(g.Spec); {
+	case p.Encoding != "" && d.encoding == nil:
+		return fmt.Errorf("encoding: %s contains no text", p.path)
+	case d.Where != p.Where:
+		return fmt.Errorf("where selects labeled rows or chats, but %s is read as %s", p.path, g.Spec.Kind())
+	case p.Prompt != "" && d.Samples != trait.Chats && d.Samples != trait.Pairs:
+		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
+	case p.Encoding != "":
+		*d.encoding = p.Encoding
 	}
-	if t.Dates {
-		spec.Dates = "parts"
+	return nil
+}
+
+// hasChatsWithoutModel reports whether the detection has failed with err because no language model is to read the records.
+func (p *probe) hasChatsWithoutModel(err error) bool {
+	if p.Input != "" || p.rows == nil || p.isTextFile() || (p.Prompt == "" && !errors.Is(err, guess.ErrUnsupported)) {
+		return false
 	}
-	if t.Images != nil {
-		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
-	}
-	g.Spec = spec
-	return g, nil
+	found, err := p.records()
+	return err == nil && found.text == "" && (found.notes == nil || p.Prompt != "") // with a note, any two columns pass for chats
 }
 
 // Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set, and then
@@ -272,7 +123,7 @@ func guessRows(ctx context.Context, rows Table, known Hints, env Env) (*Guess, e
 // like a verdict, unless [Hints.Where] names that field.
 func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	train, test, err = g.open(ctx, env)
-	if _, chats := g.Spec.(*Chats); err != nil || chats { // chats often have such fields for other purposes, so they only get a warning
+	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning
 		return train, test, err
 	}
 	if err := manifestOf(train).checkVerdicts(); err != nil {
@@ -282,17 +133,13 @@ func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err err
 }
 
 func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	t := traitsOf(g.Spec)
+	t := descriptorOf(g.Spec)
 	if t.testSplit == nil || t.PathOptional {
 		return Open(ctx, g.Spec, env)
 	}
-	switch s := g.Spec.(type) {
-	case *CSV:
-		if len(g.losses) > 0 {
-			env.Targets = g.losses
-		}
-	case *TextCSV:
-		env.Target = g.losses[s.Label]
+	env.Target = cmp.Or(g.loss, env.Target)
+	if len(g.losses) > 0 {
+		env.Targets = g.losses
 	}
 	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil {
 		return train, test, err
@@ -319,21 +166,9 @@ func (g *Guess) LeftOut(train, test Dataset) (n, total int) {
 	if test != nil {
 		samples += test.Len()
 	}
-	if _, chats := g.Spec.(*Chats); chats { // a valid chat may lack an answer to train on
+	if TraitsOf(g.Spec).Samples == trait.Chats { // a valid chat may lack an answer to train on
 		return g.records - samples, g.records
 	}
 	n = manifestOf(train).SkippedCount
 	return n, cmp.Or(g.records, samples+n)
-}
-
-// guessNPZ returns the guess for an .npz file or a directory of .npy files.
-func guessNPZ(ctx context.Context, path, target string, env Env) (*Guess, error) {
-	a, err := guess.Arrays(ctx, env.at(path), path, target)
-	if err != nil {
-		return nil, err
-	}
-	return &Guess{
-		Spec:  &NPZ{Path: path, X: a.X, Y: a.Y, XTest: a.XTest, YTest: a.YTest, Classes: a.Classes, Scale: a.Scale},
-		Notes: []string{fmt.Sprintf("Array %s is assumed to be the input, and %s the target", a.X, a.Y)},
-	}, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -44,66 +45,52 @@ func (o *Other) noSuchSplit() error { return fmt.Errorf("%w: %s", ErrNoSplit, o.
 // columns as the training table. Unreadable files and rows are skipped. job is the spec that the model was trained on.
 func OtherAt(path, part string, job Spec, like Info) (*Other, error) {
 	o := &Other{Part: part, Like: like}
-	steps := o.steps()
-	table := source.IsTable(path)
-	if _, texts := job.(*TextCSV); texts && !table {
-		_, err := source.FindFiles(path)
-		table = err == nil && (!source.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
+	defaults := mapped(kinds, func(newSpec func() Spec) Spec { return newSpec() })
+	for _, spec := range append([]Spec{job}, defaults...) {
+		if forPath := descriptorOf(spec).forPath; forPath != nil && o.Spec == nil {
+			o.Spec = forPath(o, path, job)
+		}
 	}
-	if info, err := os.Stat(path); err == nil && steps.Text != nil { // any file that is not an archive is a table of texts
-		table = table || info.Mode().IsRegular() && !source.IsArchive(path)
-	}
-	_, chats := job.(*Chats)
-	records := source.HasRecords(path) || source.TableIn(path) != ""
-	modelTokenizer := steps.Windows != nil && steps.Windows.Model != nil // it comes from the directory of a published model
 	switch {
-	case steps.Table != nil:
-		of, ok := job.(*CSV)
-		if !ok {
-			return nil, errors.New("the checkpoint does not record the columns of its table")
-		}
-		o.Spec, o.time = of.forPath(path), of.SplitByTime
-	case steps.Embeds():
-		o.Spec = sameKindOr(job, newPairs()).forPath(path)
-	case like.Tagged():
-		o.Spec = sameKindOr(job, newTagged()).forPath(path)
-	case steps.Text != nil && table:
-		o.Spec = sameKindOr(job, newTextCSV()).forPath(path)
-	case steps.Text != nil:
-		spec := newTextFolder()
-		spec.Path, spec.OnBroken = path, "skip"
-		o.Spec = &spec
-	case steps.Windows != nil && chats, modelTokenizer && records: // the job may have read packed chats; a published model has none
-		o.Spec = &Chats{Path: path, SequenceLength: steps.Windows.evaluated(), OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
-	case modelTokenizer && job == nil: // no end token is appended, as in Transformers
-		o.Spec = &Corpus{Path: path, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
-	case steps.Windows != nil:
-		spec := &Corpus{Path: path, EndToken: steps.Windows.EndToken, SequenceLength: steps.Windows.Length, Tokenizer: ofModel}
-		o.Spec = spec
-		if records {
-			spec.Text, spec.OnBroken = steps.Windows.TextKey, "skip"
-		}
-	case steps.Image != nil && !table:
-		spec := newImageFolder(steps.Image.Height, steps.Image.Width)
-		spec.Path, spec.OnBroken = path, "skip"
-		o.Spec = &spec
-	default:
+	case o.Spec == nil && like.samples() == trait.Rows:
+		return nil, errors.New("the checkpoint does not record the columns of its table")
+	case o.Spec == nil:
 		return nil, fmt.Errorf("%s: the model expects samples of shape %v, which cannot be read from such files", path, like.Input)
-	}
-	if Describe(o.Spec).Table {
+	case Describe(o.Spec).Table:
 		o.Where = Describe(job).Where
 		return o, guess.CheckTables(path, path)
 	}
 	return o, nil
 }
 
-// sameKindOr returns job if it has the type of fallback, and otherwise fallback.
-func sameKindOr[S Spec](job Spec, fallback S) S {
-	if s, ok := job.(S); ok {
-		return s
+// samples derives what a sample is from its preprocessing. Chats have the preprocessing of a corpus.
+func (i Info) samples() trait.Samples {
+	switch steps := cmp.Or(i.Preprocess, &Preprocess{}); {
+	case steps.Table != nil:
+		return trait.Rows
+	case steps.Embeds():
+		return trait.Pairs
+	case i.Tagged():
+		return trait.Tagged
+	case steps.Text != nil:
+		return trait.Texts
+	case steps.Windows != nil:
+		return trait.Corpus
+	case steps.Image != nil:
+		return trait.Images
 	}
-	return fallback
+	return trait.Arrays
 }
+
+// isTextTable reports whether a text model reads a path as a table, as it does every file but an archive.
+func isTextTable(path string) bool {
+	info, err := os.Stat(path)
+	isFile := err == nil && info.Mode().IsRegular()
+	return source.IsTable(path) || (isFile && !source.IsArchive(path))
+}
+
+// hasRecords reports whether a language model reads a path as the records of a table.
+func hasRecords(path string) bool { return source.HasRecords(path) || source.TableIn(path) != "" }
 
 // at returns the table's options for another file.
 func (t Table) at(path string) Table {
@@ -119,19 +106,16 @@ func (o *Other) Validate() error {
 	return errors.Join(field.OneOf("part", o.Part, "train", "validation", "test"), checkFilter(o.Where), o.Spec.Validate())
 }
 
+func (o *Other) descriptor() descriptor { return descriptor{open: o.open} }
+
 func (o *Other) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	if o.Like.Tagged() && o.Kind() != "tagged" && o.Kind() != "packed" {
 		return nil, nil, fmt.Errorf("the data is of the kind %s, but the model expects tagged texts", o.Kind())
 	}
-	if s, ok := o.Spec.(otherOpener); ok {
-		return s.openFor(ctx, env, o)
+	if openFor := descriptorOf(o.Spec).openFor; openFor != nil {
+		return openFor(ctx, env, o)
 	}
 	return o.openRaw(ctx, env)
-}
-
-// otherOpener is a spec that can read its data with the preprocessing of a trained model. It is the Spec of o.
-type otherOpener interface {
-	openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error)
 }
 
 // steps returns the preprocessing of the model, or no steps if it has none.

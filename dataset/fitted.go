@@ -29,28 +29,20 @@ func (m *Preprocessing) WithoutLabels() *Preprocessing {
 
 // appliedTo returns the part of m that a spec applies, or nil if there is none.
 func (m *Preprocessing) appliedTo(spec Spec) *Preprocessing {
-	if m == nil {
-		return nil
-	}
-	switch s := spec.(type) {
-	case wholeAccepter:
-		if s.accepts(m.steps()) {
-			return m
-		}
-	case partAccepter:
-		return s.acceptedPart(m)
+	if adopts := descriptorOf(spec).adopts; m != nil && adopts != nil {
+		return adopts(m)
 	}
 	return nil
 }
 
-// wholeAccepter is a spec that applies all of a model's preprocessing, if it accepts its steps.
-type wholeAccepter interface {
-	accepts(steps *Preprocess) bool
-}
-
-// partAccepter is a spec that applies a part of a model's preprocessing, and sets the rest itself. That part may be nil.
-type partAccepter interface {
-	acceptedPart(m *Preprocessing) *Preprocessing
+// allIf returns the descriptor.adopts of a kind that applies all of a model's preprocessing, provided that it accepts the steps.
+func allIf(accepts func(*Preprocess) bool) func(*Preprocessing) *Preprocessing {
+	return func(m *Preprocessing) *Preprocessing {
+		if accepts(m.steps()) {
+			return m
+		}
+		return nil
+	}
 }
 
 // steps returns m.Preprocess, or no steps if that is nil.

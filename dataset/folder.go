@@ -52,10 +52,12 @@ func (f *Folder) check() error {
 		checkSplit(f.TestSplit), checkBroken(f.OnBroken))...)
 }
 
-// traits returns the traits of a kind that embeds f.
-func (f *Folder) traits() traits {
-	d := Description{Path: f.Path}
-	return traits{Description: d, mayHoldOut: true, testSplit: &f.TestSplit, onBroken: &f.OnBroken}
+// describe returns the part of a descriptor that follows from embedding f.
+func (f *Folder) describe(files folder.Kind) descriptor {
+	return descriptor{
+		Description: Description{Path: f.Path}, testSplit: &f.TestSplit, onBroken: &f.OnBroken,
+		mayHoldOut: true, folder: f, files: files, rank: labeledData,
+	}
 }
 
 func checkSplit(split float64) error {
@@ -64,15 +66,8 @@ func checkSplit(split float64) error {
 
 func checkBroken(value string) error { return field.OneOf("on_broken", value, "fail", "skip") }
 
-// folderSpec is a spec that embeds a [Folder].
-type folderSpec interface {
-	Spec
-	folder() (*Folder, folder.Kind)
-}
-
-// folderSource opens the folder of a spec. An empty path stands for the archive of a built-in dataset, which is downloaded if necessary.
-func folderSource(ctx context.Context, spec folderSpec, env Env) (src *source.Folder, err error) {
-	f, kind := spec.folder()
+// source opens the folder of a spec. An empty path stands for the archive of a built-in dataset, which is downloaded if necessary.
+func (f *Folder) source(ctx context.Context, spec Spec, kind folder.Kind, env Env) (src *source.Folder, err error) {
 	path := f.Path
 	if e, lookupErr := lookup(spec.Kind()); lookupErr == nil {
 		if path, err = e.archive(ctx, env, path); err != nil {

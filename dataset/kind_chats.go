@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"hash"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -86,11 +88,42 @@ func newChats() *Chats { return &Chats{SequenceLength: 1024, OnBroken: "fail"} }
 // Kind returns "chats".
 func (*Chats) Kind() string { return "chats" }
 
-func (c *Chats) clone() Spec { return new(*c) }
+func (c *Chats) descriptor() descriptor {
+	return descriptor{
+		Set:         trait.Set{Samples: trait.Chats, Length: &c.SequenceLength, Prompt: strings.Join(c.mapping().Prompt, ","), Fields: c.jobFields},
+		Description: Description{Path: c.Path, Table: true, Where: c.Where},
+		testSplit:   &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding, mayHoldOut: true,
+		open: c.open, adopts: allIf(c.accepts), rows: c.tableSource,
+		forPath: c.forPath, openFor: c.openFor, detect: detectChats, rank: labeledData,
+	}
+}
 
-func (c *Chats) traits() traits {
-	d := Description{Path: c.Path, Table: true, Where: c.Where}
-	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
+func detectChats(_ context.Context, p *probe) (*Guess, error) {
+	if p.rows == nil || p.Input != languageInput {
+		return nil, nil
+	}
+	found, err := p.records()
+	if err != nil || found.text != "" {
+		return nil, err
+	}
+	spec := newChats()
+	spec.Path, spec.Where, spec.ChatKeys = p.rows.Path, p.Where, found.keys
+	return &Guess{Spec: spec, Notes: found.notes, ChatLengths: found.lengths, records: found.count}, nil
+}
+
+func (c *Chats) jobFields(bool) trait.Fields {
+	t := c.table()
+	f := t.fields()
+	f.Add("messages", c.Messages, "the list of messages")
+	f.Add("prompt", c.mapping().Prompt, "the user's message")
+	f.Add("completion", c.Completion, "the answer to learn")
+	f.Add("reasoning", c.Reasoning, "learned before the answer")
+	f.Add("system", c.System, "the system prompt")
+	f.Add("history", c.History, "earlier turns")
+	f.Add("tools", c.Tools, "the definitions of tools")
+	f.Add("sequence_length", c.SequenceLength, "longer chats are truncated")
+	addSplit(&f, c.TestSplit, c.OnBroken)
+	return f
 }
 
 // Validate implements [Spec].
@@ -137,6 +170,15 @@ func (c *Chats) tableSource(env Env, other *Other) (*source.Table, error) {
 
 func (*Chats) accepts(steps *Preprocess) bool { return steps.Windows != nil }
 
+// forPath also takes the records for any published model, whose job may have read packed chats or may not exist.
+func (c *Chats) forPath(o *Other, path string, job Spec) Spec {
+	model := o.steps().Windows
+	if model == nil || (job != c && (model.Model == nil || !hasRecords(path))) {
+		return nil
+	}
+	return &Chats{Path: path, SequenceLength: model.evaluated(), OnBroken: "skip", RowOrder: RowOrder{KeepOrder: true}}
+}
+
 // openFor reads chats. Records without their usual keys are read as dlnode init would read them, or else as documents.
 func (c *Chats) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
 	if !c.accepts(o.steps()) {
@@ -148,13 +190,11 @@ func (c *Chats) openFor(ctx context.Context, env Env, o *Other) (train, test Dat
 		return train, test, chatsErr
 	}
 	documents := Corpus{Path: c.Path, OnBroken: c.OnBroken, Text: cmp.Or(model.TextKey, "text"), EndToken: model.EndToken, Tokenizer: ofModel}
-	if g, guessErr := guessRecords(ctx, c.table(), Hints{}, env); guessErr == nil && c.unset() && model.TextKey == "" {
-		switch guessed := g.Spec.(type) {
-		case *Corpus:
-			documents.Text = guessed.Text
-		case *Chats:
-			return o.openGuessed(ctx, env, *c, guessed.ChatKeys, g.Notes)
+	if found, surveyErr := surveyRecords(ctx, c.table(), Hints{}, env); surveyErr == nil && c.unset() && model.TextKey == "" {
+		if found.text == "" {
+			return o.openGuessed(ctx, env, *c, found.keys, found.notes)
 		}
+		documents.Text = found.text
 	}
 	if train, test, err = documents.openFor(ctx, env, &Other{Spec: &documents, Part: o.Part, Like: o.Like, Required: o.Required}); err != nil {
 		err = fmt.Errorf("%w; as documents: %w\nTo read the data as a job does, specify the job file with --on", chatsErr, err)

@@ -23,9 +23,7 @@ func (*CIFAR10) Kind() string { return "cifar10" }
 // Validate returns nil.
 func (*CIFAR10) Validate() error { return nil }
 
-func (d *CIFAR10) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return d.format().open(ctx, env, cifar10())
-}
+func (d *CIFAR10) descriptor() descriptor { return d.format().describe(cifar10()) }
 
 func (d *CIFAR10) format() cifar {
 	return cifar{spec: d, classes: 10, labels: 1, names: "batches.meta.txt",
@@ -42,9 +40,7 @@ func (*CIFAR100) Kind() string { return "cifar100" }
 // Validate returns nil.
 func (*CIFAR100) Validate() error { return nil }
 
-func (d *CIFAR100) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return d.format().open(ctx, env, cifar100())
-}
+func (d *CIFAR100) descriptor() descriptor { return d.format().describe(cifar100()) }
 
 func (d *CIFAR100) format() cifar {
 	return cifar{spec: d, classes: 100, labels: 2, names: "fine_label_names.txt", train: []string{"train.bin"}, test: []string{"test.bin"}}
@@ -91,12 +87,14 @@ const (
 	maxCIFARFile = 1 << 28 // bytes; the largest published file has 154 MB
 )
 
-func (c cifar) open(ctx context.Context, env Env, e Entry) (train, test Dataset, err error) {
-	dir, err := e.get(ctx, env)
-	if err != nil {
-		return nil, nil, err
-	}
-	return c.decode(ctx, env, filepath.Join(dir, e.Files[0].Name))
+func (c cifar) describe(e Entry) descriptor {
+	return descriptor{blank: e.blank(50_000, cifarSide, cifarSide, 3), open: func(ctx context.Context, env Env) (train, test Dataset, err error) {
+		dir, err := e.get(ctx, env)
+		if err != nil {
+			return nil, nil, err
+		}
+		return c.decode(ctx, env, filepath.Join(dir, e.Files[0].Name))
+	}}
 }
 
 // decode opens the dataset in an archive.

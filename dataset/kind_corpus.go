@@ -12,7 +12,9 @@ import (
 	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/corpus"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -59,11 +61,45 @@ const corpusSource = "a text file, a directory or archive of text files, or a pa
 // Kind returns "corpus".
 func (*Corpus) Kind() string { return "corpus" }
 
-func (c *Corpus) clone() Spec { return new(*c) }
+func (c *Corpus) descriptor() descriptor {
+	return descriptor{
+		Set: trait.Set{Samples: trait.Corpus, Length: &c.SequenceLength, Fields: c.jobFields}, Description: Description{Path: c.Path},
+		testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding, mayHoldOut: true,
+		open: c.open, adopts: allIf(c.accepts), forPath: c.forPath, openFor: c.openFor, detect: detectCorpus, rank: unlabeledText,
+	}
+}
 
-func (c *Corpus) traits() traits {
-	d := Description{Path: c.Path}
-	return traits{Description: d, mayHoldOut: true, testSplit: &c.TestSplit, onBroken: &c.OnBroken, encoding: &c.Encoding}
+func detectCorpus(ctx context.Context, p *probe) (*Guess, error) {
+	const guessedSequence = 64 // characters
+	spec := newCorpus()
+	spec.Path, spec.SequenceLength = p.path, guessedSequence
+	switch language := p.Input == languageInput; {
+	case p.oneFolder, language && p.isTextFile():
+		return &Guess{Spec: spec}, nil
+	case language && p.rows != nil:
+		found, err := p.records()
+		if err != nil || found.text == "" {
+			return nil, err
+		}
+		spec.Path, spec.Text = p.rows.Path, found.text
+		return &Guess{Spec: spec, records: found.count}, nil
+	case !p.isTextFile() || p.Target != "":
+		return nil, nil
+	}
+	table, err := p.labeled()
+	if hasColumns := table != nil && len(table.Columns) > 1; hasColumns || ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported) {
+		return nil, err
+	}
+	return &Guess{Spec: spec}, nil
+}
+
+func (c *Corpus) jobFields(bool) trait.Fields {
+	f := trait.Path(c.Path)
+	f.Add("encoding", c.Encoding, "")
+	f.Add("text", c.Text, "the document")
+	f.Add("sequence_length", c.SequenceLength, "context length in tokens")
+	addSplit(&f, 0, c.OnBroken)
+	return f
 }
 
 // Validate implements [Spec].
@@ -103,6 +139,22 @@ func (c *Corpus) openAs(ctx context.Context, env Env, spec Spec) (train, test Da
 }
 
 func (*Corpus) accepts(steps *Preprocess) bool { return steps.Windows != nil }
+
+// forPath leaves the records for a published model to [Chats], which falls back on documents.
+func (*Corpus) forPath(o *Other, path string, job Spec) Spec {
+	model := o.steps().Windows
+	if model == nil || (model.Model != nil && hasRecords(path)) {
+		return nil
+	}
+	spec := &Corpus{Path: path, SequenceLength: model.Length, Tokenizer: ofModel}
+	if model.Model == nil || job != nil { // for a published model, no end token is appended, as in Transformers
+		spec.EndToken = model.EndToken
+	}
+	if hasRecords(path) {
+		spec.Text, spec.OnBroken = model.TextKey, "skip"
+	}
+	return spec
+}
 
 // openFor cuts a text into the windows of a model. For a pretrained model, whose context is often longer than the whole text, such a
 // text is one shorter window.

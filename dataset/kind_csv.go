@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -64,12 +65,66 @@ type CSV struct {
 // Kind returns "csv".
 func (*CSV) Kind() string { return "csv" }
 
-func (c *CSV) clone() Spec { return new(*c) }
+func (c *CSV) descriptor() descriptor {
+	d := c.describe()
+	d.Set = trait.Set{Samples: trait.Rows, Text: c.TextOptions, Resize: c.resize(&c.Size, &c.Filter, &c.Color), Fields: c.jobFields}
+	d.ByTime, d.followsLoss = c.SplitByTime != "", func(int) bool { return true }
+	d.open, d.adopts, d.rows = c.open, allIf(c.accepts), c.tableSource
+	d.forPath, d.openFor, d.detect, d.rank = c.forPath, c.openFor, detectCSV, labeledData
+	return d
+}
 
-func (c *CSV) traits() traits {
-	t := c.Table.traits()
-	t.ByTime = c.SplitByTime != ""
-	return t
+func detectCSV(_ context.Context, p *probe) (*Guess, error) {
+	t, err := p.labeled()
+	if t == nil || t.OnlyText {
+		return nil, err
+	}
+	spec := newCSV()
+	spec.Table, spec.RowRoles, spec.Targets, spec.Ignore, spec.Pictures = t.rows, t.roles(), t.Targets, t.Ignore, t.Images
+	if len(t.Targets) == 1 {
+		spec.Target, spec.Targets = t.Targets[0], nil
+	}
+	if t.Texts != nil {
+		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
+	}
+	if t.Impute {
+		spec.Missing = "median"
+	}
+	if t.Dates {
+		spec.Dates = "parts"
+	}
+	if t.Images != nil {
+		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
+	}
+	g := t.guess(spec)
+	g.losses = t.Losses
+	return g, nil
+}
+
+func (c *CSV) jobFields(published bool) trait.Fields {
+	f := c.fields()
+	f.Add("targets", c.Targets, "the columns to predict")
+	f.Add("target", c.Target, "the column to predict")
+	if len(c.Pictures) > 0 {
+		f.Add("images", c.Pictures[0], "the column of images or image file names")
+		addImageSize(&f, c.Size, c.Color, published)
+	}
+	if len(c.Texts) > 0 {
+		var options trait.Fields
+		addTextOptions(&options, c.TextOptions, published)
+		f.Add("texts", c.Texts, "columns of free text, each of which is an input of the model")
+		f.Add("text_options", options, "")
+	}
+	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
+	f.Add("dates", unless(c.Dates, "ignore"), "the year, month, day, weekday and hour are features")
+	if len(c.Ignore) > 0 {
+		f.Add("ignore", c.Ignore, "columns to exclude from the features")
+	} else {
+		f.Suggest("ignore: [NAME] # columns to exclude from the features")
+	}
+	c.RowRoles.addTo(&f)
+	addSplit(&f, c.TestSplit, c.OnBroken)
+	return f
 }
 
 func newCSV() *CSV {
@@ -182,12 +237,14 @@ func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
 	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
 }
 
-func (*CSV) followsLoss(int) bool { return true }
-
 func (*CSV) accepts(steps *Preprocess) bool { return steps.Table != nil }
 
-// forPath returns the spec for evaluating a model on another table.
-func (c *CSV) forPath(path string) *CSV {
+// forPath needs the spec of the job, which names the targets.
+func (c *CSV) forPath(o *Other, path string, job Spec) Spec {
+	if o.Like.samples() != trait.Rows || job != c {
+		return nil
+	}
+	o.time = c.SplitByTime
 	spec := newCSV()
 	spec.Table, spec.Target, spec.Targets, spec.SampleWeight = c.at(path), c.Target, c.Targets, c.SampleWeight
 	return spec

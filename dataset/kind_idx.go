@@ -29,6 +29,8 @@ type Files struct {
 // Kind returns "idx".
 func (f *Files) Kind() string { return "idx" }
 
+func (f *Files) descriptor() descriptor { return descriptor{open: f.open, uncached: true} }
+
 // Validate implements [Spec].
 func (f *Files) Validate() error {
 	const path = "the path of an IDX file"

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -35,10 +36,44 @@ type Resizing struct {
 	Rounding string  `yaml:"rounding,later,omitempty" json:"rounding,omitempty"` // "transformers" to resize and crop with the arithmetic of that library; by default the pixels are those of Pillow and timm
 }
 
+// resize returns the trait of a spec that has r and the other fields.
+func (r *Resizing) resize(size *[]int, filter, color *string) *trait.Resize {
+	return &trait.Resize{Size: size, Filter: filter, Color: color, Rounding: &r.Rounding, CropPct: &r.CropPct}
+}
+
 // Kind returns "image_folder".
 func (*ImageFolder) Kind() string { return "image_folder" }
 
-func (f *ImageFolder) clone() Spec { return new(*f) }
+func (f *ImageFolder) descriptor() descriptor {
+	d := f.describe(folder.Images)
+	d.Set = trait.Set{Samples: trait.Images, Resize: f.resize(&f.Size, &f.Filter, &f.Color), Fields: f.jobFields}
+	d.open, d.adopts, d.forPath, d.openFor, d.detect = f.open, f.acceptedPart, f.forPath, f.openFor, detectImageFolder
+	return d
+}
+
+func detectImageFolder(_ context.Context, p *probe) (*Guess, error) {
+	if p.images == nil {
+		return nil, nil
+	}
+	spec := newImageFolder(p.images.Side, p.images.Side)
+	spec.Path, spec.Color, spec.TestSplit = p.path, p.images.Color, guessedTestSplit
+	return &Guess{Spec: &spec, Photos: p.images.Downscaled}, nil
+}
+
+func (f *ImageFolder) jobFields(published bool) trait.Fields {
+	fields := trait.Path(f.Path)
+	addImageSize(&fields, f.Size, f.Color, published)
+	addSplit(&fields, f.TestSplit, f.OnBroken)
+	return fields
+}
+
+// addImageSize appends the size and the color mode to the data section of a first job, unless a published model sets them.
+func addImageSize(f *trait.Fields, size []int, color string, published bool) {
+	if !published {
+		f.Add("size", size, "images are resized to this height and width")
+		f.Add("color", unless(color, "rgb"), "")
+	}
+}
 
 func newImageFolder(h, w int) ImageFolder {
 	return ImageFolder{Folder: folderDefaults(), Size: []int{h, w}, Filter: "bilinear", Color: "rgb"}
@@ -60,8 +95,6 @@ func (f *ImageFolder) steps() picture.Steps {
 	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter, CropPct: f.CropPct, Rounding: f.Rounding}
 }
 
-func (f *ImageFolder) folder() (*Folder, folder.Kind) { return &f.Folder, folder.Images }
-
 func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	return decodeRecords(ctx, env, f, nil, f.fill)
 }
@@ -72,6 +105,15 @@ func (*ImageFolder) acceptedPart(m *Preprocessing) *Preprocessing {
 		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
 	}
 	return nil
+}
+
+func (*ImageFolder) forPath(o *Other, path string, _ Spec) Spec {
+	if o.Like.samples() != trait.Images || source.IsTable(path) {
+		return nil
+	}
+	spec := newImageFolder(o.steps().Image.Height, o.steps().Image.Width)
+	spec.Path, spec.OnBroken = path, "skip"
+	return &spec
 }
 
 func (*ImageFolder) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
@@ -138,50 +180,32 @@ func Ignored(name string, version int) bool {
 // WithImageSteps returns a copy of a spec that resizes images as a pretrained model expects. It fails if the spec reads no image files,
 // or if one of its fields has neither its default value nor the model's. Packed data is returned as it is, since it is already resized.
 func WithImageSteps(spec Spec, model picture.Steps) (Spec, error) {
-	unset, _ := NewSpec(spec.Kind())
-	switch s := spec.(type) {
-	case *ImageFolder:
-		c := *s
-		return &c, c.imageFields().adopt(model, unset.(*ImageFolder).imageFields())
-	case *CatsVsDogs:
-		c := *s
-		return &c, c.imageFields().adopt(model, unset.(*CatsVsDogs).imageFields())
-	case *CSV:
-		c := *s
-		return &c, errors.Join(c.imageFields().adopt(model, unset.(*CSV).imageFields()),
-			field.Check(len(c.Pictures) == 1, "pictures", c.Pictures, "one column with the paths of the images for the pretrained model"))
-	case *Packed:
-		return s, nil
+	if _, packed := spec.(*Packed); packed {
+		return spec, nil
 	}
-	return nil, fmt.Errorf("the pretrained model takes image files, which %s does not read (use image_folder, or csv with pictures)", spec.Kind())
+	if TraitsOf(spec).Resize == nil {
+		return nil, fmt.Errorf("the pretrained model takes image files, which %s does not read (use image_folder, or csv with pictures)", spec.Kind())
+	}
+	unset, _ := NewSpec(spec.Kind())
+	spec = clone(spec)
+	err := adoptSteps(TraitsOf(spec).Resize, TraitsOf(unset).Resize, model)
+	if c, ok := spec.(*CSV); ok && len(c.Pictures) != 1 {
+		err = errors.Join(err, field.Check(false, "pictures", c.Pictures, "one column with the paths of the images for the pretrained model"))
+	}
+	return spec, err
 }
 
-// imageFields points to the fields of a spec that describe how its images are resized.
-type imageFields struct {
-	size          *[]int
-	filter, color *string
-	*Resizing
-}
-
-func (f *ImageFolder) imageFields() imageFields {
-	return imageFields{&f.Size, &f.Filter, &f.Color, &f.Resizing}
-}
-
-func (c *CSV) imageFields() imageFields {
-	return imageFields{&c.Size, &c.Filter, &c.Color, &c.Resizing}
-}
-
-// adopt sets the fields to the steps of a model. It returns an error for each field that was set to something else.
-func (f imageFields) adopt(model picture.Steps, unset imageFields) error {
+// adoptSteps sets the fields in f to the steps of a model. It returns an error for each field that was set to something else.
+func adoptSteps(f, unset *trait.Resize, model picture.Steps) error {
 	const want = "%v, as the pretrained model expects; remove the field"
 	size := []int{model.Height, model.Width}
 	err := errors.Join(
-		field.Check(slices.Equal(*f.size, size) || slices.Equal(*f.size, *unset.size), "size", *f.size, want, fmt.Sprintf("[%d, %d]", size[0], size[1])),
-		field.Check(*f.filter == model.Filter || *f.filter == *unset.filter, "filter", *f.filter, want, model.Filter),
-		field.Check(*f.color == model.Color || *f.color == *unset.color, "color", *f.color, want, model.Color),
-		field.Check(f.CropPct == model.CropPct || f.CropPct == 0, "crop_pct", f.CropPct, want, model.CropPct),
-		field.Check(f.Rounding == model.Rounding || f.Rounding == "", "rounding", f.Rounding, want, "that of Pillow"),
+		field.Check(slices.Equal(*f.Size, size) || slices.Equal(*f.Size, *unset.Size), "size", *f.Size, want, fmt.Sprintf("[%d, %d]", size[0], size[1])),
+		field.Check(*f.Filter == model.Filter || *f.Filter == *unset.Filter, "filter", *f.Filter, want, model.Filter),
+		field.Check(*f.Color == model.Color || *f.Color == *unset.Color, "color", *f.Color, want, model.Color),
+		field.Check(*f.CropPct == model.CropPct || *f.CropPct == 0, "crop_pct", *f.CropPct, want, model.CropPct),
+		field.Check(*f.Rounding == model.Rounding || *f.Rounding == "", "rounding", *f.Rounding, want, "that of Pillow"),
 	)
-	*f.size, *f.filter, *f.color, *f.Resizing = size, model.Filter, model.Color, Resizing{model.CropPct, model.Rounding}
+	*f.Size, *f.Filter, *f.Color, *f.CropPct, *f.Rounding = size, model.Filter, model.Color, model.CropPct, model.Rounding
 	return err
 }

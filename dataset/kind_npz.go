@@ -13,9 +13,11 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/arrays"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -36,7 +38,38 @@ type NPZ struct {
 // Kind returns "npz".
 func (*NPZ) Kind() string { return "npz" }
 
-func (z *NPZ) traits() traits { return traits{Description: Description{Path: z.Path}} }
+func (z *NPZ) descriptor() descriptor {
+	format := trait.Format{Name: source.NPY, Noun: "NumPy arrays", Extensions: source.Extensions[source.NPY], Read: z.Inputs}
+	return descriptor{
+		Set: trait.Set{Samples: trait.Arrays, Format: format, Fields: z.jobFields}, Description: Description{Path: z.Path},
+		open: z.open, detect: detectNPZ, rank: ownFormat,
+	}
+}
+
+func detectNPZ(ctx context.Context, p *probe) (*Guess, error) {
+	if p.info == nil || !source.IsArrays(p.file) || source.TableIn(p.file) != "" {
+		return nil, nil
+	}
+	a, err := guess.Arrays(ctx, p.file, p.path, p.Target)
+	if err != nil {
+		return nil, err
+	}
+	return &Guess{
+		Spec:  &NPZ{Path: p.path, X: a.X, Y: a.Y, XTest: a.XTest, YTest: a.YTest, Classes: a.Classes, Scale: a.Scale},
+		Notes: []string{fmt.Sprintf("Array %s is assumed to be the input, and %s the target", a.X, a.Y)},
+	}, nil
+}
+
+func (z *NPZ) jobFields(bool) trait.Fields {
+	f := trait.Path(z.Path)
+	f.Add("x", z.X, "the input array")
+	f.Add("y", z.Y, "the target array")
+	f.Add("x_test", z.XTest, "the test set, used by dlnode eval")
+	f.Add("y_test", z.YTest, "")
+	f.Add("classes", z.Classes, "")
+	f.Add("scale", unless(z.Scale, 1), "inputs are divided by this value")
+	return f
+}
 
 // Validate implements [Spec].
 func (z *NPZ) Validate() error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -24,8 +25,8 @@ type Packed struct {
 // Kind returns "packed".
 func (*Packed) Kind() string { return "packed" }
 
-func (p *Packed) traits() traits {
-	return traits{Description: Description{Path: p.Path}, mayHoldOut: true}
+func (p *Packed) descriptor() descriptor {
+	return descriptor{Description: Description{Path: p.Path}, open: p.open, mayHoldOut: true, uncached: true}
 }
 
 // Validate implements [Spec].
@@ -47,6 +48,24 @@ func (p *Packed) open(ctx context.Context, env Env) (train, test Dataset, err er
 		return nil, nil, fmt.Errorf("%v/%s: %w", src, manifestName, err)
 	}
 	return openRemote(ctx, env, src, text, func(name string, _ manifestPart) string { return name })
+}
+
+// rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads. It doesn't quote the URL, which may
+// contain a token.
+func rejectURLs(spec Spec) error {
+	if _, packed := spec.(*Packed); packed {
+		return nil
+	}
+	v := reflect.ValueOf(spec).Elem()
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are no part of a job's canonical form
+		if isPath && strings.Contains(v.FieldByIndex(f.Index).String(), "://") {
+			return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
+				"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", name)
+		}
+	}
+	return nil
 }
 
 // remote returns the source of the packed data at a URL.
@@ -222,11 +241,9 @@ func openReplacement(ctx context.Context, spec Spec, env Env) (train, test Datas
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", env.Packed, err), Close(train, test))
 	}
-	switch spec.(type) {
-	case *CSV, *TextCSV, *Chats, *ImageFolder, *TextFolder, *NPZ: // the kinds that a release has packed without keys
-		if manifestOf(train).Keys == nil && !numerics.SplitByPosition.In(env.Numerics) {
-			env.log().Warn("the data was packed by an earlier release, and is split differently than its files; pack it again for new runs", "path", env.Packed)
-		}
+	oncePackedWithoutKeys := slices.Contains(strings.Fields("csv text_csv chats image_folder text_folder npz"), spec.Kind())
+	if oncePackedWithoutKeys && manifestOf(train).Keys == nil && !numerics.SplitByPosition.In(env.Numerics) {
+		env.log().Warn("the data was packed by an earlier release, and is split differently than its files; pack it again for new runs", "path", env.Packed)
 	}
 	return train, test, nil
 }

@@ -445,7 +445,7 @@ func TestOtherFilesAreRejectedUnread(t *testing.T) {
 		spec Spec
 		want string
 	}{{table, "not a text file"}, {&images, "not a tar"}, {&NPZ{Path: path, X: "x", Y: "y", Scale: 1}, "not a valid zip file"}} {
-		if _, _, err := c.spec.(opener).open(ended, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, _, err := descriptorOf(c.spec).open(ended, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.spec.Kind(), err, c.want)
 		}
 	}

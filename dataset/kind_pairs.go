@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 
+	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -51,7 +54,30 @@ func newPairs() *Pairs {
 // Kind returns "pairs".
 func (*Pairs) Kind() string { return "pairs" }
 
-func (p *Pairs) clone() Spec { return new(*p) }
+func (p *Pairs) descriptor() descriptor {
+	d := p.describe()
+	d.Set = trait.Set{Samples: trait.Pairs, Length: &p.MaxLen, Prompt: p.Query, Fields: p.jobFields}
+	d.open, d.adopts, d.rows = p.open, allIf((*Preprocess).Embeds), p.tableSource
+	d.forPath, d.openFor, d.detect, d.rank = p.forPath, p.openFor, detectPairs, pairedTexts
+	return d
+}
+
+func (p *Pairs) jobFields(bool) trait.Fields {
+	f := p.fields()
+	f.Add("query", p.Query, "")
+	f.Add("document", p.Document, "")
+	f.Add("negatives", p.Negatives, "documents that the query should not find")
+	f.Add("maxlen", p.MaxLen, truncationComment)
+	if p.Score != "" {
+		f.Add("score", p.Score, "")
+		f.Add("max_score", p.MaxScore, "stands for a cosine of 1")
+	} else {
+		f.Suggest(`query_prompt: "query: " # if the model's card asks for prompts that its files lack, as that of E5 does`)
+		f.Suggest(`document_prompt: "passage: "`)
+	}
+	addSplit(&f, p.TestSplit, p.OnBroken)
+	return f
+}
 
 // Validate implements [Spec].
 func (p *Pairs) Validate() error {
@@ -91,10 +117,8 @@ func (p *Pairs) tableSource(env Env, other *Other) (*source.Table, error) {
 	return p.sourceFor(tableUse{roles: RowRoles{SplitByGroup: p.Query}, jsonFields: true}, env, other)
 }
 
-func (*Pairs) accepts(steps *Preprocess) bool { return steps.Embeds() }
-
 func (p *Pairs) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
-	if !p.accepts(o.steps()) {
+	if !o.steps().Embeds() {
 		return nil, nil, o.wrongKind("pairs for an embedding model")
 	}
 	return decodeRecords(ctx, env, o, nil, func(ctx context.Context, w *setWriter, rows *source.Records) error {
@@ -107,9 +131,112 @@ func (p *Pairs) openFor(ctx context.Context, env Env, o *Other) (train, test Dat
 	})
 }
 
-// forPath returns the spec for evaluating a model on another table.
-func (p *Pairs) forPath(path string) *Pairs {
+func (p *Pairs) forPath(o *Other, path string, _ Spec) Spec {
+	if o.Like.samples() != trait.Pairs {
+		return nil
+	}
 	spec := *p
 	spec.Table = p.at(path)
 	return &spec
+}
+
+// detectPairs takes a table for pairs if the user asks for such a task, or if the table has no target or an unlikely one.
+func detectPairs(ctx context.Context, p *probe) (*Guess, error) {
+	switch {
+	case p.rows == nil || p.Input == languageInput:
+		return nil, nil
+	case p.Task == pairs.Retrieval || p.Task == pairs.Similarity:
+		g, _, err := newPairs().guess(ctx, *p.rows, p.Task, p)
+		return g, err
+	case p.Task != "" || p.Input != "text":
+		return nil, nil
+	}
+	labeled, labeledErr := p.labeled()
+	lacksTarget := p.Embeds && errors.Is(labeledErr, guess.ErrNoTarget)
+	spec := newPairs()
+	g, survey, pairsErr := spec.guess(ctx, *p.rows, pairs.Retrieval, p)
+	if pairsErr != nil {
+		if survey != nil && lacksTarget {
+			p.alsoFailed = fmt.Sprint("\nFor retrieval: ", pairsErr)
+		}
+		return nil, nil
+	}
+	target, columns := "", spec.columns()
+	if labeled != nil && len(labeled.Targets) == 1 {
+		target = labeled.Targets[0]
+	}
+	switch {
+	case p.Prompt != "", lacksTarget, labeled == nil && columns.HaveUsualNames():
+		return g, nil
+	case labeled == nil, p.Target == "" && survey.IsJudged(columns):
+	case columns.HaveUsualNames() && !labeled.rows.Header: // the other reading takes these names for a record
+		return g, nil
+	case !p.Embeds:
+	case survey.IsSearch(columns, target):
+		task := "classification"
+		if len(labeled.Texts) == 2 {
+			task = "cross-encoder"
+		}
+		g.Notes = append(g.Notes, fmt.Sprintf("To predict column %s instead, use --task %s", target, task))
+		return g, nil
+	case columns.HaveUsualNames() || survey.HasLongDocuments(columns):
+		p.note("To train embeddings with which each %s finds its %s, use --task retrieval", columns.Query, columns.Document)
+	}
+	return nil, nil
+}
+
+// guess sets the fields of p for a task on a table. survey is nil if the table cannot be read.
+func (p *Pairs) guess(ctx context.Context, rows Table, task string, known *probe) (_ *Guess, survey *pairs.Survey, err error) {
+	src, err := rows.records(known.env)
+	if err != nil {
+		return nil, nil, err
+	}
+	src.Skip = true // invalid rows are reported when the data is opened
+	err = src.With(ctx, func(r *source.Records) (err error) {
+		survey, err = pairs.Look(ctx, r)
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if rows.Header && survey.LacksHeader() {
+		rows.Header = false
+		return p.guess(ctx, rows, task, known)
+	}
+	given := pairs.Columns{Query: known.Prompt, Document: known.Target}
+	if task == pairs.Similarity {
+		given = pairs.Columns{Query: known.Prompt, Score: known.Target}
+	}
+	columns, err := survey.Guess(task, given)
+	if err != nil {
+		return nil, survey, fmt.Errorf("%s: %w", rows.Path, err)
+	}
+	p.Table = rows
+	return &Guess{Spec: p, Notes: []string{p.adopt(columns, survey)}}, survey, nil
+}
+
+// adopt sets the columns, and describes their roles.
+func (p *Pairs) adopt(c pairs.Columns, survey *pairs.Survey) string {
+	p.Query, p.Document, p.Negatives, p.Score = c.Query, c.Document, c.Negatives, c.Score
+	p.MaxScore = max(p.MaxScore, survey.MaxScore(c))
+	if p.Score != "" {
+		return fmt.Sprintf("Column %s, divided by %v, is taken for the cosine of columns %s and %s", p.Score, p.MaxScore, p.Query, p.Document)
+	}
+	return fmt.Sprintf("Column %s is taken for the queries, and column %s for the documents that they should find", p.Query, p.Document)
+}
+
+// within returns the spec for evaluating on a table, which may have other columns than that of the job, or those of the other task.
+func (p *Pairs) within(ctx context.Context, w *setWriter, rows *source.Records) (*Pairs, error) {
+	survey, err := pairs.Look(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	columns, err := survey.Like(p.columns())
+	own := *p
+	own.TestSplit = 0
+	roles := own.adopt(columns, survey)
+	if own.Query != p.Query || own.Document != p.Document || own.Score != p.Score {
+		w.Note("%s", roles)
+	}
+	return &own, err
 }

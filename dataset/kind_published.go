@@ -19,8 +19,8 @@ func (*MNIST) Kind() string { return "mnist" }
 // Validate returns nil.
 func (*MNIST) Validate() error { return nil }
 
-func (*MNIST) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return mnist().openIDX(ctx, env)
+func (*MNIST) descriptor() descriptor {
+	return descriptor{open: mnist().openIDX, uncached: true, blank: mnist().blank(60_000, 28, 28)}
 }
 
 // FashionMNIST is Zalando's dataset of clothing images, in the same format as MNIST. It contains 60,000 training images and 10,000
@@ -33,8 +33,8 @@ func (*FashionMNIST) Kind() string { return "fashion_mnist" }
 // Validate returns nil.
 func (*FashionMNIST) Validate() error { return nil }
 
-func (*FashionMNIST) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	return fashionMNIST().openIDX(ctx, env)
+func (*FashionMNIST) descriptor() descriptor {
+	return descriptor{open: fashionMNIST().openIDX, uncached: true, blank: fashionMNIST().blank(60_000, 28, 28)}
 }
 
 // openIDX opens a dataset of four IDX files.
@@ -104,12 +104,12 @@ type IMDb struct {
 // Kind returns "imdb".
 func (*IMDb) Kind() string { return "imdb" }
 
-func (d *IMDb) clone() Spec { return new(*d) }
-
-func (d *IMDb) traits() traits {
-	t := d.TextFolder.traits()
-	t.PathOptional, t.mayHoldOut = true, false
-	return t
+func (d *IMDb) descriptor() descriptor {
+	own := published(d.TextFolder.descriptor(), d.open)
+	if d.Path == "" && d.MaxLen > 0 {
+		own.blank = imdb().blank(25_000, d.MaxLen)
+	}
+	return own
 }
 
 // newIMDb lists the classes, since the archive has a third folder of unlabeled reviews.
@@ -154,12 +154,13 @@ type CatsVsDogs struct {
 // Kind returns "cats_vs_dogs".
 func (*CatsVsDogs) Kind() string { return "cats_vs_dogs" }
 
-func (d *CatsVsDogs) clone() Spec { return new(*d) }
-
-func (d *CatsVsDogs) traits() traits {
-	t := d.ImageFolder.traits()
-	t.PathOptional, t.mayHoldOut = true, false
-	return t
+func (d *CatsVsDogs) descriptor() descriptor {
+	own := published(d.ImageFolder.descriptor(), d.open)
+	if d.Path == "" && len(d.Size) == 2 {
+		steps := d.steps()
+		own.blank = catsVsDogs().blank(25_000, steps.Height, steps.Width, steps.Channels())
+	}
+	return own
 }
 
 // Validate implements [Spec].
@@ -192,12 +193,13 @@ type TinyShakespeare struct {
 // Kind returns "tiny_shakespeare".
 func (*TinyShakespeare) Kind() string { return "tiny_shakespeare" }
 
-func (d *TinyShakespeare) clone() Spec { return new(*d) }
-
-func (d *TinyShakespeare) traits() traits {
-	t := d.Corpus.traits()
-	t.PathOptional = true
-	return t
+func (d *TinyShakespeare) descriptor() descriptor {
+	own := published(d.Corpus.descriptor(), d.open)
+	own.mayHoldOut, own.openFor = true, nil // Corpus.openFor would not download the text
+	if n := d.SequenceLength; d.Path == "" && d.Tokenizer == byCharacter && n > 0 {
+		own.blank = placeholder{Info{Name: d.Kind(), Input: []int{n}, Target: n, Sequence: true, Classes: 65}, max(1, 1_115_393/n)}
+	}
+	return own
 }
 
 // Validate implements [Spec].
@@ -209,11 +211,6 @@ func (d *TinyShakespeare) open(ctx context.Context, env Env) (train, test Datase
 		return nil, nil, err
 	}
 	return c.openAs(ctx, env, d)
-}
-
-// openFor replaces that of Corpus, which would not download the text.
-func (*TinyShakespeare) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
-	return o.openRaw(ctx, env)
 }
 
 // tinyShakespeare lists the checksum of the file in Karpathy's char-rnn repository.
@@ -228,39 +225,23 @@ func tinyShakespeare() Entry {
 	}
 }
 
+// published converts the descriptor of a kind to the descriptor of a published dataset that embeds the kind.
+func published(d descriptor, open func(context.Context, Env) (train, test Dataset, err error)) descriptor {
+	d.open, d.PathOptional, d.mayHoldOut = open, true, false
+	d.detect, d.Fields = nil, nil
+	return d
+}
+
 // Blank returns an all-zero placeholder with the shapes of a built-in dataset, so that a model can be built before the files are
 // downloaded. ok is false if the shapes depend on the files.
 func Blank(spec Spec) (d Dataset, ok bool) {
-	info, samples := Info{Name: spec.Kind(), Target: 1}, 0
-	switch s := spec.(type) {
-	case *MNIST, *FashionMNIST:
-		info.Input, samples = []int{28, 28}, 60_000
-	case *CIFAR10, *CIFAR100:
-		info.Input, samples = []int{32, 32, 3}, 50_000
-	case *IMDb:
-		if s.Path == "" && s.MaxLen > 0 {
-			info.Input, samples = []int{s.MaxLen}, 25_000
-		}
-	case *CatsVsDogs:
-		if s.Path == "" {
-			steps := s.steps()
-			info.Input, samples = []int{steps.Height, steps.Width, steps.Channels()}, 25_000
-		}
-	case *TinyShakespeare:
-		if s.Path == "" && s.Tokenizer == byCharacter && s.SequenceLength > 0 {
-			info.Input, info.Target, info.Sequence, info.Classes = []int{s.SequenceLength}, s.SequenceLength, true, 65
-			return placeholder{info, max(1, 1_115_393/s.SequenceLength)}, true
-		}
-	}
-	if samples == 0 {
-		return nil, false
-	}
-	entry, err := lookup(spec.Kind())
-	if err != nil {
-		return nil, false
-	}
-	info.ClassNames, info.Classes = entry.ClassNames, len(entry.ClassNames)
-	return placeholder{info, samples}, true
+	d = descriptorOf(spec).blank
+	return d, d != nil
+}
+
+// blank returns the placeholder for some samples of a shape, with the classes of e.
+func (e Entry) blank(samples int, shape ...int) Dataset {
+	return placeholder{Info{Name: e.Name, Input: shape, Target: 1, Classes: len(e.ClassNames), ClassNames: e.ClassNames}, samples}
 }
 
 // placeholder is a dataset whose samples are all zero and of class 0.

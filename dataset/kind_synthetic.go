@@ -33,6 +33,8 @@ const (
 // Kind returns "synthetic".
 func (s *Synthetic) Kind() string { return "synthetic" }
 
+func (s *Synthetic) descriptor() descriptor { return descriptor{open: s.open, uncached: true} }
+
 // Validate implements [Spec].
 func (s *Synthetic) Validate() error {
 	most := maxSyntheticValues / max(1, s.Features)

@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tagged"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -32,7 +33,22 @@ func newTagged() *Tagged { return &Tagged{Table: tableDefaults(), MaxLen: 128} }
 // Kind returns "tagged".
 func (*Tagged) Kind() string { return "tagged" }
 
-func (t *Tagged) clone() Spec { return new(*t) }
+func (t *Tagged) descriptor() descriptor {
+	d := t.describe()
+	d.Set = trait.Set{Samples: trait.Tagged, Length: &t.MaxLen, Fields: t.jobFields}
+	d.open, d.adopts, d.rows = t.open, t.acceptedPart, t.tableSource
+	d.forPath, d.openFor, d.detect, d.rank = t.forPath, t.openFor, detectTagged, ownFormat
+	return d
+}
+
+func (t *Tagged) jobFields(bool) trait.Fields {
+	f := t.fields()
+	f.Add("text", t.Text, "the column of words or texts")
+	f.Add("tags", t.Tags, "the column of tags or spans")
+	f.Add("maxlen", t.MaxLen, "texts with more tokens are split into windows")
+	addSplit(&f, t.TestSplit, t.OnBroken)
+	return f
+}
 
 // Validate implements [Spec].
 func (t *Tagged) Validate() error {
@@ -65,8 +81,10 @@ func (t *Tagged) acceptedPart(m *Preprocessing) *Preprocessing {
 	return m.forTexts(text.Options{MaxLen: t.MaxLen})
 }
 
-// forPath returns the spec for evaluating a model on other files.
-func (t *Tagged) forPath(path string) *Tagged {
+func (t *Tagged) forPath(o *Other, path string, _ Spec) Spec {
+	if !o.Like.Tagged() {
+		return nil
+	}
 	spec := *t
 	spec.Table = t.at(path)
 	spec.Encoding = ""
@@ -83,29 +101,31 @@ func (*Tagged) openFor(ctx context.Context, env Env, o *Other) (train, test Data
 // entitiesTask is the [Hints.Task] for tagged texts.
 const entitiesTask = "entities"
 
-// guessTagged returns the guess for tagged texts. For other data it returns nil, and a note if those have entities too. Files that can't
-// be read count as other data, whose reader reports them.
-func guessTagged(ctx context.Context, path string, known Hints, env Env) (g *Guess, notes []string) {
-	asked := known.Task == entitiesTask
-	otherModel := known.Input == languageInput && filepath.Ext(path) != ".conll" || known.Input == "image"
-	if !asked && (known.Task != "" || otherModel) {
+// detectTagged leaves a note if other data has entities too. Files that can't be read count as other data, whose reader reports them.
+func detectTagged(ctx context.Context, p *probe) (*Guess, error) {
+	asked := p.Task == entitiesTask
+	otherModel := (p.Input == languageInput && filepath.Ext(p.path) != ".conll") || p.Input == "image"
+	if !asked && (p.Task != "" || otherModel) {
 		return nil, nil
 	}
 	spec := newTagged()
-	spec.Path, spec.Encoding, spec.Where, spec.Tags = path, known.Encoding, known.Where, known.Target
+	spec.Path, spec.Encoding, spec.Where, spec.Tags = p.path, p.Encoding, p.Where, p.Target
 	var found *tagged.Found
-	if src, err := spec.source(env); err == nil {
+	if src, err := spec.source(p.env); err == nil {
 		found = spec.reading(src).Detect(ctx, src.Path)
 	}
 	switch {
 	case found == nil && !asked:
 		return nil, nil
-	case found == nil:
-	case found.Label != "" && !asked && known.Target == "":
-		return nil, []string{fmt.Sprintf("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)}
-	default:
+	case !asked && found.Label != "" && p.Target == "":
+		p.note("Column %s marks entities; to learn those instead, use --task %s with a published encoder", found.Tags, entitiesTask)
+		return nil, nil
+	case p.Input == "":
+		return nil, fmt.Errorf("%s has texts with entities, which need a published encoder (add --from, with a model such as "+
+			"sentence-transformers/all-MiniLM-L6-v2, or name another column with --target)", p.path)
+	case found != nil:
 		spec.Text, spec.Tags, spec.Header = found.Text, found.Tags, !found.NoHeader
-		notes = []string{fmt.Sprintf("The texts are in column %s, and their entities in column %s; --target selects another column to learn", found.Text, found.Tags)}
+		p.note("The texts are in column %s, and their entities in column %s; --target selects another column to learn", found.Text, found.Tags)
 	}
-	return &Guess{Spec: spec, Notes: notes}, nil
+	return &Guess{Spec: spec}, nil
 }

@@ -33,8 +33,8 @@ func openTagged(t *testing.T, content string) (Dataset, error) {
 	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	g, _ := guessTagged(t.Context(), path, Hints{Input: "text"}, env)
-	if g == nil {
+	g, err := GuessSpec(t.Context(), path, Hints{Input: "text"}, env)
+	if err != nil || g.Spec.Kind() != "tagged" {
 		return nil, errors.New("other data")
 	}
 	spec := g.Spec.(*Tagged)

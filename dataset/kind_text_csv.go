@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -35,12 +36,32 @@ type TextCSV struct {
 // Kind returns "text_csv".
 func (*TextCSV) Kind() string { return "text_csv" }
 
-func (t *TextCSV) clone() Spec { return new(*t) }
+func (t *TextCSV) descriptor() descriptor {
+	d := t.describe()
+	d.Set, d.ByTime = trait.Set{Samples: trait.Texts, Text: &t.Options, Fields: t.jobFields}, t.SplitByTime != ""
+	d.open, d.adopts, d.followsLoss, d.rows = t.open, t.acceptedPart, t.followsLoss, t.tableSource
+	d.forPath, d.openFor, d.detect, d.rank = t.forPath, t.openFor, detectTextCSV, labeledData
+	return d
+}
 
-func (t *TextCSV) traits() traits {
-	own := t.Table.traits()
-	own.ByTime = t.SplitByTime != ""
-	return own
+func detectTextCSV(_ context.Context, p *probe) (*Guess, error) {
+	t, err := p.labeled()
+	if t == nil || !t.OnlyText {
+		return nil, err
+	}
+	g := t.guess(&TextCSV{Table: t.rows, RowRoles: t.roles(), Text: t.Texts[0], Label: t.Targets[0], Options: t.TextOptions})
+	g.loss = t.Losses[t.Targets[0]]
+	return g, nil
+}
+
+func (t *TextCSV) jobFields(published bool) trait.Fields {
+	f := t.fields()
+	f.Add("text", t.Text, "the text column")
+	f.Add("label", t.Label, "the column to predict")
+	addTextOptions(&f, &t.Options, published)
+	t.RowRoles.addTo(&f)
+	addSplit(&f, t.TestSplit, t.OnBroken)
+	return f
 }
 
 func newTextCSV() *TextCSV {
@@ -93,8 +114,16 @@ func (*TextCSV) followsLoss(version int) bool { return !numerics.TextLabelsAreCl
 
 func (t *TextCSV) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(t.Options) }
 
-// forPath returns the spec for evaluating a model on another table.
-func (t *TextCSV) forPath(path string) *TextCSV {
+// forPath also takes a directory or a zip file of tables, if the model was trained on a table.
+func (t *TextCSV) forPath(o *Other, path string, job Spec) Spec {
+	isTable := isTextTable(path)
+	if job == t && !isTable {
+		_, notFound := source.FindFiles(path)
+		isTable = notFound == nil && (!source.IsArchive(path) || strings.HasSuffix(strings.ToLower(path), ".zip"))
+	}
+	if o.Like.samples() != trait.Texts || !isTable {
+		return nil
+	}
 	spec := newTextCSV()
 	spec.Table, spec.Text, spec.Label, spec.SampleWeight = t.at(path), t.Text, t.Label, t.SampleWeight
 	return spec

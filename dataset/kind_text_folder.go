@@ -16,6 +16,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -30,12 +31,28 @@ type TextFolder struct {
 // Kind returns "text_folder".
 func (*TextFolder) Kind() string { return "text_folder" }
 
-func (f *TextFolder) clone() Spec { return new(*f) }
+func (f *TextFolder) descriptor() descriptor {
+	d := f.describe(folder.Texts)
+	d.Set, d.encoding = trait.Set{Samples: trait.Texts, Text: &f.Options, Fields: f.jobFields}, &f.Encoding
+	d.open, d.adopts, d.forPath, d.openFor, d.detect = f.open, f.acceptedPart, f.forPath, f.openFor, detectTextFolder
+	return d
+}
 
-func (f *TextFolder) traits() traits {
-	t := f.Folder.traits()
-	t.encoding = &f.Encoding
-	return t
+func detectTextFolder(_ context.Context, p *probe) (*Guess, error) {
+	if p.texts == nil {
+		return nil, nil
+	}
+	spec := newTextFolder()
+	spec.Path, spec.TestSplit, spec.Options = p.path, guessedTestSplit, *p.texts
+	return &Guess{Spec: &spec}, nil
+}
+
+func (f *TextFolder) jobFields(published bool) trait.Fields {
+	fields := trait.Path(f.Path)
+	fields.Add("encoding", f.Encoding, "")
+	addTextOptions(&fields, &f.Options, published)
+	addSplit(&fields, f.TestSplit, f.OnBroken)
+	return fields
 }
 
 func newTextFolder() TextFolder { return TextFolder{Folder: folderDefaults(), Options: text.Default()} }
@@ -57,8 +74,6 @@ func checkEncoding(name string) error {
 	return field.Check(err == nil, "encoding", name, "the name of an encoding, such as utf-8, windows-1252 or shift_jis")
 }
 
-func (f *TextFolder) folder() (*Folder, folder.Kind) { return &f.Folder, folder.Texts }
-
 func (f *TextFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
 	own := *f
 	if own.Options, err = withTokenizer(env, f.Options); err != nil {
@@ -68,6 +83,15 @@ func (f *TextFolder) open(ctx context.Context, env Env) (train, test Dataset, er
 }
 
 func (f *TextFolder) acceptedPart(m *Preprocessing) *Preprocessing { return m.forTexts(f.Options) }
+
+func (*TextFolder) forPath(o *Other, path string, _ Spec) Spec {
+	if o.Like.samples() != trait.Texts || isTextTable(path) {
+		return nil
+	}
+	spec := newTextFolder()
+	spec.Path, spec.OnBroken = path, "skip"
+	return &spec
+}
 
 func (*TextFolder) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
 	if o.steps().Text == nil {

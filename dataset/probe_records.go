@@ -18,8 +18,16 @@ import (
 // languageInput is the [Hints.Input] of a language model.
 const languageInput = "language"
 
-// guessRecords returns the guess for the records that a language model is trained on: chats, or else documents.
-func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Guess, err error) {
+// languageRecords describes the records that a language model is trained on: chats, or else documents.
+type languageRecords struct {
+	text    string // the key of the documents; "" for chats
+	keys    ChatKeys
+	notes   []string // explain keys that are not the usual ones
+	lengths []int    // as Guess.ChatLengths
+	count   int      // of the records, valid or not
+}
+
+func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *languageRecords, err error) {
 	rows.OnBroken = "skip" // they are reported when the data is opened
 	src, err := rows.records(env)
 	if err != nil {
@@ -33,18 +41,18 @@ func guessRecords(ctx context.Context, rows Table, known Hints, env Env) (g *Gue
 		if g, err = guessKeys(keys, rows.Path, known); err != nil {
 			return err
 		}
-		g.records = r.Failures.Total - r.Omitted
-		if spec, ok := g.Spec.(*Chats); ok && known.Model != nil {
-			g.ChatLengths, err = measureChats(ctx, r, spec.mapping(), known.Model)
+		g.count = r.Failures.Total - r.Omitted
+		if g.text == "" && known.Model != nil {
+			g.lengths, err = measureChats(ctx, r, g.keys.mapping(), known.Model)
 		}
 		return err
 	})
 	return g, err
 }
 
-// guessKeys returns the guess for records with a header.
-func guessKeys(header []string, path string, known Hints) (*Guess, error) {
-	g := &Guess{}
+// guessKeys finds the keys to read among those of a header.
+func guessKeys(header []string, path string, known Hints) (*languageRecords, error) {
+	g := &languageRecords{}
 	keys, err := chat.Keys{Prompt: columnList(known.Prompt, header), Completion: known.Target}.Resolve(header)
 	if m := known.Model; m != nil && m.Model != nil && strings.Contains(m.Model.Template, "</think>") {
 		keys.Reasoning = chat.ReasoningKey(chat.Others(header, keys.OfRecord()...))
@@ -57,9 +65,7 @@ func guessKeys(header []string, path string, known Hints) (*Guess, error) {
 		case known.Prompt != "":
 			return nil, fmt.Errorf("%s: the keys are %s (name that of the answer with --target)", path, diag.List(header))
 		case text != "" && (keys.Completion == "" || strings.EqualFold(keys.Completion, text)):
-			spec := newCorpus()
-			spec.Path, spec.Text, spec.SequenceLength = path, text, guessedSequence
-			return &Guess{Spec: spec}, nil
+			return &languageRecords{text: text}, nil
 		case slices.Contains(header, "source") && slices.Contains(header, "target") && (keys.Completion == "" || keys.Completion == "target"):
 			keys.Prompt, keys.Completion = []string{"source"}, "target"
 		case keys.Completion == "" && len(others) == 2:
@@ -71,16 +77,14 @@ func guessKeys(header []string, path string, known Hints) (*Guess, error) {
 		default:
 			return nil, fmt.Errorf("%s: %w; dlnode init --target names the key of the answer, and --prompt that of the question", path, err)
 		}
-		g.Notes = []string{fmt.Sprintf("The prompt is assumed to be in %q, and the answer in %q", keys.Prompt[0], keys.Completion)}
+		g.notes = []string{fmt.Sprintf("The prompt is assumed to be in %q, and the answer in %q", keys.Prompt[0], keys.Completion)}
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if key := chat.ReasoningKey(chat.Others(header, keys.OfRecord()...)); key != "" && keys.Reasoning == "" {
-		g.Notes = append(g.Notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add reasoning: %s to the job's chats", key))
+		g.notes = append(g.notes, fmt.Sprintf("The model has no format for reasoning; to train on it anyway, add reasoning: %s to the job's chats", key))
 	}
-	spec := newChats()
-	spec.Path, spec.Where, spec.ChatKeys = path, known.Where, chatKeysOf(keys)
-	g.Spec = spec
+	g.keys = chatKeysOf(keys)
 	return g, nil
 }
 

@@ -24,11 +24,11 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 	if other != nil {
 		spec = other.Spec
 	}
-	switch s := spec.(type) {
-	case tableSpec:
-		return s.tableSource(env, other)
-	case folderSpec:
-		src, err := folderSource(ctx, s, env)
+	switch d := descriptorOf(spec); {
+	case d.rows != nil:
+		return d.rows(env, other)
+	case d.folder != nil:
+		src, err := d.folder.source(ctx, spec, d.files, env)
 		if err == nil && other != nil {
 			src.Model = match.NewClasses(other.Like.ClassNames, other.Like.Classes)
 			src.Part = other.Part
@@ -36,11 +36,6 @@ func sourceOf(ctx context.Context, spec Spec, env Env) (source.Source, error) {
 		return src, err
 	}
 	return nil, nil
-}
-
-// tableSpec is a spec whose records are the rows of a table. other is nil unless they are read for an evaluation.
-type tableSpec interface {
-	tableSource(env Env, other *Other) (*source.Table, error)
 }
 
 // tableUse says how a kind reads the rows of its table.

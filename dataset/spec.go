@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 )
 
@@ -18,56 +17,11 @@ type Spec interface {
 	Validate() error
 }
 
-// opener is implemented by all kinds of this package, besides Spec. open is called for valid specs only. A kind may also have traits (see
-// traitsOf) and followsLoss, and be a cloner, a tableSpec or folderSpec, a wholeAccepter or partAccepter, and an otherOpener.
-type opener interface {
-	open(ctx context.Context, env Env) (train, test Dataset, err error)
-}
-
-// Kinds returns the kinds that [NewSpec] accepts, in display order.
-func Kinds() []string {
-	return mapped(all, func(make func() Spec) string { return make().Kind() })
-}
-
-// all has a constructor for each kind, which sets its defaults. To add a kind, write its type in a new file and add a line here;
-// docs/guides/adding-a-layer.md lists the other steps.
-var all = []func() Spec{
-	func() Spec { return &MNIST{} },
-	func() Spec { return &FashionMNIST{} },
-	func() Spec { return &CIFAR10{} },
-	func() Spec { return &CIFAR100{} },
-	func() Spec { return &Files{Classes: 10} },
-	func() Spec { f := newImageFolder(256, 256); return &f },
-	func() Spec { return &CatsVsDogs{newImageFolder(150, 150)} },
-	func() Spec { f := newTextFolder(); return &f },
-	func() Spec { return newIMDb() },
-	func() Spec { return newTextCSV() },
-	func() Spec { return newPairs() },
-	func() Spec { return newTagged() },
-	func() Spec { return newCorpus() },
-	func() Spec { return &TinyShakespeare{*newCorpus()} },
-	func() Spec { return newChats() },
-	func() Spec { return newCSV() },
-	func() Spec { return &NPZ{X: "x_train", Y: "y_train", Classes: 10, Scale: 1} },
-	func() Spec { return &Packed{} },
-	func() Spec { return &Synthetic{Samples: 1024, TestSamples: 256, Features: 16, Classes: 4, Seed: 1} },
-}
-
-// NewSpec returns a new Spec of a kind with its default values. It returns false for an unknown kind.
-func NewSpec(kind string) (Spec, bool) {
-	for _, make := range all {
-		if spec := make(); spec.Kind() == kind {
-			return spec, true
-		}
-	}
-	return nil, false
-}
-
 // Open validates a spec, downloads the dataset if necessary, and loads and checks it. test is nil if there is no test set. It
 // returns an error for a Spec type that is defined in another package.
 func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err error) {
-	o, known := spec.(opener)
-	if !known {
+	open := descriptorOf(spec).open
+	if open == nil {
 		return nil, nil, fmt.Errorf("dataset: unsupported spec %q (%T), expected one of: %s",
 			spec.Kind(), spec, strings.Join(Kinds(), ", "))
 	}
@@ -80,7 +34,7 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 	case env.Packed != "":
 		train, test, err = openReplacement(ctx, spec, env)
 	default:
-		if train, test, err = o.open(ctx, env); err != nil {
+		if train, test, err = open(ctx, env); err != nil {
 			err = cmp.Or(rejectURLs(spec), err)
 		}
 	}
@@ -95,24 +49,6 @@ func Open(ctx context.Context, spec Spec, env Env) (train, test Dataset, err err
 	return train, test, nil
 }
 
-// rejectURLs returns an error if a path of the spec's data is a URL, which only [Packed] reads. It doesn't quote the URL, which may
-// contain a token.
-func rejectURLs(spec Spec) error {
-	if _, packed := spec.(*Packed); packed {
-		return nil
-	}
-	v := reflect.ValueOf(spec).Elem()
-	for _, f := range reflect.VisibleFields(v.Type()) {
-		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
-		isPath := f.Tag.Get("json") == "-" && name != "tokenizer" // paths are no part of a job's canonical form
-		if isPath && strings.Contains(v.FieldByIndex(f.Index).String(), "://") {
-			return fmt.Errorf("%s is a URL, but only packed data is read from URLs: download the data, and use the local path; "+
-				"to serve it to other machines, run 'dlnode data pack', upload the result, and pass its URL to --data", name)
-		}
-	}
-	return nil
-}
-
 // HeldOut returns the number of samples at the end of a training set that come from a validation folder or file.
 func HeldOut(train Dataset) int {
 	switch d := train.(type) {
@@ -125,7 +61,7 @@ func HeldOut(train Dataset) int {
 }
 
 // MayHoldOut reports whether data of the spec's kind can include a validation set. [HeldOut] reports whether it does.
-func MayHoldOut(s Spec) bool { return traitsOf(s).mayHoldOut }
+func MayHoldOut(s Spec) bool { return descriptorOf(s).mayHoldOut }
 
 // Description holds the properties that several kinds of data have. Those that a kind lacks are zero.
 type Description struct {
@@ -139,7 +75,7 @@ type Description struct {
 
 // Describe returns the description of a spec. It reads no files. The result is zero for a nil Spec and for an [Other].
 func Describe(spec Spec) Description {
-	t := traitsOf(spec)
+	t := descriptorOf(spec)
 	if t.testSplit != nil {
 		t.TestSplit = *t.testSplit
 	}
@@ -152,32 +88,9 @@ func WithoutTestSplit(spec Spec) Spec {
 	if Describe(spec).TestSplit == 0 {
 		return spec
 	}
-	spec = spec.(cloner).clone()
-	*traitsOf(spec).testSplit = 0
+	spec = clone(spec)
+	*descriptorOf(spec).testSplit = 0
 	return spec
-}
-
-// traits is what a kind with a path tells about itself.
-type traits struct {
-	Description      // without TestSplit
-	mayHoldOut  bool // see MayHoldOut
-
-	// The fields of the spec, or nil for those that it lacks. A kind with testSplit also has onBroken, and is a cloner.
-	testSplit          *float64
-	onBroken, encoding *string
-}
-
-// traitsOf returns the traits of a spec, which are zero unless it has that method.
-func traitsOf(spec Spec) traits {
-	if s, ok := spec.(interface{ traits() traits }); ok {
-		return s.traits()
-	}
-	return traits{}
-}
-
-// cloner is a spec that returns a shallow copy of itself. A kind that embeds another needs its own method.
-type cloner interface {
-	clone() Spec
 }
 
 // RowOrder holds the field that turns off shuffling before a split.

@@ -88,8 +88,8 @@ func decodeOnce(env Env, spec Spec, sources [sha256.Size]byte, read source.Versi
 
 // followsLoss reports whether the loss of the job decides if a target of the spec is a number or a class.
 func followsLoss(spec Spec, version int) bool {
-	s, ok := spec.(interface{ followsLoss(version int) bool })
-	return ok && s.followsLoss(version)
+	follows := descriptorOf(spec).followsLoss
+	return follows != nil && follows(version)
 }
 
 // hasInputs reports whether dir contains a dataset whose preprocessing, without its labels, is fitted.

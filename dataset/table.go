@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -51,10 +52,22 @@ func checkFilter(where string) error {
 	return field.Check(err == nil, "where", where, "COLUMN=VALUE, such as label=1 or rating=4,5")
 }
 
-// traits returns the traits of a kind that embeds t.
-func (t *Table) traits() traits {
+// describe returns the part of a descriptor that follows from embedding t.
+func (t *Table) describe() descriptor {
 	d := Description{Path: t.Path, Table: true, Where: t.Where}
-	return traits{Description: d, mayHoldOut: true, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding}
+	return descriptor{Description: d, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding, mayHoldOut: true}
+}
+
+// fields returns the fields that begin the data section of a first job.
+func (t *Table) fields() trait.Fields {
+	f := trait.Path(t.Path)
+	if !t.Header {
+		f.Add("header", false, "there is no header row; columns are named 1, 2, 3, …")
+	}
+	f.Add("delimiter", unless(t.Delimiter, "auto"), "the field separator")
+	f.Add("encoding", t.Encoding, "")
+	f.Add("where", t.Where, "selects the rows")
+	return f
 }
 
 // source returns the source of the rows.

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -26,6 +27,17 @@ func (r RowRoles) validate(targets []string) error {
 		field.Check(r.SplitByTime == "" || r.SplitByGroup == "", "split_by_group", r.SplitByGroup, "either split_by_time or split_by_group"),
 		field.Check(r.SampleWeight == "" || !slices.Contains(targets, r.SampleWeight), "sample_weight", r.SampleWeight, "a column other than the target"),
 		field.Check(r.MultiLabel == "" || len(targets) == 1, "multi_label", r.MultiLabel, "a single target column"))
+}
+
+// addTo appends the roles to the data section of a first job.
+func (r RowRoles) addTo(f *trait.Fields) {
+	if r.MultiLabel == tabular.MultiHot {
+		f.Add("multi_label", r.MultiLabel, "a row has 1 or 0 for each label")
+	} else {
+		f.Add("multi_label", r.MultiLabel, "a row can have several labels, in a list or with this separator")
+	}
+	f.Add("split_by_time", r.SplitByTime, "remove this to split the rows at random")
+	f.Add("split_by_group", r.SplitByGroup, "remove this if the model will be used for the same IDs")
 }
 
 // supported returns an error if a role or a text column is used with a numerics version that lacks them.

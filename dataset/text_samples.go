@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // labeledTexts encodes the labeled texts of a folder or table.
@@ -114,3 +115,18 @@ func warnOfTokens(w *setWriter, what string, s text.Stats, tok *text.Tokenizer) 
 		w.Warn("%s with special tokens, which the model does not read as text: %d, such as %q", what, s.Special.N, diag.Short(s.Special.Example))
 	}
 }
+
+// addTextOptions appends the tokenization to the data section of a first job.
+func addTextOptions(f *trait.Fields, o *text.Options, published bool) {
+	if published {
+		f.Add("maxlen", o.MaxLen, truncationComment)
+		return
+	}
+	if o.CharLevel {
+		f.Add("char_level", true, "each character is a token, because the language is written without spaces")
+	}
+	f.Add("num_words", o.NumWords, "vocabulary size; out-of-vocabulary words are skipped")
+	f.Add("maxlen", o.MaxLen, "longer texts are truncated at the start")
+}
+
+const truncationComment = "texts with more tokens are truncated"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/hub"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -93,9 +94,9 @@ func (b *baseModel) detect(ctx context.Context, path string, r Request) (*datase
 		if b.task != "" {
 			return nil, fmt.Errorf("%s and %s do not suit --task %s, which needs %s", r.From, path, b.task, recipe.Needs(b.task))
 		}
-		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataContents[g.Spec.Kind()], r.From, modelNeeds[base.Input])
+		return nil, fmt.Errorf("%s contains %s, but %s is %s", path, dataset.TraitsOf(g.Spec).Samples, r.From, modelNeeds[base.Input])
 	}
-	if _, pairs := g.Spec.(*dataset.Pairs); pairs {
+	if dataset.TraitsOf(g.Spec).Samples == trait.Pairs {
 		if b.Model, err = family.Open(b.files.Dir, family.Options{Head: family.Embedding, Absent: b.files.Absent}); err != nil {
 			return nil, err
 		}
@@ -131,10 +132,4 @@ var modelNeeds = map[recipe.Input]string{
 	recipe.Image:    "an image model, which needs images in one folder per class, or a table with image paths and one target column",
 	recipe.Text:     "a text encoder, which needs texts in one folder per class, or a table with one or two text columns and one target column",
 	recipe.Language: "a language model, which needs chats or unlabeled text",
-}
-
-// dataContents describes the kinds of data that dataset.GuessSpec detects.
-var dataContents = map[string]string{
-	"image_folder": "images", "corpus": "unlabeled text", "text_folder": "labeled texts", "text_csv": "labeled texts", "csv": "a table", "npz": "arrays",
-	"tagged": "texts with entities",
 }

@@ -10,8 +10,9 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/job"
 )
 
 // subject describes the dataset that a job is written for.
@@ -26,13 +27,67 @@ type subject struct {
 	Settings Settings
 }
 
-// fromScratch returns the text of a job that trains a randomly initialized network.
-func fromScratch(d subject) string {
-	b := &writer{}
-	if c, ok := d.Spec.(*dataset.Corpus); ok {
-		b.languageJob(d, c)
-		return b.String()
+// A firstJob is a job as values. The later decisions change these values, and the text is printed from the result.
+type firstJob struct {
+	subject
+	From string      // the name or directory of a published model; "" trains from scratch
+	Plan recipe.Plan // for that model
+
+	Batch   job.Batch
+	Shared  bool    // the microbatch is enlarged, since its samples share a prefix
+	Layout  *layout // for several machines; it replaces Batch
+	Lowered bool    // the learning rate is Method.RateInRounds
+}
+
+// fromScratch returns the job that trains a randomly initialized network.
+func fromScratch(d subject) firstJob {
+	batch := 16
+	if !d.isCorpus() {
+		batch = batchFor(d.Samples, kindOf(d))
 	}
+	return firstJob{subject: d, Batch: job.Batch{Global: batch, Microbatch: batch / 4}}
+}
+
+func (d subject) isCorpus() bool { return dataset.TraitsOf(d.Spec).Samples == trait.Corpus }
+
+// String returns the text of the job, without the settings.
+func (f firstJob) String() string {
+	b := &writer{published: f.From != ""}
+	switch {
+	case b.published:
+		b.tuningJob(f)
+	case f.isCorpus():
+		b.languageJob(f)
+	default:
+		b.networkJob(f)
+	}
+	return b.String()
+}
+
+// batch writes the batch and sync sections.
+func (b *writer) batch(f firstJob) {
+	if f.Lowered {
+		b.line("# The learning rate was lowered for rounds of local steps. Without them, use %s.", f.Plan.Method.Rate)
+	}
+	if f.Layout != nil {
+		b.layout(*f.Layout)
+		return
+	}
+	remark := fmt.Sprintf("enough microbatches for %d nodes", f.Batch.Microbatches())
+	if f.Shared {
+		remark = "a microbatch computes the shared prefix of its samples once; each node needs a microbatch"
+	} else if recipe.NeedsMicrobatch(f.Plan.Kind) {
+		remark = "the negatives of a query are the other documents of its microbatch"
+	}
+	b.line("batch: {global: %d, microbatch: %d} # %s", f.Batch.Global, f.Batch.Microbatch, remark)
+	if f.Plan.Method.Quantized && !f.Shared { // if shared, few machines have work, and their exchange is short beside a large microbatch
+		b.line("%s", quantizedSync)
+	}
+}
+
+// networkJob writes the job for a standard network.
+func (b *writer) networkJob(f firstJob) {
+	d := f.subject
 	b.header(d, summary(d), fmt.Sprintf("To test:     dlnode eval runs/%s", d.Name))
 	b.data(d)
 	b.line("")
@@ -45,15 +100,14 @@ func fromScratch(d subject) string {
 	b.model(d, kind)
 	b.line("")
 	b.line("optimizer: %s", usual[kind].optimizer)
-	batch := batchFor(d.Samples, kind)
-	b.line("batch: {global: %d, microbatch: %d} # enough microbatches for %d nodes", batch, max(1, batch/4), min(batch, 4))
+	b.batch(f)
 	b.line("")
 	monitor := "loss"
 	if kind == texts && d.Info.Classes > 2 { // the loss of an overconfident model rises while its accuracy still improves
 		monitor = "accuracy"
 	}
 	b.line("# Early stopping ends training when the validation %s stops improving, and restores the best weights.", monitor)
-	epochs, patience := lengthFor(d.Samples, batch, kind)
+	epochs, patience := lengthFor(d.Samples, f.Batch.Global, kind)
 	b.line("epochs: %d", epochs)
 	if d.Held {
 		b.line("validation: {split: 0.2} # the dataset has its own validation set, which is used instead")
@@ -61,7 +115,6 @@ func fromScratch(d subject) string {
 		b.line("validation: {split: %v}", validationFor(d.Samples))
 	}
 	b.line("early_stopping: {monitor: val_%s, patience: %d, restore_best: true}", monitor, patience)
-	return b.String()
 }
 
 // kind is the modality of the samples.
@@ -115,7 +168,7 @@ func kindOf(d subject) kind {
 	input := inputs(d)[0].Shape // images come first
 	inColor := len(input) == 3 && input[2] == 3
 	switch {
-	case textOptions(d.Spec) != nil && len(input) == 1:
+	case dataset.TraitsOf(d.Spec).Text != nil && len(input) == 1:
 		return texts
 	case len(input) < 2, len(input) > 3, slices.Min(input[:2]) < smallestSide:
 		return tabular
@@ -123,21 +176,6 @@ func kindOf(d subject) kind {
 		return photos
 	}
 	return digits
-}
-
-// textOptions returns the options of a dataset's texts, or nil if it has none.
-func textOptions(spec dataset.Spec) *text.Options {
-	switch s := spec.(type) {
-	case *dataset.IMDb:
-		return &s.Options
-	case *dataset.TextFolder:
-		return &s.Options
-	case *dataset.TextCSV:
-		return &s.Options
-	case *dataset.CSV:
-		return s.TextOptions
-	}
-	return nil
 }
 
 // planOf returns the plan for training from scratch.

@@ -45,7 +45,7 @@ func TestDraftsFitTheirData(t *testing.T) {
 		"a few lines":       {Spec: prose, Info: dataset.Info{Input: []int{64}, Target: 64, Classes: 20, Sequence: true}, Samples: 1},
 		"no class at all":   {Spec: table, Info: dataset.Info{Input: []int{1}, Target: 2}, Samples: 50},
 	} {
-		written := fromScratch(subject{Data: d, Name: "a-run", File: "job.yaml", Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}})
+		written := fromScratch(subject{Data: d, Name: "a-run", File: "job.yaml", Notes: []string{"A note"}, Columns: []string{"a\nb: numbers"}}).String()
 		j, err := job.Parse("job.yaml", []byte(written))
 		if err != nil {
 			t.Errorf("%s: %v\n%s", name, err, written)

@@ -138,7 +138,7 @@ func (c Command) Open(ctx context.Context, write Writer, mayEdit func() bool) (f
 		return nil, err
 	}
 	f.text, f.Dir = string(text), cmp.Or(f.Dir, string(runDirOf(f.Job, f.JobFile)))
-	f.Prompt = promptOf(f.Job) // a successor to the job may not be able to infer it
+	f.Prompt = dataset.TraitsOf(f.Job.Data).Prompt // a successor to the job may not be able to infer it
 	return f, nil
 }
 
@@ -189,7 +189,7 @@ func (f *File) reuseJob(ctx context.Context, text string, mayEdit func() bool) e
 	if err != nil {
 		return err
 	}
-	if f.Prompt != "" && f.Prompt != promptOf(j) {
+	if f.Prompt != "" && f.Prompt != dataset.TraitsOf(j.Data).Prompt {
 		return f.otherJob("does not have the prompt " + f.Prompt)
 	}
 	changed, updated, err := f.changedSettings(text)
@@ -282,17 +282,6 @@ func (f *File) changedSettings(text string) (changed Settings, recorded string, 
 		}
 	}
 	return changed, strings.Replace(text, writtenWith+record, writtenWith+strings.Join(entries, " "), 1), nil
-}
-
-// promptOf returns the value of --prompt that a job corresponds to, or "".
-func promptOf(j *job.Job) string {
-	if pairs, ok := j.Data.(*dataset.Pairs); ok {
-		return pairs.Query
-	}
-	if chats, ok := j.Data.(*dataset.Chats); ok && chats.Prompt != nil {
-		return strings.Join(*chats.Prompt, ",")
-	}
-	return ""
 }
 
 func sameNumber(a, b string) bool {

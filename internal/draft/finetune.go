@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/recipe"
+	"github.com/dlnode/dlnode/job"
 )
 
 // quantizedSync is the sync section in which each microbatch is a virtual worker.
@@ -18,10 +19,13 @@ func ExportSuffix(base string) string {
 	return "-tuned/"
 }
 
-// fineTuning returns the text of a job that fine-tunes a published model. from is its name or directory.
-func fineTuning(d subject, from string, p recipe.Plan) string {
-	m := p.Method
-	b := &writer{published: true}
+// fineTuning returns the job that fine-tunes a published model. from is its name or directory.
+func fineTuning(d subject, from string, p recipe.Plan) firstJob {
+	return firstJob{subject: d, From: from, Plan: p, Batch: job.Batch{Global: p.Method.Batch, Microbatch: p.Method.Micro}}
+}
+
+func (b *writer) tuningJob(f firstJob) {
+	d, from, m := f.subject, f.From, f.Plan.Method
 	summary := m.Name + ". Replace the data with your own."
 	if d.Samples > 0 {
 		summary = fmt.Sprintf("%s, with %d training samples.", m.Name, d.Samples)
@@ -40,23 +44,19 @@ func fineTuning(d subject, from string, p recipe.Plan) string {
 	if m.Int8 {
 		b.line("precision: int8 # of the matrix products in training; the stored weights are not rounded")
 	}
-	b.objective(p)
+	b.objective(f.Plan)
+	if f.Lowered {
+		m.Rate = m.RateInRounds
+	}
 	b.line("optimizer: {adamw: {learning_rate: {schedule: linear, initial: %s, warmup_ratio: 0.1}}}", m.Rate)
-	remark := fmt.Sprintf("enough microbatches for %d nodes", (m.Batch+m.Micro-1)/m.Micro)
-	if recipe.NeedsMicrobatch(p.Kind) {
-		remark = "the negatives of a query are the other documents of its microbatch"
-	}
-	b.line("batch: {global: %d, microbatch: %d} # %s", m.Batch, m.Micro, remark)
-	if m.Quantized {
-		b.line("%s", quantizedSync)
-	}
+	b.batch(f)
 	b.line("epochs: %d", m.Epochs)
 	if m.StepsPerEpoch > 0 {
 		b.line("steps_per_epoch: %d # more than one pass over the few samples", m.StepsPerEpoch)
 	}
 	if m.Validation == 0 {
 		b.line("# validation: {split: 0.2} # measures the model, which then learns from fewer samples")
-		return b.String()
+		return
 	}
 	if d.Held {
 		b.line("validation: {split: %v} # the dataset has its own validation set, which is used instead", m.Validation)
@@ -66,5 +66,4 @@ func fineTuning(d subject, from string, p recipe.Plan) string {
 	if m.StopsEarly {
 		b.line("early_stopping: {monitor: val_loss, patience: %d, restore_best: true}", max(2, m.Epochs/4))
 	}
-	return b.String()
 }

@@ -14,7 +14,7 @@ func tuningJob(t *testing.T, d recipe.Data, m *family.Model) string {
 	t.Helper()
 	p, err := recipe.PlanFor(d, (&baseModel{Model: m}).describe())
 	check(t, err)
-	return fineTuning(subject{Name: "a", Data: d}, "a/b", p)
+	return fineTuning(subject{Name: "a", Data: d}, "a/b", p).String()
 }
 
 func TestTheMethodDependsOnTheModelAndOnTheSamplesPerClass(t *testing.T) {

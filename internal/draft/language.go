@@ -2,24 +2,25 @@ package draft
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/recipe"
 )
 
 // languageJob writes the job for a language model: a small transformer that trains in minutes on a laptop.
-func (b *writer) languageJob(d subject, c *dataset.Corpus) {
+func (b *writer) languageJob(f firstJob) {
 	const width, steps = 64, 100
-	p := planOf(d.Data)
+	d, p := f.subject, planOf(f.Data)
 	b.header(d, p.Summary, fmt.Sprintf("To generate: dlnode generate runs/%s%s --temperature 0.8", d.Name, promptFor(d.Info)))
 	b.line("data: # for text classification with one folder per class, use text_folder instead")
-	encoding := ""
-	if c.Encoding != "" {
-		encoding = ", encoding: " + quote(c.Encoding)
+	var entries []string
+	for _, field := range b.fieldsOf(d) {
+		entries = append(entries, entry(field))
 	}
-	b.line("  corpus: {path: %s%s, sequence_length: %d} # context length in characters", quotePath(c.Path), encoding, c.SequenceLength)
+	b.line("  %s: {%s} # context length in characters", d.Spec.Kind(), strings.Join(entries, ", "))
 	b.line("\nmodel: # for better results: embedding_dim 128, intermediate_dim 512, and four transformer_decoder layers")
-	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, c.SequenceLength, width)
+	b.line("  - token_and_position_embedding: {vocabulary_size: %d, sequence_length: %d, embedding_dim: %d, name: embedding}", d.Info.Classes, *dataset.TraitsOf(d.Spec).Length, width)
 	for range 2 {
 		b.line("  - transformer_decoder: {intermediate_dim: %d, num_heads: 4, activation: gelu, normalize_first: true}", 4*width)
 	}
@@ -30,7 +31,7 @@ func (b *writer) languageJob(d subject, c *dataset.Corpus) {
 	b.line("metrics: %s\n", list(p.Metrics))
 	b.line("optimizer: {adamw: {learning_rate: 0.003}}")
 	b.line("clip_norm: 1")
-	b.line("batch: {global: 16, microbatch: 4} # enough microbatches for 4 nodes")
+	b.batch(f)
 	b.line("epochs: 20")
 	b.line("steps_per_epoch: %d", steps)
 	if d.Samples < recipe.FewSequences {

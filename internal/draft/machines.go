@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -52,7 +51,6 @@ type Work struct {
 	Spread        float64 // the standard deviation of that among the samples, divided by it
 	BackboneFLOPs float64 // for the cached features of an average sample
 	Shared        bool    // the samples of a microbatch share much of their work
-	RateInRounds  string  // as in recipe.Method
 }
 
 // trainingSamples returns the number of samples that a job does not hold out.
@@ -194,38 +192,21 @@ func (r Request) plan(j *job.Job, w Work) layout {
 	return l
 }
 
-// batchField and syncField match a field of a job's text, with its indented lines and the comments above it.
-var (
-	batchField = regexp.MustCompile(`(?m)(^#.*\n)*^batch:.*\n( .*\n)*`)
-	syncField  = regexp.MustCompile(`(?m)(^#.*\n)*^sync:.*\n( .*\n)*`)
-)
-
-// forMachines rewrites the batch, the sync section and the learning rate of a job file for the machines. For one machine the text is
-// unchanged.
-func (r Request) forMachines(text string, w Work) (string, error) {
-	if r.Machines == 1 {
-		return text, nil
-	}
-	text, j, err := r.withSettings(text)
-	if err != nil {
-		return "", err
-	}
+// checkedPlan is plan. It fails if the user's batch size does not suit the layout.
+func (r Request) checkedPlan(j *job.Job, w Work) (layout, error) {
 	l := r.plan(j, w)
 	if l.localSteps > 0 && !l.dealt && l.batch.Global%l.workers != 0 {
-		return "", SettingError{fmt.Errorf("--%s: %d is not allowed (want a multiple of %d, the number of machines with work)", BatchSize, l.batch.Global, l.workers)}
+		return l, SettingError{fmt.Errorf("--%s: %d is not allowed (want a multiple of %d, the number of machines with work)", BatchSize, l.batch.Global, l.workers)}
 	}
-	b := &writer{}
-	if rate := Setting(text, LearningRate); l.localSteps > 1 && r.Settings[LearningRate] == "" && cmp.Or(w.RateInRounds, rate) != rate {
-		b.line("# The learning rate was lowered for rounds of local steps. Without them, use %s.", rate)
-		text = set(text, LearningRate, w.RateInRounds)
-	}
-	b.layout(l)
+	return l, nil
+}
 
-	text = syncField.ReplaceAllLiteralString(text, "")
-	if !batchField.MatchString(text) {
-		return "", fmt.Errorf("the job %s has no line that starts with \"batch:\"", j.Name)
-	}
-	return batchField.ReplaceAllLiteralString(text, b.String()), nil
+// layOut sets the layout and the learning rate of f for the machines. j is f with the settings.
+func (r Request) layOut(f *firstJob, j *job.Job, w Work) error {
+	l, err := r.checkedPlan(j, w)
+	m := f.Plan.Method
+	f.Layout, f.Lowered = &l, l.localSteps > 1 && r.Settings[LearningRate] == "" && cmp.Or(m.RateInRounds, m.Rate) != m.Rate
+	return err
 }
 
 // withSettings applies the settings to the text of a job, and parses it.

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
+	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -170,8 +172,10 @@ func TestEachMachineGetsTwoMicrobatchesOfAdapters(t *testing.T) {
 func TestRoundsLowerTheRateAndNameTheMachinesThatSuit(t *testing.T) {
 	t.Parallel()
 	for link, want := range map[Link]string{Gigabit: "0.0004", 100 * megabit: "0.0001"} {
-		text, err := Request{Machines: 8, Link: link}.forMachines(chatJob, Work{Samples: 16_000, RateInRounds: "0.0001"})
-		check(t, err)
+		method := recipe.Method{Rate: "0.0004", RateInRounds: "0.0001", Batch: 8, Micro: 2, Command: "generate %s"}
+		f := fineTuning(subject{Name: "a", Data: recipe.Data{Spec: &dataset.Chats{Path: "c.jsonl"}}}, "a/b", recipe.Plan{Method: method})
+		check(t, Request{Machines: 8, Link: link}.layOut(&f, forMachines(t, chatJob, Work{}, 1), Work{Samples: 16_000}))
+		text := f.String()
 		if Setting(text, LearningRate) != want || strings.Contains(text, "suits 8 or 4 or 2 equal machines, and 7 are no faster than 4") != (link < Gigabit) {
 			t.Errorf("want the rate %s on %v, got\n%s", want, link, text)
 		}

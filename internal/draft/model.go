@@ -48,7 +48,7 @@ func features(d subject, k kind) (n network) {
 	parts := inputs(d)
 	var vectors []string // names of what is concatenated
 	for i, p := range parts {
-		first, o := len(n), textOptions(d.Spec)
+		first, o := len(n), dataset.TraitsOf(d.Spec).Text
 		switch {
 		case k >= digits && i == 0:
 			n = imageLayers(p.Shape, k)

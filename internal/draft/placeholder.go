@@ -23,7 +23,7 @@ func (r Request) WithoutData(ctx context.Context) (text, summary string, err err
 	if err != nil {
 		return "", "", err
 	}
-	return fineTuning(d, base.name(), p), fmt.Sprintf("fine-tunes a model of type %s. %s.", base.Type, d.Notes[0]), nil
+	return fineTuning(d, base.name(), p).String(), fmt.Sprintf("fine-tunes a model of type %s. %s.", base.Type, d.Notes[0]), nil
 }
 
 // placeholder describes data that suits the model and its head.

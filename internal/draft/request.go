@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 )
@@ -37,23 +39,25 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 	if r.From != "" {
 		return r.fineTuning(ctx, path)
 	}
-	guess, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
-	if err != nil {
-		return "", r.unlessChats(ctx, path, err)
-	}
-	if corpus, ok := guess.Spec.(*dataset.Corpus); ok { // the number of its samples depends on their length
-		corpus.SequenceLength = cmp.Or(r.Settings.count(MaxLength), corpus.SequenceLength)
-	}
-	if err := r.Timer.fitPhotos(ctx, guess); err != nil {
+	g, err := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
+	if errors.As(err, new(guess.ChatsError)) {
+		return "", fmt.Errorf("%s %w", path, ErrNeedsBase)
+	} else if err != nil {
 		return "", err
 	}
-	d, err := r.read(ctx, guess, r.Env)
+	if t := dataset.TraitsOf(g.Spec); t.Samples == trait.Corpus { // the number of its samples depends on their length
+		*t.Length = cmp.Or(r.Settings.count(MaxLength), *t.Length)
+	}
+	if err := r.Timer.fitPhotos(ctx, g); err != nil {
+		return "", err
+	}
+	d, err := r.read(ctx, g, r.Env)
 	if err != nil {
 		return "", err
 	}
 	r.addNotes(&d, splitNotes(d)...)
 	if r.Machines > 1 {
-		return r.measuredForMachines(ctx, fromScratch(d), d, recipe.Method{})
+		return r.measuredForMachines(ctx, fromScratch(d))
 	}
 	return r.Timer.timedJob(ctx, d)
 }
@@ -61,26 +65,18 @@ func (r Request) ForFiles(ctx context.Context, path string) (string, error) {
 // ErrNeedsBase is the error for chats without a model to fine-tune.
 var ErrNeedsBase = errors.New("contains chats, which need a published language model")
 
-// unlessChats returns the error of detecting the data at a path, or ErrNeedsBase if a language model would read that data as chats.
-func (r Request) unlessChats(ctx context.Context, path string, err error) error {
-	if !errors.Is(err, guess.ErrUnsupported) && r.Hints.Prompt == "" {
-		return err
-	}
-	r.Hints.Input = string(recipe.Language)
-	g, notChats := dataset.GuessSpec(ctx, path, r.Hints, r.Env)
-	if notChats != nil || g.Spec.Kind() != "chats" || len(g.Notes) > 0 && r.Hints.Prompt == "" { // with a note, any two columns pass for chats
-		return err
-	}
-	return fmt.Errorf("%s %w", path, ErrNeedsBase)
-}
-
 // ForBuiltIn returns the text of a job for a built-in dataset, whose shape and size blank has. Nothing is downloaded.
 func (r Request) ForBuiltIn(ctx context.Context, spec dataset.Spec, blank dataset.Dataset) (string, error) {
 	d := r.subject(recipe.Data{Spec: spec, Info: blank.Info(), Samples: blank.Len()})
-	if r.Machines > 1 {
-		return r.forMachines(fromScratch(d), Work{Samples: d.Samples})
+	if r.Machines == 1 {
+		return r.Timer.timedJob(ctx, d)
 	}
-	return r.Timer.timedJob(ctx, d)
+	f := fromScratch(d)
+	_, j, err := r.withSettings(f.String())
+	if err == nil {
+		err = r.layOut(&f, j, Work{Samples: d.Samples})
+	}
+	return f.String(), err
 }
 
 // ForExample adapts the text of an example to the number of machines. Its data is not read.
@@ -96,6 +92,30 @@ func (r Request) ForExample(text string) (string, error) {
 		}
 	}
 	return r.forMachines(text, Work{Samples: samples})
+}
+
+// batchField and syncField match a field in the text of an example, with its indented lines and the comments above it.
+var (
+	batchField = regexp.MustCompile(`(?m)(^#.*\n)*^batch:.*\n( .*\n)*`)
+	syncField  = regexp.MustCompile(`(?m)(^#.*\n)*^sync:.*\n( .*\n)*`)
+)
+
+// forMachines replaces the batch and sync sections in the text of an example, and keeps its other comments.
+func (r Request) forMachines(text string, w Work) (string, error) {
+	if r.Machines == 1 {
+		return text, nil
+	}
+	text, j, err := r.withSettings(text)
+	if err != nil {
+		return "", err
+	}
+	if !batchField.MatchString(text) {
+		return "", fmt.Errorf("the job %s has no line that starts with \"batch:\"", j.Name)
+	}
+	l, err := r.checkedPlan(j, w)
+	b := &writer{}
+	b.layout(l)
+	return batchField.ReplaceAllLiteralString(syncField.ReplaceAllLiteralString(text, ""), b.String()), err
 }
 
 // fineTuning is ForFiles for a published model. The weights are downloaded last, when the model is known to fit the data.
@@ -135,7 +155,7 @@ func (r Request) fineTuning(ctx context.Context, path string) (string, error) {
 		}
 		r.addNotes(&d, "There are so few "+few+" that none are held out for validation; to measure the model, use dlnode eval --on with other data")
 	}
-	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p), d, p.Method)
+	return r.measuredForMachines(ctx, fineTuning(d, base.name(), p))
 }
 
 // read reads files and describes them.

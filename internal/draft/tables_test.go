@@ -25,8 +25,8 @@ func rows(header string, n int, row func(i int) string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// firstJob returns the text of the job for a folder of files, and its task with the data that the job itself reads.
-func firstJob(t *testing.T, files map[string]string, target string) (string, *train.Task) {
+// draftFor returns the text of the job for a folder of files, and its task with the data that the job itself reads.
+func draftFor(t *testing.T, files map[string]string, target string) (string, *train.Task) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
@@ -48,7 +48,7 @@ func firstJob(t *testing.T, files map[string]string, target string) (string, *tr
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := fromScratch(subject{Name: "first", Notes: g.Notes, Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len(), Counts: counts}})
+	text := fromScratch(subject{Name: "first", Notes: g.Notes, Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len(), Counts: counts}}).String()
 	j, err := job.Parse("job.yaml", []byte(text))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
@@ -119,7 +119,7 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 			table := rows(c.header, 120, func(i int) string {
 				return fmt.Sprintf(strings.Repeat(",%v", len(c.row(i)))[1:], c.row(i)...)
 			})
-			text, _ := firstJob(t, map[string]string{"table.csv": table}, c.target)
+			text, _ := draftFor(t, map[string]string{"table.csv": table}, c.target)
 			in := func(s string) bool { return strings.Contains(text, s) }
 			if len(slices.DeleteFunc(slices.Clone(c.want), in)) > 0 || slices.ContainsFunc(c.not, in) {
 				t.Errorf("want %q and not %q in\n%s", c.want, c.not, text)
@@ -130,7 +130,7 @@ func TestTheJobForATableUsesEachColumn(t *testing.T) {
 
 func TestTheJobForSeveralFilesReadsThemAll(t *testing.T) {
 	part := rows("x,label", 30, func(i int) string { return fmt.Sprintf("%d,%d", i%7, i%2) })
-	text, task := firstJob(t, map[string]string{"train-1.csv": part, "train-2.csv": part, "test.csv": part, "about.txt": "Two columns."}, "")
+	text, task := draftFor(t, map[string]string{"train-1.csv": part, "train-2.csv": part, "test.csv": part, "about.txt": "Two columns."}, "")
 	if !strings.Contains(text, " 60 training samples") || strings.Contains(text, "test_split") || task.Test.Len() != 30 {
 		t.Errorf("want 60 training samples and the test file in\n%s", text)
 	}
@@ -144,7 +144,7 @@ func TestTheJobForShortTextsLearns(t *testing.T) {
 	table := rows("text,label", 300, func(i int) string {
 		return fmt.Sprintf("%s topic%d,c%[2]d", sentence(random.IntN(343)), i%classes)
 	})
-	_, task := firstJob(t, map[string]string{"table.csv": table + strings.Repeat("the ", 200) + "topic0,c0\n"}, "")
+	_, task := draftFor(t, map[string]string{"table.csv": table + strings.Repeat("the ", 200) + "topic0,c0\n"}, "")
 	task.Job.Epochs = 12
 	fitted, err := train.Fit(t.Context(), task, 1, nil)
 	if err != nil {

@@ -34,13 +34,13 @@ func (m Timer) timedJob(ctx context.Context, d subject) (string, error) {
 		return "", fmt.Errorf("%w\nThis is a bug in dlnode init, please report it", err)
 	}
 	d.Takes = RoundedUp(took)
-	return fromScratch(d), nil
+	return fromScratch(d).String(), nil
 }
 
 // trainingTime measures a few steps of the job for the data, and returns the time of all epochs on this machine when it is
 // otherwise idle.
 func (m Timer) trainingTime(ctx context.Context, d subject) (time.Duration, error) {
-	text, err := d.Settings.Apply(fromScratch(d))
+	text, err := d.Settings.Apply(fromScratch(d).String())
 	if err != nil {
 		return 0, err
 	}
@@ -118,17 +118,11 @@ func dummyBatch(info dataset.Info, n int) (dataset.Dataset, error) {
 
 // fitPhotos sets the image size to the largest for which training takes at most patienceFor.
 func (m Timer) fitPhotos(ctx context.Context, g *dataset.Guess) error {
-	var size []int
-	var color string
-	switch s := g.Spec.(type) {
-	case *dataset.ImageFolder:
-		size, color = s.Size, s.Color
-	case *dataset.CSV: // whose other columns take no time worth mentioning
-		size, color = s.Size, s.Color
-	}
 	if g.Photos == 0 || m.Passive {
 		return nil
 	}
+	resize := dataset.TraitsOf(g.Spec).Resize // the other columns of a table take no time worth mentioning
+	size, color := *resize.Size, *resize.Color
 	largest := size[0]
 	size[0], size[1] = smallestPhoto, smallestPhoto
 	channels := 3

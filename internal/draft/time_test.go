@@ -69,7 +69,7 @@ func TestTheFirstJobForPhotosLearnsAtOnce(t *testing.T) {
 	if in := data.Info().Input; in[0] != side || data.Len()+test.Len() != 2*each*len(encoders) {
 		t.Fatalf("%d samples of %v to train on, %d to test", data.Len(), in, test.Len())
 	}
-	j, err := job.Parse("job.yaml", []byte(fromScratch(subject{Name: "photos", Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len()}})))
+	j, err := job.Parse("job.yaml", []byte(fromScratch(subject{Name: "photos", Data: recipe.Data{Spec: g.Spec, Info: data.Info(), Samples: data.Len()}}).String()))
 	check(t, err)
 	j.Epochs = 8
 	task, err := train.NewTask(j, data, test)

@@ -6,7 +6,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -26,12 +25,12 @@ const (
 
 // measuredForMachines returns the text of a job for files, with the batch and sync sections that suit its samples and the machines. It
 // builds the model, without weights.
-func (r Request) measuredForMachines(ctx context.Context, text string, d subject, m recipe.Method) (string, error) {
-	mayShare := d.Info.Padded && d.Info.Sequence
+func (r Request) measuredForMachines(ctx context.Context, f firstJob) (string, error) {
+	mayShare := f.Info.Padded && f.Info.Sequence
 	if r.Machines == 1 && !mayShare {
-		return text, nil
+		return f.String(), nil
 	}
-	text, j, err := r.withSettings(text)
+	_, j, err := r.withSettings(f.String())
 	if err != nil {
 		return "", err
 	}
@@ -41,32 +40,30 @@ func (r Request) measuredForMachines(ctx context.Context, text string, d subject
 	}
 	t, err := task.New(j, train, test)
 	if err == nil {
-		text, err = r.fitBatch(ctx, text, t, Work{Samples: d.Samples, RateInRounds: m.RateInRounds})
+		err = r.fitBatch(ctx, &f, t)
 	}
-	return text, errors.Join(err, dataset.Close(train, test))
+	return f.String(), errors.Join(err, dataset.Close(train, test))
 }
 
-// fitBatch is measuredForMachines for the task of the job.
-func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work) (_ string, err error) {
-	j, together := *t.Job, 1
+// fitBatch sets the batch or the layout of f, whose task is t.
+func (r Request) fitBatch(ctx context.Context, f *firstJob, t *task.Task) (err error) {
+	j, w, together := *t.Job, Work{Samples: f.Samples}, 1
 	if t.Trained.SharesPrefixes() {
 		if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, 1); err != nil {
-			return "", err
+			return err
 		}
 		if w.Shared = j.Batch.Microbatch > t.Job.Batch.Microbatch; w.Shared && r.Machines > 1 {
 			if j.Batch.Microbatch, err = r.sharingMicrobatch(ctx, t, r.Machines); err != nil {
-				return "", err
+				return err
 			}
 		}
 		together = r.plan(&j, w).batch.Microbatch
 	}
-	if w.Shared {
-		text = set(text, microbatch, strconv.Itoa(j.Batch.Microbatch))
-		text = syncField.ReplaceAllLiteralString(text, "") // few machines have work, and their exchange is short beside a large microbatch
-		text = nodesComment.ReplaceAllString(text, "# a microbatch computes the shared prefix of its samples once; each node needs a microbatch")
+	if f.Shared = w.Shared; f.Shared {
+		f.Batch = j.Batch
 	}
 	if r.Machines == 1 {
-		return text, nil
+		return nil
 	}
 	if j.Pretrained != nil {
 		for _, layer := range t.Model.Summary() {
@@ -74,12 +71,12 @@ func (r Request) fitBatch(ctx context.Context, text string, t *task.Task, w Work
 		}
 	}
 	if err := measureWork(ctx, t, &w, together); err != nil {
-		return "", err
+		return err
 	}
-	if text, err = r.forMachines(text, w); err != nil {
-		return "", err
+	if err := r.layOut(f, &j, w); err != nil {
+		return err
 	}
-	return text, r.notifySpeedup(ctx, t, w, r.plan(&j, w))
+	return r.notifySpeedup(ctx, t, w, *f.Layout)
 }
 
 // notifySpeedup reports what a layout gains over the job for one machine, whose larger microbatch may share more.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // chat is language modeling on conversations, of which only the answers have labels.
@@ -21,15 +22,15 @@ func (chat) ShowsScores() bool { return true }
 func (k chat) is(o Output) bool { return k.corpus.is(o) && o.padded }
 
 func (chat) adapt(spec dataset.Spec, b *Base) bool {
-	s, ok := spec.(*dataset.Chats)
-	if !ok || b.Input != Language {
+	t := dataset.TraitsOf(spec)
+	if t.Samples != trait.Chats || b.Input != Language {
 		return false
 	}
-	s.SequenceLength = cmp.Or(b.MaxLength, b.chatLength())
+	*t.Length = cmp.Or(b.MaxLength, b.chatLength())
 	return true
 }
 
-func (chat) suits(d Data, b *Base) bool { return b != nil && is[*dataset.Chats](d.Spec) }
+func (chat) suits(d Data, b *Base) bool { return b != nil && reads(d.Spec, trait.Chats) }
 
 // plan also trains those of the template's tokens that the model has never seen, without which its answers would not end.
 func (k chat) plan(d Data, b *Base) (Plan, error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // corpus is language modeling on unlabeled text: the class of each time step is the next token.
@@ -20,18 +21,18 @@ func (corpus) Usage() Usage { return Usage{"generate text", "generate %s"} }
 func (k corpus) is(o Output) bool { return k.steps.is(o) && o.language }
 
 // isLanguage reports whether a spec reads the data of a language model.
-func isLanguage(spec any) bool { return is[*dataset.Corpus](spec) || is[*dataset.Chats](spec) }
+func isLanguage(spec any) bool { return reads(spec, trait.Corpus) || reads(spec, trait.Chats) }
 
 func (corpus) adapt(spec dataset.Spec, b *Base) bool {
-	s, ok := spec.(*dataset.Corpus)
-	if !ok || b.Input != Language {
+	t := dataset.TraitsOf(spec)
+	if t.Samples != trait.Corpus || b.Input != Language {
 		return false
 	}
-	s.SequenceLength = cmp.Or(b.MaxLength, min(b.Length, textLength))
+	*t.Length = cmp.Or(b.MaxLength, min(b.Length, textLength))
 	return true
 }
 
-func (corpus) suits(d Data, _ *Base) bool { return is[*dataset.Corpus](d.Spec) }
+func (corpus) suits(d Data, _ *Base) bool { return reads(d.Spec, trait.Corpus) }
 
 func (k corpus) plan(d Data, b *Base) (Plan, error) {
 	if b != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // embedding holds what retrieval and similarity share: a text encoder without a head, which embeds each text of a sample on its own.
@@ -53,11 +54,11 @@ func (embedding) Check(o Output) error {
 const passageLength = 512
 
 func (embedding) adapt(spec dataset.Spec, b *Base) bool {
-	s, ok := spec.(*dataset.Pairs)
-	if !ok || b.Input != Text {
+	t := dataset.TraitsOf(spec)
+	if t.Samples != trait.Pairs || b.Input != Text {
 		return false
 	}
-	s.MaxLen = cmp.Or(b.MaxLength, min(b.Preprocessing.Input[0], passageLength))
+	*t.Length = cmp.Or(b.MaxLength, min(b.Preprocessing.Input[0], passageLength))
 	return true
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/tagged"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // entities is named-entity recognition: an encoder predicts a tag for the first token of each word, and runs of tags are entities.
@@ -28,11 +29,11 @@ func (entities) Head(o Output) Head {
 }
 
 func (entities) adapt(spec dataset.Spec, b *Base) bool {
-	s, ok := spec.(*dataset.Tagged)
-	if !ok || b.Input != Text {
+	t := dataset.TraitsOf(spec)
+	if t.Samples != trait.Tagged || b.Input != Text {
 		return false
 	}
-	s.MaxLen = cmp.Or(b.MaxLength, min(b.Length, s.MaxLen))
+	*t.Length = cmp.Or(b.MaxLength, min(b.Length, *t.Length))
 	b.Tags = true
 	return true
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -66,7 +67,7 @@ func OfJob(m *job.Maths) Kind {
 	var pre *dataset.Preprocessing
 	if isLanguage(m.Data) {
 		pre = &dataset.Preprocessing{Sequence: true, Preprocess: &dataset.Preprocess{Windows: &dataset.Windows{}}}
-	} else if is[*dataset.Tagged](m.Data) {
+	} else if reads(m.Data, trait.Tagged) {
 		pre = &dataset.Preprocessing{Sequence: true, Preprocess: &dataset.Preprocess{Text: &text.Tokenizer{}}}
 	}
 	return Of(m, Samples(m, pre))
@@ -94,7 +95,7 @@ func Samples(m *job.Maths, pre *dataset.Preprocessing) dataset.Info {
 	pre = cmp.Or(pre, &dataset.Preprocessing{})
 	return dataset.Info{
 		Input: pre.Input, Inputs: pre.Inputs, Labels: pre.Labels, ClassNames: pre.ClassNames, Preprocess: pre.Preprocess,
-		Sequence: pre.Sequence, Padded: pre.Sequence && is[*dataset.Chats](m.Data),
+		Sequence: pre.Sequence, Padded: pre.Sequence && reads(m.Data, trait.Chats),
 	}
 }
 
@@ -119,8 +120,5 @@ func (o Output) Columns() []dataset.Column {
 	})
 }
 
-// is reports whether the spec of a dataset has the type S.
-func is[S dataset.Spec](spec any) bool {
-	_, ok := spec.(S)
-	return ok
-}
+// reads reports whether a spec reads such samples.
+func reads(spec any, samples trait.Samples) bool { return dataset.TraitsOf(spec).Samples == samples }

@@ -65,7 +65,7 @@ func (reranker) plan(d Data, b *Base) (Plan, error) {
 // hasGrades reports whether the classes of a table are numbers, such as a relevance from 0 to 3. Two classes are learned as a probability.
 func hasGrades(d Data) bool {
 	classes := d.Info.ClassNames
-	if classes == nil || len(classes) == 2 || is[*dataset.TextFolder](d.Spec) {
+	if classes == nil || len(classes) == 2 || !dataset.Describe(d.Spec).Table {
 		return false
 	}
 	return !slices.ContainsFunc(classes, func(class string) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/nearest"
 	"github.com/dlnode/dlnode/internal/data/pairs"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -24,7 +25,7 @@ func (retrieval) Objective() (string, []string) { return retrievalLoss, nil }
 func (retrieval) is(o Output) bool { return o.loss.Labels == nn.RankingLabels }
 
 func (k retrieval) suits(d Data, _ *Base) bool {
-	return is[*dataset.Pairs](d.Spec) && OfPairs(d.Info) == k
+	return reads(d.Spec, trait.Pairs) && OfPairs(d.Info) == k
 }
 
 func (k retrieval) plan(d Data, b *Base) (Plan, error) {

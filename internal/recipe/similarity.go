@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -21,7 +21,7 @@ func (similarity) Objective() (string, []string) { return similarityLoss, nil }
 func (similarity) is(o Output) bool { return o.loss.Labels == nn.CosineLabels }
 
 func (k similarity) suits(d Data, _ *Base) bool {
-	return is[*dataset.Pairs](d.Spec) && OfPairs(d.Info) == k
+	return reads(d.Spec, trait.Pairs) && OfPairs(d.Info) == k
 }
 
 func (k similarity) plan(d Data, b *Base) (Plan, error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // supervised holds what the tasks with one answer for each sample share: the data that encoders and image models read, and how these models
@@ -26,29 +27,21 @@ func (supervised) adapt(spec dataset.Spec, b *Base) bool {
 	if b.Input == Image {
 		return adaptImages(spec, b)
 	}
-	switch s := spec.(type) {
-	case *dataset.TextFolder:
-		s.Options = b.textOptions()
-	case *dataset.TextCSV:
-		s.Options = b.textOptions()
-	default:
+	if b.Input != Text || !reads(spec, trait.Texts) {
 		return false
 	}
-	return b.Input == Text
+	*dataset.TraitsOf(spec).Text = b.textOptions()
+	return true
 }
 
 func adaptImages(spec dataset.Spec, b *Base) bool {
-	image := b.Preprocessing.Preprocess.Image
-	size := []int{image.Height, image.Width}
-	switch s := spec.(type) {
-	case *dataset.ImageFolder:
-		s.Size, s.Color = size, image.Color
-		return true
-	case *dataset.CSV:
-		s.Size, s.Color = size, image.Color
-		return s.Pictures != nil && s.Targets == nil
+	image, own := b.Preprocessing.Preprocess.Image, dataset.TraitsOf(spec).Resize
+	if own == nil {
+		return false
 	}
-	return false
+	*own.Size, *own.Color = []int{image.Height, image.Width}, image.Color
+	table, isTable := spec.(*dataset.CSV)
+	return !isTable || (table.Pictures != nil && table.Targets == nil)
 }
 
 func (b *Base) textOptions() text.Options {

@@ -21,6 +21,12 @@ import (
 // ErrUnsupported is wrapped by the errors for data that was recognized, but for which no job can be written.
 var ErrUnsupported = errors.New("dlnode init does not support")
 
+// A ChatsError is the error for chats that are detected without a language model to fine-tune.
+type ChatsError struct{ Err error }
+
+func (e ChatsError) Error() string { return e.Err.Error() }
+func (e ChatsError) Unwrap() error { return e.Err }
+
 // clues are what the recognizers see of the data. Each kind of source sets its own fields.
 type clues struct {
 	head         []byte   // first bytes of a file

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
 // maxLine is the size limit of a line of text, in bytes.
@@ -92,13 +93,13 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 	return nil
 }
 
-// npy reads the samples of a NumPy array. The model must have been trained on such arrays.
-func (r *Reader) npy(path string) error {
+// inFormat reads a file in the format that the kind of the training data has for itself.
+func (r *Reader) inFormat(own trait.Format, path string) error {
 	if r.isStdin(path) {
-		return r.skip(path, errors.New("standard input: NumPy arrays can only be read from files"))
+		return r.skip(path, fmt.Errorf("standard input: %s can only be read from files", own.Noun))
 	}
 	var stop error
-	err := r.Job.Data.(*dataset.NPZ).Inputs(path, func(n int, shape []int, values []float32, invalid error) error {
+	err := own.Read(path, func(n int, shape []int, values []float32, invalid error) error {
 		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: func(x []float32, _ func(dataset.Warning)) error {
 			copy(x, values)
 			return invalid

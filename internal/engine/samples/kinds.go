@@ -112,8 +112,8 @@ func (r *Reader) checkKind(path, kind string) error {
 	if isLanguage(p) {
 		accepted = append(accepted, source.Text, linesKind, source.CSV, source.TSV)
 	}
-	if _, ok := r.Job.Data.(*dataset.NPZ); ok {
-		accepted = append(accepted, source.NPY)
+	if own := dataset.TraitsOf(r.Job.Data).Format; own.Read != nil {
+		accepted = append(accepted, own.Name)
 	}
 	switch {
 	case len(r.Keep) > 0 && !slices.Contains([]string{source.CSV, source.TSV, source.JSON}, kind):

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
 
@@ -19,7 +20,7 @@ import (
 // texts, even if it has a chat template.
 func (r *Reader) promptEncoder(header []string, column string) (dataset.PromptEncoder, error) {
 	w := *r.Preprocessing.Preprocess.Windows
-	if _, corpus := r.Job.Data.(*dataset.Corpus); corpus && w.Model != nil {
+	if dataset.TraitsOf(r.Job.Data).Samples == trait.Corpus && w.Model != nil {
 		w.Model = new(*w.Model)
 		w.Model.Template = ""
 	}

@@ -199,6 +199,10 @@ func (r *Reader) selects(path, kind string) (bool, error) {
 
 func (r *Reader) file(ctx context.Context, path string) error {
 	kind, stdin := cmp.Or(r.Kind, source.KindOf(path)), r.isStdin(path)
+	own := dataset.TraitsOf(r.Job.Data).Format
+	if r.Kind == "" && slices.Contains(own.Extensions, strings.ToLower(filepath.Ext(path))) {
+		kind = own.Name
+	}
 	if r.Kind == "" && kind == source.Text && trainedOn(r.Preprocessing) == source.CSV { // databases often export tables as .txt
 		kind = source.CSV
 	}
@@ -236,8 +240,8 @@ func (r *Reader) file(ctx context.Context, path string) error {
 		return err
 	}
 	switch kind {
-	case source.NPY:
-		return r.npy(path)
+	case own.Name:
+		return r.inFormat(own, path)
 	case source.IDX: // its decoder handles gzip
 		return r.idx(path, b)
 	}

@@ -2,6 +2,7 @@ package task
 
 import (
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -9,17 +10,18 @@ import (
 // have one feature, so the real task needs at least as much memory. Outline returns nil if the model can't be built from that.
 func Outline(j *job.Job) *Task {
 	info := dataset.Info{Input: []int{1}, Target: 1, Classes: 2}
-	switch data := j.Data.(type) {
-	case *dataset.Chats:
-		info.Input[0], info.Target, info.Sequence, info.Padded = data.SequenceLength, data.SequenceLength, true, true
+	switch data := dataset.TraitsOf(j.Data); data.Samples {
+	case trait.Chats:
+		info.Input[0], info.Target, info.Sequence, info.Padded = *data.Length, *data.Length, true, true
 		info.Longest = 1
-	case *dataset.Tagged:
+	case trait.Tagged:
 		info.Sequence = true
-	case *dataset.Corpus:
-		info.Input[0], info.Target, info.Sequence = data.SequenceLength, data.SequenceLength, true
-	case *dataset.ImageFolder:
-		info.Input = append(append([]int{}, data.Size...), map[string]int{"gray": 1, "rgb": 3}[data.Color])
-	case dataset.Spec:
+	case trait.Corpus:
+		info.Input[0], info.Target, info.Sequence = *data.Length, *data.Length, true
+	case trait.Images:
+		info.Input = append(append([]int{}, *data.Resize.Size...), map[string]int{"gray": 1, "rgb": 3}[*data.Resize.Color])
+	}
+	if data, ok := j.Data.(dataset.Spec); ok {
 		if builtin, ok := dataset.Blank(data); ok {
 			info = builtin.Info()
 		}

@@ -1,0 +1,193 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	reader "github.com/dlnode/dlnode/dataset/table"
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/source"
+)
+
+// guessedTestSplit is the fraction for the test set, if the data has none.
+const guessedTestSplit = 0.2
+
+// A probe holds what detection has read of a path. The kinds share it, so no kind repeats the reading of another.
+type probe struct {
+	Hints
+	env        Env
+	path, file string      // as the user has given it, and resolved
+	info       fs.FileInfo // nil for a pattern, and for a path whose error the reader of tables will report
+
+	// list sets one of these fields, unless it fails.
+	rows      *Table           // the path has a table
+	images    *guess.ImageSize // it has class folders of images
+	texts     *text.Options    // it has class folders of texts
+	oneFolder bool             // it has texts without classes
+
+	// Each of these functions reads the table at its first call.
+	labeled func() (*labeledRows, error)     // nil, nil if the path has no table, or if the table is for a language model
+	records func() (*languageRecords, error) // requires rows
+
+	notes      []string // follow those of the guess
+	alsoFailed string   // follows the error of the detection
+}
+
+func newProbe(ctx context.Context, path string, known Hints, env Env) *probe {
+	p := &probe{Hints: known, env: env, path: path, file: env.at(path)}
+	p.info, _ = os.Stat(p.file)
+	p.labeled = sync.OnceValues(func() (*labeledRows, error) { return p.surveyLabeled(ctx) })
+	p.records = sync.OnceValues(func() (*languageRecords, error) { return surveyRecords(ctx, *p.rows, known, env) })
+	return p
+}
+
+// note adds a note before the earlier ones, which concern the guess less.
+func (p *probe) note(format string, args ...any) {
+	p.notes = slices.Insert(p.notes, 0, fmt.Sprintf(format, args...))
+}
+
+func (p *probe) isFile() bool { return p.info != nil && p.info.Mode().IsRegular() }
+
+func (p *probe) isTextFile() bool {
+	return p.isFile() && slices.Contains(source.CorpusExtensions, strings.ToLower(filepath.Ext(p.path)))
+}
+
+// list finds out whether the path has a table or folders of samples. It fails for data that is recognized, but not supported.
+func (p *probe) list(ctx context.Context) error {
+	switch table := source.TableIn(p.file); {
+	case table != "":
+		return p.useTableIn(table)
+	case p.info == nil, p.Input == languageInput && source.HasRecords(p.path), source.IsTable(p.path) && !p.isFile():
+		return p.useTable(p.path)
+	case !p.isFile() || source.IsArchive(p.path):
+		return p.listFolder(ctx)
+	}
+	err := guess.CheckFile(p.file, p.path)
+	if err == nil || source.HasRecords(p.path) { // a language model would not reject these records
+		err = cmp.Or(err, p.useTable(p.path))
+	}
+	return err
+}
+
+func (p *probe) useTable(path string) error {
+	if err := guess.CheckTables(p.env.at(path), path); err != nil {
+		return err
+	}
+	p.rows = new(tableDefaults())
+	p.rows.Path, p.rows.Encoding, p.rows.Where = path, p.Encoding, p.Where
+	return nil
+}
+
+// useTableIn is useTable for a result of [source.TableIn].
+func (p *probe) useTableIn(table string) error {
+	if err := p.useTable(filepath.Join(p.path, table)); err != nil || table == "." { // the reader names the unused files of a directory
+		return err
+	}
+	files, err := source.FindFiles(p.file)
+	others := slices.DeleteFunc(mapped(slices.Concat(files.All(), files.Unused, files.Others), filepath.Base), func(name string) bool { return name == table })
+	if len(others) > 0 {
+		p.note("Only %s is read, and not %s", table, diag.List(others))
+	}
+	return err
+}
+
+func (p *probe) listFolder(ctx context.Context) error {
+	src, err := p.env.openArchive(p.path, numerics.Newest)
+	if err != nil {
+		return err
+	}
+	defer src.Close() // only read from
+	return src.WithFiles(ctx, func(files *archive.Files) error {
+		if err := guess.CheckFolder(p.path, files.Members); err != nil {
+			return err
+		}
+		images, imagesErr := folder.Images.Samples(ctx, files, p.env.Numerics)
+		texts, textsErr := folder.Texts.Samples(ctx, files, p.env.Numerics)
+		switch tables, findErr := source.FindFiles(p.file); {
+		case findErr == nil && len(tables.All()) > len(images)+len(texts) && tables.All()[0] != p.file:
+			return p.useTable(p.path)
+		case imagesErr != nil && textsErr != nil:
+			return errors.Join(imagesErr, textsErr)
+		case len(texts) <= len(images):
+			p.images = new(guess.Images(len(images), func(i int) ([]byte, error) { return files.Read(images[i], folder.Images.MaxBytes) }))
+		case guess.InOneFolder(texts):
+			p.oneFolder = true
+		default:
+			p.texts = new(guess.Texts(len(texts), func(i int) string {
+				file, _ := files.Read(texts[i], folder.Texts.MaxBytes) // errors are reported when the data is loaded
+				decoded, _ := DecodeText(file, cmp.Or(p.Encoding, "windows-1252"))
+				return decoded
+			}))
+		}
+		return nil
+	})
+}
+
+// labeledRows describes a table with target columns.
+type labeledRows struct {
+	rows Table
+	*guess.Task
+}
+
+func (t *labeledRows) roles() RowRoles {
+	return RowRoles{SplitByTime: t.SplitByTime, SplitByGroup: t.SplitByGroup, MultiLabel: t.MultiLabel}
+}
+
+func (t *labeledRows) guess(spec Spec) *Guess {
+	return &Guess{Spec: spec, Notes: t.Notes, Columns: t.Columns, Photos: t.Size.Downscaled}
+}
+
+// surveyLabeled tries the forms of a table from the most common to the least. Without a header, the columns are named 1, 2, 3, …
+func (p *probe) surveyLabeled(ctx context.Context) (_ *labeledRows, first error) {
+	if p.rows == nil || p.Input == languageInput {
+		return nil, nil
+	}
+	rows := *p.rows
+	for _, rows.Delimiter = range []string{rows.Delimiter, reader.Blank} {
+		for _, rows.Header = range []bool{true, false} {
+			switch t, err := p.surveyRows(ctx, rows); {
+			case err == nil && rows.Delimiter == reader.Blank && len(t.Columns) < 2: // whole lines, which would hide the first error
+			case err == nil:
+				return t, nil
+			case ctx.Err() != nil || errors.Is(err, guess.ErrUnsupported):
+				return nil, err
+			default:
+				first = cmp.Or(first, err)
+			}
+		}
+	}
+	return nil, first
+}
+
+func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error) {
+	src, err := rows.source(p.env)
+	if err != nil {
+		return nil, err
+	}
+	t := &labeledRows{rows: rows}
+	return t, src.With(ctx, func(table *source.Records) (err error) {
+		if p.Target == "" {
+			if err := guess.CheckColumns(table.Header, rows.Path); err != nil {
+				return err
+			}
+		}
+		t.Task, err = guess.Table(ctx, table, rows.Path, rows.Header, p.Target, p.Input)
+		if len(table.Test) == 0 {
+			t.rows.TestSplit = guessedTestSplit
+		}
+		return err
+	})
+}
