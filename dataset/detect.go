@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/pairs"
 	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
@@ -57,10 +59,24 @@ func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, 
 		return g, nil
 	}
 	err = fmt.Errorf("dataset: %w%s", err, p.alsoFailed)
+	if errors.Is(err, diag.ErrNested) {
+		err = fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input]))
+	}
 	if p.hasChatsWithoutModel(err) {
 		err = guess.ChatsError{Err: err}
 	}
 	return nil, err
+}
+
+// exampleRecords holds a record that suits each [Hints.Task] with columns of its own, and each [Hints.Input].
+var exampleRecords = map[string]string{
+	pairs.Retrieval:  `{"query": "…", "document": "…"}`,
+	pairs.Similarity: `{"text1": "…", "text2": "…", "score": 0.8}`,
+	languageInput:    `{"prompt": "…", "completion": "…"} or {"messages": [{"role": "user", "content": "…"}, …]}`,
+	"text":           `{"text": "…", "label": "…"}`,
+	"pair":           `{"query": "…", "passage": "…", "label": 1}`,
+	"image":          `{"image": "photos/1.jpg", "label": "…"}`,
+	"":               `{"size": 1.5, "color": "red", "label": "…"}`,
 }
 
 // A rank is the precedence of a kind in detection. The first kind that recognizes the files reads them.

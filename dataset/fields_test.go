@@ -158,6 +158,26 @@ func TestExportsOfAnnotationTools(t *testing.T) {
 	}
 }
 
+func TestTheErrorForOneNestedObjectShowsItsKeysAndTheRecordOfTheTask(t *testing.T) {
+	t.Parallel()
+	const export = `{"version": 2, "data": [{"title": "a", "qas": [{"id": 1}, {"id": 2}, {"id": 3}], "tags": ["x"]}, {"title": "b"}]}`
+	const found = "it has {data: [2 × {qas: [3 × {id}], tags: [1 × value], title}], version}"
+	for record, known := range map[string]Hints{
+		`"prompt": "…"`: {Input: languageInput},
+		`{"text": "…"`:  {Input: "text"},
+		`{"query": "…"`: {Input: "text", Task: "retrieval"},
+		`{"size": 1.5`:  {},
+	} {
+		for _, content := range []string{export, strings.ReplaceAll(export, "{", "{\n  ")} {
+			path := filepath.Join(writeTree(t, map[string][]byte{"a.json": []byte(content)}), "a.json")
+			_, err := GuessSpec(t.Context(), path, known, Env{CacheDir: t.TempDir()})
+			if got := fmt.Sprint(err); !strings.Contains(got, found) || !strings.Contains(got, record) {
+				t.Errorf("%+v: got %s", known, got)
+			}
+		}
+	}
+}
+
 func TestFilesThatAreNotReadAreNamed(t *testing.T) {
 	t.Parallel()
 	text := []byte(`{"text": "good soup", "label": "a"}` + "\n" + `{"text": "bad film", "label": "b"}`)

@@ -193,7 +193,9 @@ func (p *Pairs) guess(ctx context.Context, rows Table, task string, known *probe
 	}
 	src.Skip = true // invalid rows are reported when the data is opened
 	err = src.With(ctx, func(r *source.Records) (err error) {
-		survey, err = pairs.Look(ctx, r)
+		if err = r.Nested(); err == nil {
+			survey, err = pairs.Look(ctx, r)
+		}
 		return err
 	})
 	if err != nil {

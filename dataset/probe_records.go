@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,8 +39,10 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 			return err
 		}
 		keys := slices.DeleteFunc(slices.Clone(r.Header), func(key string) bool { return r.Census.Role(key) == account.Selector })
-		if g, err = guessKeys(keys, rows.Path, known); err != nil {
-			return err
+		if g, err = guessKeys(keys, rows.Path, known); err != nil || g.notes != nil { // the keys are not the usual ones
+			if err := cmp.Or(r.Nested(), err); err != nil {
+				return err
+			}
 		}
 		g.count = r.Failures.Total - r.Omitted
 		if g.text == "" && known.Model != nil {

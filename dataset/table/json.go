@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/parquet-go/jsonlite"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
 )
 
 // This file reads tables whose rows are JSON objects: JSON Lines, or an array. Each key is a column. A missing key and null are empty
@@ -71,12 +73,17 @@ func (t *Table) parseJSON(ctx context.Context, o Options) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case !o.Lenient && !j.fixed && !j.raw && t.Len()+len(t.gaps) == 1 && bytes.ContainsAny(t.text, "[{"):
-		return errors.New(`the file is a single JSON object, expected one object per row (in pandas, use to_json(orient="records", lines=True))`)
 	case !j.fixed:
 		t.warnGarbled()
 	}
-	return nil
+	if o.Lenient || j.fixed || j.raw || t.Len() != 1 || len(t.gaps) > 0 {
+		return nil
+	}
+	fields, err := t.Row(0, nil)
+	if err != nil {
+		return err
+	}
+	return diag.Nested(t.columns, fields)
 }
 
 // addLines adds a row for each line of a text.

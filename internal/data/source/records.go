@@ -153,6 +153,21 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 	return all, err
 }
 
+// Nested returns an error if the table is one nested JSON object. The parser itself rejects such a file only for plain fields.
+func (r *Records) Nested() error {
+	if r.Failures.Total != 1 || r.Len() != 1 {
+		return nil
+	}
+	fields, err := r.Fields(0, nil)
+	if err != nil {
+		return err
+	}
+	if err := diag.Nested(r.Header, fields); err != nil {
+		return r.Errorf(0, "%w", err)
+	}
+	return nil
+}
+
 // Each calls use with the fields of each row, which are valid only during the call. It stops at the first error.
 func (r *Records) Each(ctx context.Context, rows []int, use func(row int, fields [][]byte) error) (err error) {
 	var fields [][]byte
