@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/pairs"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/trait"
 )
 
@@ -47,7 +47,7 @@ type Hints struct {
 // may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
 // audio, the error names the kind.
 func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
-	if _, err := account.ParseFilter(known.Where); err != nil {
+	if _, err := schema.ParseFilter(known.Where); err != nil {
 		return nil, fmt.Errorf("dataset: where: %w", err)
 	}
 	p := newProbe(ctx, path, known, env)

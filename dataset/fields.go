@@ -3,19 +3,19 @@ package dataset
 import (
 	"fmt"
 
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
 // This file reports what the columns of a table are used as. The report is stored with the samples.
 
-// account stores the result of a census.
-func (w *setWriter) account(c *account.Census) {
+// account stores the roles of the fields.
+func (w *setWriter) account(c *schema.Usage) {
 	w.manifest.Fields = c.Fields()
 	for i, f := range w.manifest.Fields {
-		if f.Verdict != nil && tabular.IsID(f.Name) {
-			w.manifest.Fields[i].Verdict = nil
+		if f.Ratings != nil && tabular.IsID(f.Name) {
+			w.manifest.Fields[i].Ratings = nil
 		}
 	}
 }
@@ -23,10 +23,10 @@ func (w *setWriter) account(c *account.Census) {
 // fieldNotes describes the fields, and warns of those that look like a verdict.
 func (s *manifest) fieldNotes() (notes []Note) {
 	if s.Fields != nil {
-		notes = []Note{{Text: account.Describe(s.Fields)}}
+		notes = []Note{{Text: schema.Describe(s.Fields)}}
 	}
 	for _, f := range s.Fields {
-		if f.Verdict != nil {
+		if f.Ratings != nil {
 			notes = append(notes, Note{Warning: true, Text: f.Doubt(withFlag) + " (in a job, that is the field where)"})
 		}
 	}
@@ -36,7 +36,7 @@ func (s *manifest) fieldNotes() (notes []Note) {
 // checkVerdicts fails if a field looks like a verdict.
 func (s *manifest) checkVerdicts() error {
 	for _, f := range s.Fields {
-		if f.Verdict != nil {
+		if f.Ratings != nil {
 			return fmt.Errorf("dataset: %s", f.Doubt(withFlag))
 		}
 	}
@@ -48,5 +48,5 @@ func withFlag(filter string) string { return "add " + shell.Local().Join([]strin
 // TargetFields returns the columns or keys from which the labels of a training set were read. It returns nil for other data than a table,
 // and for data that an earlier release has decoded.
 func TargetFields(train Dataset) []string {
-	return account.Named(manifestOf(train).Fields, account.Target)
+	return schema.Named(manifestOf(train).Fields, schema.Target)
 }

@@ -115,11 +115,11 @@ func (w *setWriter) writeFiles(ctx context.Context, r *source.Records, info Info
 // arrangeFiles identifies the files of a folder by their content, and orders them by that. decode returns the text of a file, and is nil
 // for images.
 func arrangeFiles(ctx context.Context, r *source.Records, decode func(file []byte) (string, error)) error {
-	scheme, alike := record.Text, record.SameTexts
+	scheme, rule := record.Text, record.SameTexts
 	if decode == nil {
-		scheme, alike = record.Image, record.SameBytes
+		scheme, rule = record.Image, record.SameBytes
 	}
-	err := r.Identify(ctx, scheme, alike, func(dst []byte, _ int, fields [][]byte) []byte {
+	err := r.Identify(ctx, scheme, rule, func(dst []byte, _ int, fields [][]byte) []byte {
 		if decode == nil {
 			return fields[source.ContentField]
 		}

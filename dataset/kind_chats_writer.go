@@ -11,9 +11,9 @@ import (
 	"unique"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -98,16 +98,16 @@ func (c *chatWriter) account(ctx context.Context) error {
 			unread[key] = true
 		}
 	}
-	c.keys.Account(c.rows.Census, c.rows.Header, unread)
+	c.keys.Account(c.rows.Usage, c.rows.Header, unread)
 	err := c.rows.Observe(ctx)
-	c.w.account(c.rows.Census)
+	c.w.account(c.rows.Usage)
 	return err
 }
 
 // isAccounted reports whether a key that the chats don't read has a role or a warning of its own.
 func (c *chatWriter) isAccounted(key string) bool {
-	return slices.ContainsFunc(c.w.manifest.Fields, func(f account.Field) bool {
-		return f.Name == key && (f.Role == account.Selector || f.Verdict != nil)
+	return slices.ContainsFunc(c.w.manifest.Fields, func(f schema.Field) bool {
+		return f.Name == key && (f.Role == schema.Selector || f.Ratings != nil)
 	})
 }
 

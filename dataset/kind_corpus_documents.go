@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/corpus"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -92,8 +92,8 @@ func (d *documents) With(ctx context.Context, w *setWriter, f *corpus.Encoder, u
 		if len(empty) > 0 {
 			w.Warn("records without a text: %d, such as %s", len(empty), r.Origin(empty[0]))
 		}
-		r.Census.Assign(account.Input, r.Header[column])
-		w.account(r.Census)
+		r.Usage.Assign(schema.Input, r.Header[column])
+		w.account(r.Usage)
 		if unused := chat.Others(r.Header, r.Header[column]); len(unused) > 0 {
 			w.Warn("the documents are in %s; keys that are not used: %s", r.Header[column], diag.List(unused))
 		}

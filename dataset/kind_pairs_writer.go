@@ -50,12 +50,12 @@ func (p *Pairs) write(ctx context.Context, w *setWriter, rows *source.Records, s
 
 // account records the roles of the columns. Without a score, every pair is taken as right.
 func (c *pairWriter) account(ctx context.Context) (err error) {
-	c.columns().Account(c.rows.Census)
+	c.columns().Account(c.rows.Usage)
 	if c.Score == "" {
-		c.rows.Census.Suspect(pairs.Scores(c.rows.Header)...)
+		c.rows.Usage.AssumeRating(pairs.Scores(c.rows.Header)...)
 		err = c.rows.Observe(ctx)
 	}
-	c.w.account(c.rows.Census)
+	c.w.account(c.rows.Usage)
 	return err
 }
 

@@ -84,7 +84,7 @@ func (t *taggedWriter) fill(ctx context.Context, w *setWriter, r *source.Records
 		return err
 	}
 	r.Arrange()
-	w.account(r.Census)
+	w.account(r.Usage)
 	if err := t.survey(ctx, r); err != nil {
 		return err
 	}

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
@@ -38,7 +38,7 @@ func surveyRecords(ctx context.Context, rows Table, known Hints, env Env) (g *la
 		if err := rejectBarePairs(r, rows.Path); err != nil {
 			return err
 		}
-		keys := slices.DeleteFunc(slices.Clone(r.Header), func(key string) bool { return r.Census.Role(key) == account.Selector })
+		keys := slices.DeleteFunc(slices.Clone(r.Header), func(key string) bool { return r.Usage.Role(key) == schema.Selector })
 		if g, err = guessKeys(keys, rows.Path, known); err != nil || g.notes != nil { // the keys are not the usual ones
 			if err := cmp.Or(r.Nested(), err); err != nil {
 				return err

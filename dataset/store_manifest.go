@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/dataset/pack"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -34,7 +34,7 @@ type manifest struct {
 	SkippedCount int             `json:"skipped_count,omitempty"` // total; Skipped may be truncated
 	Unused       []diag.Unused   `json:"unused,omitempty"`        // other files that were not used
 	Notes        diag.Log        `json:"notes,omitempty"`
-	Fields       []account.Field `json:"fields,omitempty"`
+	Fields       []schema.Field  `json:"fields,omitempty"`
 	Validation   int             `json:"validation,omitempty"` // number of samples at the end of Train that are the validation set
 	Groups       split.Groups    `json:"groups,omitempty"`     // of the samples of Train
 	Train        manifestPart    `json:"train"`

@@ -6,7 +6,7 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -48,7 +48,7 @@ func (t *Table) check() error {
 }
 
 func checkFilter(where string) error {
-	_, err := account.ParseFilter(where)
+	_, err := schema.ParseFilter(where)
 	return field.Check(err == nil, "where", where, "COLUMN=VALUE, such as label=1 or rating=4,5")
 }
 
@@ -73,7 +73,7 @@ func (t *Table) fields() trait.Fields {
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
-	filter, invalid := account.ParseFilter(t.Where)
+	filter, invalid := schema.ParseFilter(t.Where)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 		Filter: filter,

@@ -67,7 +67,7 @@ func fillTable(ctx context.Context, env Env, w *setWriter, t *source.Records, o 
 	}
 	info := describe(r)
 	r.Account()
-	w.account(t.Census)
+	w.account(t.Usage)
 	next := func() (tabular.Sink, error) {
 		return w.part(packMeta{Encoding: encodingOf(info.Preprocess), Info: info})
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/examples"
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
@@ -110,7 +110,7 @@ func (cmd *initCommand) add(c *cobra.Command) {
 func addWhereFlag(c *cobra.Command, conditions *[]string) {
 	add := func(text string) error {
 		*conditions = append(*conditions, text)
-		_, err := account.ParseFilter(text)
+		_, err := schema.ParseFilter(text)
 		return err
 	}
 	c.Flags().Var(funcFlag{"string", add}, "where", "use only the rows that meet this `condition`, such as label=1 or rating=4,5; may be repeated")

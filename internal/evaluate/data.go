@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/step"
@@ -165,7 +165,7 @@ func (d Data) open(ctx context.Context, model *run.Run, env dataset.Env) (*set, 
 		return nil, err
 	}
 	for _, note := range dataset.Notes(data) {
-		if name, missing := account.MissingColumn(note.Text); missing && asked && d.Where != d.inherited {
+		if name, missing := schema.MissingColumn(note.Text); missing && asked && d.Where != d.inherited {
 			return nil, errors.Join(run.Invalid("--where: %s has no column %q", d.Path, name), dataset.Close(data))
 		}
 	}

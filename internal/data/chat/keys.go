@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // Keys maps the keys of a record to a chat. dataset.ChatKeys documents the fields.
@@ -68,23 +68,23 @@ func (k Keys) OfRecord() []string {
 	return slices.DeleteFunc(append([]string{k.Messages, k.Completion, k.System, k.History, k.Tools, k.Reasoning}, k.Prompt...), func(key string) bool { return key == "" })
 }
 
-// Account tells a census the roles of the keys in a header. unread holds those that some chat has left unused.
-func (k Keys) Account(census *account.Census, header []string, unread map[string]bool) {
+// Account tells a usage the roles of the keys in a header. unread holds those that some chat has left unused.
+func (k Keys) Account(usage *schema.Usage, header []string, unread map[string]bool) {
 	for _, key := range header {
-		if _, isMark := marks[strings.ToLower(key)]; isMark && !unread[key] && first(k.Ignore, key) == "" && census.Role(key) == account.Unused {
-			census.Assign("mark of what to learn", key)
+		if _, isMark := marks[strings.ToLower(key)]; isMark && !unread[key] && first(k.Ignore, key) == "" && usage.Role(key) == schema.Unused {
+			usage.Assign("mark of what to learn", key)
 		}
 		if first(k.Ignore, key) != "" {
-			census.Excuse(key)
+			usage.NotRating(key)
 		}
 	}
-	census.Assign("messages", k.Messages)
-	census.Assign("prompt", k.Prompt...)
-	census.Assign(account.Target, k.Completion)
-	census.Assign("reasoning", k.Reasoning)
-	census.Assign("system prompt", k.System)
-	census.Assign("history", k.History)
-	census.Assign("tools", k.Tools)
+	usage.Assign("messages", k.Messages)
+	usage.Assign("prompt", k.Prompt...)
+	usage.Assign(schema.Target, k.Completion)
+	usage.Assign("reasoning", k.Reasoning)
+	usage.Assign("system prompt", k.System)
+	usage.Assign("history", k.History)
+	usage.Assign("tools", k.Tools)
 }
 
 // Within returns k without the keys that a header lacks, so that it applies to other files.

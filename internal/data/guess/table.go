@@ -15,9 +15,9 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -315,7 +315,7 @@ func (l *evidence) clues(targets []int) *clues {
 		if slices.Contains(targets, i) {
 			c.imageTarget = c.imageTarget || s.Kind() == column.Text && imagefile.IsPath(s.Others.Field)
 			c.series = c.series && s.Kind() == column.Number
-			c.structured = c.structured || slices.ContainsFunc(slices.AppendSeq([]string{s.Others.Field}, maps.Keys(s.Names())), account.IsStructured)
+			c.structured = c.structured || slices.ContainsFunc(slices.AppendSeq([]string{s.Others.Field}, maps.Keys(s.Names())), schema.IsStructured)
 			continue
 		}
 		c.series = c.series && (s.Kind() == column.Date || timeColumn.MatchString(plainName(name)) || tabular.IsID(name) && s.Kind() == column.Number)

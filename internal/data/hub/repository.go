@@ -95,13 +95,13 @@ func (r *repository) resolve(ctx context.Context, revision string) error {
 	}
 	revision = cmp.Or(revision, "main")
 	ref := filepath.Join(r.dir, "refs", revision)
-	text, missing := os.ReadFile(ref)
+	text, readErr := os.ReadFile(ref)
 	cached := strings.TrimSpace(string(text))
 	var info struct{ SHA string }
-	r.canDoWithout = missing == nil
+	r.canDoWithout = readErr == nil
 	defer func() { r.canDoWithout = false }()
 	_, err := r.getJSON(ctx, r.endpoint.JoinPath("api/models", r.id, "revision", url.PathEscape(revision)).String(), &info)
-	if err != nil && ctx.Err() == nil && missing == nil {
+	if err != nil && ctx.Err() == nil && readErr == nil {
 		r.env.Log.Info("using the cached model", "model", r.id, "reason", err)
 		info.SHA, err = cached, nil
 	}

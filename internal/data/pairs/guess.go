@@ -10,9 +10,9 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
@@ -54,7 +54,7 @@ func (n names) among(columns ...string) (found []string) {
 type Survey struct {
 	header  []string
 	columns map[string]*contents
-	census  *account.Census
+	usage   *schema.Usage
 }
 
 type contents struct {
@@ -69,7 +69,7 @@ type contents struct {
 
 // Look surveys a table whose fields are JSON.
 func Look(ctx context.Context, r *source.Records) (*Survey, error) {
-	s := &Survey{slices.Clone(r.Header), map[string]*contents{}, r.Census}
+	s := &Survey{slices.Clone(r.Header), map[string]*contents{}, r.Usage}
 	for _, name := range r.Header {
 		s.columns[name] = &contents{low: math.Inf(1), high: math.Inf(-1)}
 	}
@@ -210,7 +210,7 @@ func (s *Survey) Guess(task string, c Columns) (Columns, error) {
 func Scores(header []string) []string { return scoreNames.among(header...) }
 
 // selects reports whether the filter of the job has a condition on a column.
-func (s *Survey) selects(name string) bool { return s.census.Role(name) == account.Selector }
+func (s *Survey) selects(name string) bool { return s.usage.Role(name) == schema.Selector }
 
 // IsJudged reports whether a column without a role seems to say how well each pair matches.
 func (s *Survey) IsJudged(c Columns) bool {
@@ -265,13 +265,13 @@ func (s *Survey) IsSearch(c Columns, target string) bool {
 func (s *Survey) Like(trained Columns) (Columns, error) {
 	_, numbers := s.kinds()
 	scores := slices.DeleteFunc(scoreNames.among(numbers...), s.selects)
-	_, missing := trained.In(s.header)
+	_, columnsErr := trained.In(s.header)
 	switch {
-	case missing == nil && trained.Score != "":
+	case columnsErr == nil && trained.Score != "":
 		return trained, nil
-	case len(scores) > 0 && (missing != nil || s.columns[scores[0]].low <= 0):
+	case len(scores) > 0 && (columnsErr != nil || s.columns[scores[0]].low <= 0):
 		return s.Guess(Similarity, Columns{})
-	case missing == nil && trained.Negatives != nil:
+	case columnsErr == nil && trained.Negatives != nil:
 		return trained, nil
 	}
 	if c, err := s.Guess(Retrieval, Columns{Query: trained.Query, Document: trained.Document}); err == nil && trained.Score == "" {

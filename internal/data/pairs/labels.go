@@ -20,7 +20,7 @@ func (t Texts) IDs(texts []string, exact bool) (ids []float32) {
 	for _, s := range texts {
 		key := record.OfBytes([]byte(s))
 		if !exact {
-			key, _ = record.SameTexts.Form(record.AppendText(nil, []byte(s)))
+			key, _ = record.SameTexts.NormalizedKey(record.AppendText(nil, []byte(s)))
 		}
 		if _, known := t[key]; !known {
 			t[key] = float32(len(t))

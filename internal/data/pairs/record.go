@@ -11,10 +11,10 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/pyliteral"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // Columns names the columns of the records.
@@ -33,17 +33,17 @@ func (c Columns) Names() []string {
 	return names
 }
 
-// Account tells a census the roles of the columns.
-func (c Columns) Account(census *account.Census) {
+// Account tells a usage the roles of the columns.
+func (c Columns) Account(usage *schema.Usage) {
 	if c.Score != "" {
-		census.Assign(account.Input, c.Query, c.Document)
-		census.Assign(account.Target, c.Score)
+		usage.Assign(schema.Input, c.Query, c.Document)
+		usage.Assign(schema.Target, c.Score)
 		return
 	}
-	census.Assign("query", c.Query)
-	census.Assign("document", c.Document)
-	census.Assign("negatives", c.Negatives...)
-	census.Enter(c.Document, func(key string) bool { return strings.EqualFold(key, "text") || strings.EqualFold(key, "title") })
+	usage.Assign("query", c.Query)
+	usage.Assign("document", c.Document)
+	usage.Assign("negatives", c.Negatives...)
+	usage.Enter(c.Document, func(key string) bool { return strings.EqualFold(key, "text") || strings.EqualFold(key, "title") })
 }
 
 // A Record is a row of a table. It has at least one positive, and no empty text.

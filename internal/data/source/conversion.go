@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -22,7 +22,7 @@ type Conversion struct {
 	Extensions []string          // of its files in a directory without tables; .txt files count if they are named after a split
 	SplitNames *strings.Replacer // from the names that such files have for splits to the usual ones
 	// Convert returns JSON Lines, with each record in the line where the file has it. It accounts for the columns of the file.
-	Convert func(ctx context.Context, content []byte, census *account.Census, notes *diag.Log) ([]byte, error)
+	Convert func(ctx context.Context, content []byte, usage *schema.Usage, notes *diag.Log) ([]byte, error)
 	// Select calls [Records.Omit] for those converted rows of a split that are not records. rows is in file order.
 	Select func(ctx context.Context, r *Records, rows []int) error
 }
@@ -53,7 +53,7 @@ func (s *Table) openConverted(ctx context.Context, file string, r *Records) (*re
 		content, err = io.ReadAll(in)
 	}
 	if err == nil {
-		content, err = s.Conversion.Convert(ctx, content, r.Census, &notes)
+		content, err = s.Conversion.Convert(ctx, content, r.Usage, &notes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

@@ -25,7 +25,7 @@ type Order struct {
 type Inputs func(dst []byte, row int, fields [][]byte) []byte
 
 // Identify sets Scheme, Keys, Kin and Repeats. A record that can't be read gets some key, and is reported when it is encoded.
-func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike record.Likeness, inputs Inputs) error {
+func (r *Records) Identify(ctx context.Context, scheme record.Scheme, rule record.MatchRule, inputs Inputs) error {
 	raw := *r
 	raw.Clean = nil // it depends on the job
 	rows := split.Permutation(0, 0, r.Len())
@@ -34,7 +34,7 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike reco
 		ids = max(ids, r.ID(row)+1)
 	}
 	r.Scheme, r.Keys, r.Kin = scheme, make([]record.Key, ids), record.Kin{}
-	if alike != record.Unrelated {
+	if rule != record.Unrelated {
 		r.Kin.Forms = make([]record.Key, ids)
 	}
 	if r.Evaluated != nil {
@@ -54,11 +54,11 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike reco
 			id := r.ID(row)
 			content = inputs(content[:0], row, fields)
 			r.Keys[id] = record.OfBytes(content)
-			if alike == record.Unrelated {
+			if rule == record.Unrelated {
 				continue
 			}
 			var forms []record.Key
-			r.Kin.Forms[id], forms = alike.Form(content)
+			r.Kin.Forms[id], forms = rule.NormalizedKey(content)
 			for _, form := range forms {
 				starts = append(starts, record.Start{Record: int(id), Form: form})
 			}
@@ -74,7 +74,7 @@ func (r *Records) Identify(ctx context.Context, scheme record.Scheme, alike reco
 }
 
 // IdentifyBy is Identify for the named columns of a table, in any order. It ignores those that the table lacks.
-func (r *Records) IdentifyBy(ctx context.Context, columns []string, alike record.Likeness) error {
+func (r *Records) IdentifyBy(ctx context.Context, columns []string, rule record.MatchRule) error {
 	var places []int
 	for _, name := range columns {
 		if at := match.Column(r.Header, name); at >= 0 && !slices.Contains(places, at) {
@@ -96,7 +96,7 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, alike record
 	if len(places) == 1 { // it may be named differently in another file, or come from a folder
 		scheme = record.Text
 	}
-	err := r.Identify(ctx, scheme, alike, func(dst []byte, _ int, fields [][]byte) []byte {
+	err := r.Identify(ctx, scheme, rule, func(dst []byte, _ int, fields [][]byte) []byte {
 		for _, at := range places {
 			dst = record.AppendField(dst, fields[at])
 		}
@@ -106,7 +106,7 @@ func (r *Records) IdentifyBy(ctx context.Context, columns []string, alike record
 		return err
 	}
 	byContent := *r // the keys stay those of the fields, which the ledgers of earlier runs hold
-	err = byContent.Identify(ctx, scheme, alike, func(dst []byte, row int, fields [][]byte) []byte {
+	err = byContent.Identify(ctx, scheme, rule, func(dst []byte, row int, fields [][]byte) []byte {
 		for _, at := range places {
 			dst = record.AppendField(dst, r.Dereference(row, at, fields[at]))
 		}

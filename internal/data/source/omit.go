@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // Omit declares that a valid row is not a record, and counts it under a reason. Only [Conversion.Select] may call it from outside.
@@ -30,7 +30,7 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 	omit := g.omitFiltered
 	if s.Conversion != nil { // it has applied the filter to the columns of the files
 		omit = func(ctx context.Context, rows []int) error { return s.Conversion.Select(ctx, &g.Records, rows) }
-	} else if g.filter, err = s.Filter.In(g.Header, s.Format.Lenient, g.Census, &g.Notes); g.filter == nil {
+	} else if g.filter, err = s.Filter.In(g.Header, s.Format.Lenient, g.Usage, &g.Notes); g.filter == nil {
 		return err
 	}
 	all := g.Len()
@@ -49,7 +49,7 @@ func (g *openTable) selectRecords(ctx context.Context, s *Table, splits ...*[]in
 	if g.Train == nil {
 		return fmt.Errorf("%s: no training rows remain without the %s", s.Path, g.Unused[0])
 	}
-	if i := slices.IndexFunc(g.Unused, func(u diag.Unused) bool { return u.What == account.NotSelected }); i >= 0 { // it is no mistake
+	if i := slices.IndexFunc(g.Unused, func(u diag.Unused) bool { return u.What == schema.NotSelected }); i >= 0 { // it is no mistake
 		g.Notes.Note("where selects %d of %d rows", all-g.Unused[i].Count, all)
 		g.Unused = slices.Delete(g.Unused, i, i+1)
 	}
@@ -64,22 +64,22 @@ func (g *openTable) omitFiltered(ctx context.Context, rows []int) error {
 		return func(_ int, fields [][]byte) bool { return !g.filter.Apply(fields) }
 	})
 	for _, row := range others {
-		g.Omit(row, account.NotSelected)
+		g.Omit(row, schema.NotSelected)
 	}
 	return err
 }
 
-// Observe shows a sample of the records to the census.
+// Observe shows a sample of the records to Usage.
 func (r *Records) Observe(ctx context.Context) error {
 	var sample []int
 	rows := InFileOrder(slices.Concat(r.Train, r.Test))
 	for i, row := range rows {
-		if account.Sampled(i, len(rows)) {
+		if schema.Sampled(i, len(rows)) {
 			sample = append(sample, row)
 		}
 	}
 	return r.Each(ctx, sample, func(_ int, fields [][]byte) error {
-		r.Census.Observe(r.Header, fields)
+		r.Usage.Observe(r.Header, fields)
 		return nil
 	})
 }

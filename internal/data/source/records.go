@@ -19,11 +19,11 @@ import (
 	"sort"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // Source is a set of files that hold records.
@@ -41,12 +41,12 @@ type Source interface {
 // the order of their files: first those of the training files, then the validation files, then the test files.
 type Records struct {
 	Header       []string
-	Train, Test  []int           // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
-	ValidationID uint64          // ID of the first row of the validation files; 0 if there are none
-	Failures     *diag.Failures  // rows that cannot be parsed or encoded
-	Notes        diag.Log        // how the files were chosen and parsed
-	Unused       []diag.Unused   // files of a folder, or rows, that are not records
-	Census       *account.Census // what the columns of a table are used as; nil for a folder
+	Train, Test  []int          // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
+	ValidationID uint64         // ID of the first row of the validation files; 0 if there are none
+	Failures     *diag.Failures // rows that cannot be parsed or encoded
+	Notes        diag.Log       // how the files were chosen and parsed
+	Unused       []diag.Unused  // files of a folder, or rows, that are not records
+	Usage        *schema.Usage  // what the columns of a table are used as; nil for a folder
 
 	Commas  bool     // the fields of a table are separated by commas, which suggests decimal points
 	Path    string   // of a folder
@@ -72,7 +72,7 @@ type Records struct {
 
 	parts   []part
 	ids     []uint64 // by row, if a column has changed them
-	filter  account.Filter
+	filter  schema.Filter
 	omitted []bool       // by row; nil if all are records
 	groups  []record.Key // by ID; see Group
 	inputs  []int        // the columns from which Keys were computed

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	reader "github.com/dlnode/dlnode/dataset/table"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/split"
 )
 
@@ -22,12 +22,12 @@ import (
 type Table struct {
 	Path, Test   string // as in [FindFiles]; Test may be empty
 	Format       reader.Options
-	Shuffle      uint64         // seed for the order of the rows; 0 keeps the file order
-	TestSplit    float64        // fraction of the training rows, from the end, for the test set
-	Skip         bool           // skip invalid rows instead of failing
-	AnyKeys      bool           // the files may have different columns; a field that a file lacks is empty
-	SplitColumns []string       // the columns that may name the split of each row
-	Filter       account.Filter // selects the rows; a Conversion applies it itself
+	Shuffle      uint64        // seed for the order of the rows; 0 keeps the file order
+	TestSplit    float64       // fraction of the training rows, from the end, for the test set
+	Skip         bool          // skip invalid rows instead of failing
+	AnyKeys      bool          // the files may have different columns; a field that a file lacks is empty
+	SplitColumns []string      // the columns that may name the split of each row
+	Filter       schema.Filter // selects the rows; a Conversion applies it itself
 	TempDir      string
 	Conversion   *Conversion // may be nil
 
@@ -119,7 +119,7 @@ func (s *Table) hash(ctx context.Context, h hash.Hash, read Versions) error {
 
 // With implements [Source]. It fails if a file changes in the meantime.
 func (s *Table) With(ctx context.Context, use func(*Records) error) (err error) {
-	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Census: &account.Census{}}, anyKeys: s.AnyKeys}
+	g := &openTable{Records: Records{Failures: &diag.Failures{Skip: s.Skip}, Usage: &schema.Usage{}}, anyKeys: s.AnyKeys}
 	defer func() {
 		for _, f := range g.files {
 			err = errors.Join(err, f.Close())
@@ -185,12 +185,12 @@ func (g *openTable) open(ctx context.Context, s *Table) error {
 		f.name = g.shortName(f.path)
 	}
 	if s.Conversion == nil {
-		g.Census.List(g.Header...)
+		g.Usage.List(g.Header...)
 	}
 	if held, err = g.obeySplitColumn(ctx, slices.DeleteFunc(slices.Clone(s.SplitColumns), s.Filter.Names), held); err != nil {
 		return err
 	}
-	g.Census.Assign("split", g.SplitColumn)
+	g.Usage.Assign("split", g.SplitColumn)
 	if err := g.selectRecords(ctx, s, &g.Train, &held, &g.Test); err != nil {
 		return err
 	}

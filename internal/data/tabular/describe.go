@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // This file describes a transform and its samples for the user.
@@ -159,29 +159,29 @@ func (c *Column) field(x []float32) (value string, absent bool) {
 	return column.Decimal(v), false
 }
 
-// Account tells the census of the table the roles of its columns, and warns of classes that are structured values.
+// Account tells the schema.Usage of the table the roles of its columns, and warns of classes that are structured values.
 func (r *Fitted) Account() {
 	assign := func(role string, names ...string) {
 		for _, name := range names {
 			if at := match.Column(r.Header, name); at >= 0 && name != "" {
-				r.Census.Assign(role, r.Header[at])
+				r.Usage.Assign(role, r.Header[at])
 			}
 		}
 	}
-	assign(account.Feature, Fields(r.Transform)...)
+	assign(schema.Feature, Fields(r.Transform)...)
 	if r.OnlyText {
-		assign(account.Input, r.Transform.Texts...)
+		assign(schema.Input, r.Transform.Texts...)
 	}
 	assign("time of the split", r.Grouping.Time)
 	assign("group of the split", r.Grouping.Group)
 	assign("sample weight", r.SampleWeight)
-	assign(account.Target, r.TargetNames()...)
+	assign(schema.Target, r.TargetNames()...)
 	targets, classes := r.ClassNames()
 	for k, names := range classes {
 		isSpan := func(name string) bool {
 			return r.MultiLabel != "" && strings.HasPrefix(name, "[") && json.Valid([]byte(name))
 		}
-		if i := slices.IndexFunc(names, func(name string) bool { return account.IsStructured(name) || isSpan(name) }); i >= 0 {
+		if i := slices.IndexFunc(names, func(name string) bool { return schema.IsStructured(name) || isSpan(name) }); i >= 0 {
 			r.log.Warn("column %s: structured values such as %s are taken for the names of classes (for spans, use data of the kind tagged)", targets[k], diag.Short(names[i]))
 		}
 	}

@@ -41,7 +41,7 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 		names = r.likelyFeatures()
 	}
 	r.compareImagesByContent()
-	if err := r.IdentifyBy(ctx, names, r.likeness(names)); err != nil {
+	if err := r.IdentifyBy(ctx, names, r.matchRule(names)); err != nil {
 		return err
 	}
 	r.Order.Grouped = r.Order.Grouped && r.Grouping.Time == "" && r.Grouping.Group == ""
@@ -69,8 +69,8 @@ func (r *Fitted) compareImagesByContent() {
 	}
 }
 
-// likeness says when rows with some features are the same input.
-func (r *Fitted) likeness(features []string) record.Likeness {
+// matchRule says when rows with some features are the same input.
+func (r *Fitted) matchRule(features []string) record.MatchRule {
 	texts := r.Texts
 	if r.Given.Features != nil {
 		texts = r.Given.Features.Texts
@@ -94,7 +94,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}
-	if err := r.IdentifyBy(ctx, r.features, r.likeness(r.features)); err != nil {
+	if err := r.IdentifyBy(ctx, r.features, r.matchRule(r.features)); err != nil {
 		return err
 	}
 	if first && r.Order.Seed != 0 && !slices.Equal(assumed, r.Keys) {

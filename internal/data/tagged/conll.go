@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -160,7 +160,7 @@ func (c *conll) column(name string, detected int) (int, error) {
 	return 0, fmt.Errorf("there is no column %q (want a number from 1 to %d)", name, len(c.columns))
 }
 
-func (c *conll) records(o Options, uses *account.Census, log *diag.Log) (all []record, err error) {
+func (c *conll) records(o Options, uses *schema.Usage, log *diag.Log) (all []record, err error) {
 	word, noWord := c.column(o.Text, c.word)
 	tag, noTag := c.column(o.Tags, c.tag)
 	err = cmp.Or(noWord, noTag)
@@ -192,16 +192,16 @@ func (c *conll) records(o Options, uses *account.Census, log *diag.Log) (all []r
 	return s.end(all), nil
 }
 
-// account tells the census and the user how the columns are read.
-func (c *conll) account(o Options, word, tag int, fields *account.Census, log *diag.Log) error {
+// account tells the schema.Usage and the user how the columns are read.
+func (c *conll) account(o Options, word, tag int, fields *schema.Usage, log *diag.Log) error {
 	if o.Filter != nil && !o.Format.Lenient {
 		return errors.New("where selects rows of a table, but this is a CoNLL file")
 	}
 	for i := range max(c.width, word+1, tag+1) {
 		fields.List(strconv.Itoa(i + 1))
 	}
-	fields.Assign(account.Input, strconv.Itoa(word+1))
-	fields.Assign(account.Target, strconv.Itoa(tag+1))
+	fields.Assign(schema.Input, strconv.Itoa(word+1))
+	fields.Assign(schema.Target, strconv.Itoa(tag+1))
 	c.columns[tag].noteSpelling(log)
 	return nil
 }

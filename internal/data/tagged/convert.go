@@ -16,8 +16,8 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -25,7 +25,7 @@ import (
 type Options struct {
 	Text, Tags string   // the names of the columns; in a CoNLL file, their numbers from 1
 	TagNames   []string // of the tags 0, 1, 2, …
-	Filter     account.Filter
+	Filter     schema.Filter
 	Format     table.Options
 	TempDir    string
 }
@@ -69,7 +69,7 @@ func Parse(header []string, fields [][]byte) (Text, error) {
 	return r.Text, nil
 }
 
-func (o Options) convert(ctx context.Context, content []byte, fields *account.Census, log *diag.Log) ([]byte, error) {
+func (o Options) convert(ctx context.Context, content []byte, fields *schema.Usage, log *diag.Log) ([]byte, error) {
 	records, err := o.read(ctx, content, fields, log)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (o Options) convert(ctx context.Context, content []byte, fields *account.Ce
 	return out.Bytes(), nil
 }
 
-func (o Options) read(ctx context.Context, content []byte, fields *account.Census, log *diag.Log) ([]record, error) {
+func (o Options) read(ctx context.Context, content []byte, fields *schema.Usage, log *diag.Log) ([]record, error) {
 	if c := o.asCoNLL(content); c != nil {
 		return c.records(o, fields, log)
 	}

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -22,7 +22,7 @@ type selection struct {
 // An export reads the fields that a tool has written for the rows of a table of spans.
 type export struct {
 	*columns
-	uses     *account.Census
+	uses     *schema.Usage
 	rejected int // spans
 
 	// The indices of columns, or -1.
@@ -36,10 +36,10 @@ var bookkeeping = regexp.MustCompile(`(?i)^(_.*|annotator|user|agreement|token_(
 
 var spanKeys = []string{"start", "start_offset", "end", "end_offset", "label", "labels", "type", "entity", "tag", "text"}
 
-func newExport(c *columns, uses *account.Census) *export {
+func newExport(c *columns, uses *schema.Usage) *export {
 	for _, name := range c.Columns() {
 		if bookkeeping.MatchString(name) {
-			uses.Excuse(name)
+			uses.NotRating(name)
 		}
 	}
 	at := func(name string) int { return slices.Index(c.Columns(), name) }
@@ -78,7 +78,7 @@ func (e *export) obey(fields [][]byte, spans any) (s selection, _ any) {
 
 func rejects(answer string) bool { return answer == "reject" || answer == "ignore" }
 
-// observe shows a row to the census.
+// observe shows a row to Usage.
 func (e *export) observe(fields [][]byte) {
 	header := e.Columns()
 	data, isTask := decode(fields[e.text]).(map[string]any)
@@ -90,7 +90,7 @@ func (e *export) observe(fields [][]byte) {
 	}
 	e.uses.Enter(header[e.tags], func(key string) bool {
 		if bookkeeping.MatchString(key) {
-			e.uses.Excuse(header[e.tags] + "." + key)
+			e.uses.NotRating(header[e.tags] + "." + key)
 		}
 		return slices.Contains(spanKeys, key) || key == "answer" && !e.census.literal
 	})

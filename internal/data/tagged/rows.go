@@ -9,14 +9,14 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
 // This file converts the rows of a table to records.
 
-func (c *columns) records(ctx context.Context, o Options, uses *account.Census, log *diag.Log) (all []record, err error) {
+func (c *columns) records(ctx context.Context, o Options, uses *schema.Usage, log *diag.Log) (all []record, err error) {
 	if c.numbers {
 		return nil, fmt.Errorf("the tags in column %s are numbers, and the file does not name them; replace them by names such as B-PER, "+
 			"save the dataset with to_parquet, or list the names in tag_names, as in the job in docs/guides/entities.md", c.Columns()[c.tags])
@@ -33,8 +33,8 @@ func (c *columns) records(ctx context.Context, o Options, uses *account.Census, 
 	if err != nil {
 		return nil, err
 	}
-	uses.Assign(account.Input, c.Columns()[c.text])
-	uses.Assign(account.Target, c.Columns()[c.tags])
+	uses.Assign(schema.Input, c.Columns()[c.text])
+	uses.Assign(schema.Target, c.Columns()[c.tags])
 	var read []record
 	if c.spans {
 		read, err = c.annotations(ctx, o, filter, uses, log)
@@ -46,7 +46,7 @@ func (c *columns) records(ctx context.Context, o Options, uses *account.Census, 
 }
 
 // each passes the fields of each row to use, after the filter has been applied to them. kept is the verdict of the filter.
-func (c *columns) each(ctx context.Context, filter account.Filter, use func(i int, fields [][]byte, kept bool)) error {
+func (c *columns) each(ctx context.Context, filter schema.Filter, use func(i int, fields [][]byte, kept bool)) error {
 	for i := 0; i < c.Len() && ctx.Err() == nil; i++ {
 		fields, err := c.Row(i, nil)
 		if err != nil {
@@ -59,7 +59,7 @@ func (c *columns) each(ctx context.Context, filter account.Filter, use func(i in
 }
 
 // annotations reads rows that are texts with spans.
-func (c *columns) annotations(ctx context.Context, o Options, filter account.Filter, uses *account.Census, log *diag.Log) (all []record, err error) {
+func (c *columns) annotations(ctx context.Context, o Options, filter schema.Filter, uses *schema.Usage, log *diag.Log) (all []record, err error) {
 	var texts []annotatedText // of each record; empty unless it is valid
 	from := newExport(c, uses)
 	err = c.each(ctx, filter, func(i int, fields [][]byte, kept bool) {
@@ -68,7 +68,7 @@ func (c *columns) annotations(ctx context.Context, o Options, filter account.Fil
 			r.selection, spans = from.obey(fields, spans)
 		}
 		if !kept {
-			r.Omitted = account.NotSelected
+			r.Omitted = schema.NotSelected
 		}
 		t, err := withSpans(decode(fields[c.text]), spans)
 		r.Text.Text = t.text
@@ -77,7 +77,7 @@ func (c *columns) annotations(ctx context.Context, o Options, filter account.Fil
 		}
 		if err != nil || r.Omitted != "" {
 			t = annotatedText{}
-		} else if account.Sampled(i, c.Len()) {
+		} else if schema.Sampled(i, c.Len()) {
 			from.observe(fields)
 		}
 		all, texts = append(all, r), append(texts, t)
@@ -103,7 +103,7 @@ func (c *columns) annotations(ctx context.Context, o Options, filter account.Fil
 }
 
 // sentences reads rows that are sentences with lists of tags, or words with a tag. The first row of a sentence decides whether it is kept.
-func (c *columns) sentences(ctx context.Context, filter account.Filter, uses *account.Census) (all []record, err error) {
+func (c *columns) sentences(ctx context.Context, filter schema.Filter, uses *schema.Usage) (all []record, err error) {
 	var s sentence
 	var first [][]byte // row of s
 	begins := c.sentenceStarts(uses)
@@ -114,14 +114,14 @@ func (c *columns) sentences(ctx context.Context, filter account.Filter, uses *ac
 			s.splits, s.Omitted = c.splits(fields), ""
 			first = fields
 			if !kept {
-				s.Omitted = account.NotSelected
-			} else if account.Sampled(i, c.Len()) {
+				s.Omitted = schema.NotSelected
+			} else if schema.Sampled(i, c.Len()) {
 				uses.Observe(c.Columns(), fields)
 			}
 		}
 		for at, field := range fields {
 			if len(field) > 0 && !bytes.Equal(field, first[at]) { // the column describes single words
-				uses.Excuse(c.Columns()[at])
+				uses.NotRating(c.Columns()[at])
 			}
 		}
 		if !c.lists {
@@ -150,7 +150,7 @@ func (c *columns) addWords(s *sentence, line int, words, tags []string) {
 
 // sentenceStarts returns a function that tells for each row in turn whether it begins a sentence. A word does so if it has a new value in
 // a column that numbers sentences or documents. It also does so after an empty line, unless a column numbers the sentences.
-func (c *columns) sentenceStarts(uses *account.Census) func(line int, fields [][]byte) bool {
+func (c *columns) sentenceStarts(uses *schema.Usage) func(line int, fields [][]byte) bool {
 	var numbering []int
 	byLines := true
 	for i, name := range c.Columns() {

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 func TestTagsOfEverySchemeAreDecoded(t *testing.T) {
@@ -58,7 +58,7 @@ func TestEntitiesAreEncodedInTheSchemeOfTheModel(t *testing.T) {
 func readOne(t *testing.T, o Options, file string) record {
 	t.Helper()
 	o.TempDir = t.TempDir()
-	records, err := o.read(t.Context(), []byte(file+"\n"), new(account.Census), new(diag.Log))
+	records, err := o.read(t.Context(), []byte(file+"\n"), new(schema.Usage), new(diag.Log))
 	if err != nil || len(records) != 1 {
 		t.Fatalf("got %+v, %v; want one record", records, err)
 	}

@@ -1,4 +1,4 @@
-package account
+package schema
 
 import (
 	"strings"
@@ -17,8 +17,8 @@ func TestWhatLooksLikeAVerdict(t *testing.T) {
 			field.add([]byte(value))
 		}
 		got := ""
-		if values := field.verdict(); values != nil {
-			got = Field{Name: c.name, Verdict: values}.Doubt(func(filter string) string { return filter })
+		if values := field.ratings(); values != nil {
+			got = Field{Name: c.name, Ratings: values}.Doubt(func(filter string) string { return filter })
 		}
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)

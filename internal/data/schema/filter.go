@@ -1,4 +1,4 @@
-package account
+package schema
 
 import (
 	"bytes"
@@ -52,9 +52,9 @@ func (f Filter) Names(column string) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool { return match.SameColumn(c.Field, column) })
 }
 
-// In returns the filter for a table, and tells the census its fields. If lenient is set, the filter was written for another table, and a
+// In returns the filter for a table, and tells usage its fields. If lenient is set, the filter was written for another table, and a
 // condition on a missing column is dropped with a note instead of being an error.
-func (f Filter) In(header []string, lenient bool, census *Census, log *diag.Log) (own Filter, err error) {
+func (f Filter) In(header []string, lenient bool, usage *Usage, log *diag.Log) (own Filter, err error) {
 	for _, c := range f {
 		name := c.Field
 		if dot := strings.LastIndex(name, "."); dot > 0 && match.Column(header, name) < 0 {
@@ -63,9 +63,9 @@ func (f Filter) In(header []string, lenient bool, census *Census, log *diag.Log)
 		switch c.column = match.Column(header, name); {
 		case c.column >= 0:
 			own = append(own, c)
-			census.Assign(Selector, strings.TrimSuffix(header[c.column]+"."+c.key, "."))
+			usage.Assign(Selector, strings.TrimSuffix(header[c.column]+"."+c.key, "."))
 			if c.key != "" {
-				t := census.field(header[c.column] + "." + c.key)
+				t := usage.field(header[c.column] + "." + c.key)
 				t.unseen = t.count == 0
 			}
 		case lenient:

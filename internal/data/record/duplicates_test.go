@@ -8,13 +8,13 @@ import (
 )
 
 // listOf identifies records whose texts are separated by bars.
-func listOf(alike Likeness, records ...string) (l List) {
+func listOf(alike MatchRule, records ...string) (l List) {
 	for i, texts := range records {
 		var inputs []byte
 		for text := range strings.SplitSeq(texts, "|") {
 			inputs = AppendText(inputs, []byte(text))
 		}
-		form, starts := alike.Form(inputs)
+		form, starts := alike.NormalizedKey(inputs)
 		l.Keys, l.Kin.Forms = append(l.Keys, OfBytes(inputs)), append(l.Kin.Forms, form)
 		for _, start := range starts {
 			l.Kin.Starts = append(l.Kin.Starts, Start{i, start})
@@ -27,7 +27,7 @@ func listOf(alike Likeness, records ...string) (l List) {
 func TestRelativesOfTrainedRecordsAreRecognized(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		alike         Likeness
+		alike         MatchRule
 		trained, held string
 		related       bool
 	}{

@@ -9,28 +9,28 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A Likeness says when the inputs of two records are the same in another form. A model that is trained on one of them has seen the other.
-type Likeness int
+// A MatchRule says when two records are duplicates. A model that is trained on a record has seen its duplicates.
+type MatchRule int
 
-// The values of Likeness. Texts are compared without their case and their whitespace.
+// The values of MatchRule. Texts are compared without their case and their whitespace.
 const (
-	Unrelated Likeness = iota // never: equal rows of numeric and categorical features are independent observations
+	Unrelated MatchRule = iota // never: equal rows of numeric and categorical features are independent observations
 	SameBytes
 	SameTexts
 	SamePair  // two texts, in either order
 	SameStart // the texts of one are the first texts of the other
 )
 
-// Form returns the digest of the normal form of some inputs, or 0 if they are empty. The inputs are results of [AppendText] or
-// [AppendField], unless l is SameBytes. starts holds the forms of the shorter inputs that they begin with.
-func (l Likeness) Form(inputs []byte) (form Key, starts []Key) {
+// NormalizedKey returns the form of some inputs, which is the digest that duplicates share, or 0 if the inputs are empty. The inputs are
+// results of [AppendText] or [AppendField], unless m is SameBytes. For SameStart, starts holds the forms of the inputs' prefixes.
+func (m MatchRule) NormalizedKey(inputs []byte) (form Key, starts []Key) {
 	if len(inputs) <= 1 {
 		return 0, nil
 	}
-	if l != SameBytes {
+	if m != SameBytes {
 		inputs = fold(inputs)
 	}
-	switch l {
+	switch m {
 	case SamePair:
 		end := bytes.IndexByte(inputs, 0) + 1
 		if first, second := inputs[:end], inputs[end:]; bytes.Compare(first, second) > 0 {
@@ -70,7 +70,8 @@ func fold(text []byte) []byte {
 	return folded
 }
 
-// Kin tells which records are related: those with equal forms, and those of which one has the form of a start of the other.
+// Kin tells which records are duplicates: two records have equal forms, or the form of one record is the form of a prefix of the other.
+// The name is public, as a field of dataset.RecordKeys.
 type Kin struct {
 	Forms  []Key   // of each record, or 0; nil if the records are Unrelated
 	Starts []Start // in the order of their records

@@ -1,4 +1,4 @@
-package account
+package schema
 
 import (
 	"cmp"
@@ -14,10 +14,10 @@ import (
 // A tally holds the first distinct values of a field.
 type tally struct {
 	Field
-	excused, suspect bool
-	unseen           bool                  // a filter names this key, which has not occurred
-	read             func(key string) bool // as in Census.Enter
-	keys             int                   // of its objects that are fields
+	notRating, assumed bool
+	unseen             bool                  // a filter names this key, which has not occurred
+	read               func(key string) bool // as in Usage.Enter
+	keys               int                   // of its objects that are fields
 
 	values []string // at most maxGrades+1
 	count  int      // of the values that were looked at
@@ -43,9 +43,9 @@ func (t *tally) add(field []byte) {
 	}
 }
 
-// verdict returns the values, the best last, if they look like a verdict: Booleans, a few grades, or a few words of which one rejects.
-func (t *tally) verdict() []string {
-	if t.Role != Unused || t.excused || position.MatchString(t.Name) || len(t.values) < 2 {
+// ratings returns the values, the best last, if they look like a verdict: Booleans, a few grades, or a few words of which one rejects.
+func (t *tally) ratings() []string {
+	if t.Role != Unused || t.notRating || position.MatchString(t.Name) || len(t.values) < 2 {
 		return nil
 	}
 	few := len(t.values) <= maxGrades && t.count >= 2*len(t.values) // a few rows may just be numbered
@@ -56,7 +56,7 @@ func (t *tally) verdict() []string {
 	rejects := slices.ContainsFunc(t.values, func(value string) bool {
 		return rejecting.MatchString(value) && (len(t.values) == 2 || !strings.HasPrefix(strings.ToLower(value), "non")) // as in fiction, non-fiction, poetry
 	})
-	if !t.suspect && !(few && (grades || rejects)) {
+	if !t.assumed && !(few && (grades || rejects)) {
 		return nil
 	}
 	return slices.SortedStableFunc(slices.Values(t.values), func(a, b string) int { return cmp.Compare(rankOf(a), rankOf(b)) })

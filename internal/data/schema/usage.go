@@ -1,8 +1,9 @@
-// Package account accounts for the fields of a table: its columns, and the keys of the objects in them. Each reader tells a [Census] what it
-// uses. The census lists the rest, and finds those whose values look like a verdict on their record. A [Filter] settles such a field.
+// Package schema accounts for the fields of a table: its columns, and the keys of the objects in them. Each reader tells a [Usage] which
+// fields it uses. The Usage lists the other fields, and finds the ratings among them: fields whose values seem to mark a record as right or
+// wrong. Messages call a rating a verdict. A [Filter] selects the records by such a field.
 //
 // A key in the objects of a column is named COLUMN.KEY.
-package account
+package schema
 
 import (
 	"fmt"
@@ -27,11 +28,11 @@ const (
 type Field struct {
 	Name    string   `json:"name"`
 	Role    string   `json:"role,omitempty"`
-	Verdict []string `json:"verdict,omitempty"` // the values of an unused field that look like a verdict, the best last
+	Ratings []string `json:"verdict,omitempty"` // the values of an unused field that look like ratings, the best last
 }
 
-// A Census collects the roles and the values of fields. Names are matched without their case. The zero value is empty.
-type Census struct {
+// A Usage collects the roles and the values of fields. Names are matched without their case. The zero value is empty.
+type Usage struct {
 	all    []*tally
 	byName map[string]*tally // as they were spelled, and folded
 }
@@ -39,58 +40,58 @@ type Census struct {
 // maxKeys bounds the number of keys that are listed for one column, whose objects may be maps with any keys.
 const maxKeys = 50
 
-func (c *Census) field(name string) *tally {
-	if t := c.byName[name]; t != nil {
+func (u *Usage) field(name string) *tally {
+	if t := u.byName[name]; t != nil {
 		return t
 	}
-	if c.byName == nil {
-		c.byName = map[string]*tally{}
+	if u.byName == nil {
+		u.byName = map[string]*tally{}
 	}
 	folded := strings.ToLower(strings.TrimSpace(name))
-	t := c.byName[folded]
+	t := u.byName[folded]
 	if t == nil {
 		t = &tally{Field: Field{Name: name}}
-		c.all = append(c.all, t)
+		u.all = append(u.all, t)
 	}
-	c.byName[name], c.byName[folded] = t, t
+	u.byName[name], u.byName[folded] = t, t
 	return t
 }
 
 // List adds fields, which are unused until they get a role.
-func (c *Census) List(names ...string) {
+func (u *Usage) List(names ...string) {
 	for _, name := range names {
-		c.field(name)
+		u.field(name)
 	}
 }
 
 // Assign gives fields a role. It skips empty names.
-func (c *Census) Assign(role string, names ...string) {
+func (u *Usage) Assign(role string, names ...string) {
 	for _, name := range names {
 		if name != "" {
-			c.field(name).Role = role
+			u.field(name).Role = role
 		}
 	}
 }
 
 // Role returns the role of a field.
-func (c *Census) Role(name string) string { return c.field(name).Role }
+func (u *Usage) Role(name string) string { return u.field(name).Role }
 
-// Excuse declares that fields are no verdict, whatever their values are.
-func (c *Census) Excuse(names ...string) {
+// NotRating declares that fields are no ratings, whatever their values are.
+func (u *Usage) NotRating(names ...string) {
 	for _, name := range names {
-		c.field(name).excused = true
+		u.field(name).notRating = true
 	}
 }
 
-// Suspect declares that fields are a verdict unless they are constant.
-func (c *Census) Suspect(names ...string) {
+// AssumeRating declares that fields are ratings unless they are constant.
+func (u *Usage) AssumeRating(names ...string) {
 	for _, name := range names {
-		c.field(name).suspect = true
+		u.field(name).assumed = true
 	}
 }
 
 // Enter makes the keys of the objects in a column fields, except those for which read is true. Such a column may hold lists of objects.
-func (c *Census) Enter(name string, read func(key string) bool) { c.field(name).read = read }
+func (u *Usage) Enter(name string, read func(key string) bool) { u.field(name).read = read }
 
 // Sampled reports whether row i of n is one to observe. These are runs of rows from all parts of a table, which may be sorted or periodic.
 func Sampled(i, n int) bool {
@@ -99,10 +100,10 @@ func Sampled(i, n int) bool {
 }
 
 // Observe looks at the values of a row.
-func (c *Census) Observe(header []string, fields [][]byte) {
+func (u *Usage) Observe(header []string, fields [][]byte) {
 	for i, name := range header {
-		t := c.field(name)
-		if t.read == nil && (t.Role != Unused || t.excused) {
+		t := u.field(name)
+		if t.read == nil && (t.Role != Unused || t.notRating) {
 			continue
 		}
 		entries, isList := entriesOf(fields[i])
@@ -111,38 +112,38 @@ func (c *Census) Observe(header []string, fields [][]byte) {
 			continue
 		}
 		for _, entry := range entries {
-			c.observeKeys(t, objectOf(entry))
+			u.observeKeys(t, objectOf(entry))
 		}
 	}
 }
 
 // observeKeys looks at the values of an object in a column.
-func (c *Census) observeKeys(of *tally, o object) {
+func (u *Usage) observeKeys(of *tally, o object) {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		name := of.Name + "." + key
-		if t := c.byName[name]; t != nil {
+		if t := u.byName[name]; t != nil {
 			t.unseen = false
 		}
 		if of.read != nil && of.read(key) {
 			continue
 		}
-		if c.byName[name] == nil {
+		if u.byName[name] == nil {
 			if of.keys == maxKeys {
 				continue
 			}
 			of.keys++
 		}
-		c.field(name).add(o[key])
+		u.field(name).add(o[key])
 	}
 }
 
 // Fields returns all fields but the features.
-func (c *Census) Fields() (all []Field) {
-	for _, t := range c.all {
+func (u *Usage) Fields() (all []Field) {
+	for _, t := range u.all {
 		if t.unseen {
 			all = append(all, Field{Name: t.Name, Role: Selector + ", but no entry of the sampled rows has that key"})
 		} else if t.Role != Feature {
-			all = append(all, Field{t.Name, t.Role, t.verdict()})
+			all = append(all, Field{t.Name, t.Role, t.ratings()})
 		}
 	}
 	return all
@@ -186,13 +187,13 @@ func list(names []string) string {
 	return diag.List(names)
 }
 
-// Doubt says why a field with a Verdict matters. remedy returns the text that applies a filter.
+// Doubt says why a field with Ratings matters. remedy returns the text that applies a filter.
 func (f Field) Doubt(remedy func(filter string) string) string {
-	worst, best := f.Verdict[0], f.Verdict[len(f.Verdict)-1]
+	worst, best := f.Ratings[0], f.Ratings[len(f.Ratings)-1]
 	some := remedy(f.Name + "=" + best)
-	if _, isGrade := gradeOf(best); isGrade && len(f.Verdict) == 2 { // the field may as well mark the wrong rows
+	if _, isGrade := gradeOf(best); isGrade && len(f.Ratings) == 2 { // the field may as well mark the wrong rows
 		some += fmt.Sprintf(" (or =%s, if %s means wrong)", worst, best)
 	}
 	return fmt.Sprintf("%s has values that look like a verdict (%s), but all are taken as right; to keep only some, %s; to keep all, %s",
-		f.Name, diag.List(f.Verdict), some, remedy(f.Name+"="+anyValue))
+		f.Name, diag.List(f.Ratings), some, remedy(f.Name+"="+anyValue))
 }
