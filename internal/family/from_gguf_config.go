@@ -2,20 +2,16 @@ package family
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/hub"
-	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
-	"github.com/dlnode/dlnode/nn"
 )
 
 // A GGUF file is read as the model directory that it could have been converted from. Its metadata become the files of settings, which the
@@ -129,6 +125,21 @@ func (c *ggufConfig) only(key string, want any) {
 
 func (c *ggufConfig) set(values map[string]any) { maps.Copy(c.values, values) }
 
+// rename moves the value of a key, unless the new one has a value. An export has both.
+func (c *ggufConfig) rename(from, to string) {
+	if c.Has(from) {
+		c.supply(to, c.Metadata[c.Prefix+from])
+		delete(c.Metadata, c.Prefix+from)
+	}
+}
+
+// supply sets a key that has no value.
+func (c *ggufConfig) supply(key string, value any) {
+	if !c.Has(key) {
+		c.Metadata[c.Prefix+key] = value
+	}
+}
+
 // rotaryDecoder sets what Llama and its descendants have in common.
 func (c *ggufConfig) rotaryDecoder(modelType string) {
 	c.headDim = c.sizeOr("attention.key_length", c.width/c.heads)
@@ -160,95 +171,6 @@ func (c *ggufConfig) interleavedHeads(e gguf.Entry) (l ggufLayout) {
 
 // zeroCentered converts the scale of a norm of llama.cpp.
 func zeroCentered(x float32) float32 { return x - 1 }
-
-func (c *ggufConfig) llama() {
-	c.rotaryDecoder("llama")
-	c.file.layoutOf = c.interleavedHeads
-	bias := c.file.has("blk.0.attn_q.bias")
-	c.set(map[string]any{"attention_bias": bias, "mlp_bias": bias})
-	if e, ok := c.file.entry(divisorsName); ok {
-		c.Err = errors.Join(c.Err, c.llama3Scaling(e))
-	}
-}
-
-// llama3Scaling finds the settings from which frequencyDivisors computes a tensor.
-func (c *ggufConfig) llama3Scaling(e gguf.Entry) error {
-	const low, high, tolerance = 1, 4, 1e-4 // all published models have these two factors
-	if !slices.Equal(e.Shape, []int{c.headDim / 2}) || c.values["rope_scaling"] != nil {
-		return fmt.Errorf("%s of shape %v does not fit the other settings of the rotary embeddings", e.Name, e.Shape)
-	}
-	v := floats.Make(e.Type, e.Shape[0])
-	if err := v.Read(e.Part(0, 1)); err != nil {
-		return err
-	}
-	stored := v.As(floats.F32).Float32
-	b := nn.TransformerBlock{KeyDim: c.headDim, Rotary: c.values["rope_theta"].(float64)}
-	for length := 1; length <= maxSize; length *= 2 {
-		b.RotaryScaling = nn.RotaryScaling{Factor: float64(slices.Max(stored)), LowFrequencyFactor: low, HighFrequencyFactor: high, OriginalLength: length}
-		computed, err := frequencyDivisors(b).Data()
-		if err != nil {
-			return err
-		}
-		if slices.EqualFunc(stored, computed, func(x, y float32) bool { return math.Abs(float64(x/y)-1) < tolerance }) {
-			c.values["rope_scaling"] = map[string]any{
-				"rope_type": "llama3", "factor": b.RotaryScaling.Factor, "low_freq_factor": low, "high_freq_factor": high, "original_max_position_embeddings": length,
-			}
-			return nil
-		}
-	}
-	return fmt.Errorf("%s holds another scaling of the rotary embeddings than that of Llama 3, which is not supported", e.Name)
-}
-
-func (c *ggufConfig) granite() {
-	c.rotaryDecoder("granite")
-	c.file.layoutOf = c.interleavedHeads
-	c.only("rope.scaling.finetuned", true) // false turns the rotary embeddings off
-	factor := func(key string, fallback float64) float64 { return cmp.Or(gguf.Get(c.Fields, key, 0.0), fallback) }
-	c.set(map[string]any{
-		"embedding_multiplier": factor("embedding_scale", 1), "attention_multiplier": factor("attention.scale", 1/math.Sqrt(float64(c.headDim))),
-		"residual_multiplier": factor("residual_scale", 1), "logits_scaling": factor("logit_scale", 1), "attention_bias": c.file.has("blk.0.attn_q.bias"),
-	})
-}
-
-func (c *ggufConfig) gemma3() {
-	c.gemma3OfOllama()
-	c.rotaryDecoder("gemma3_text")
-	c.file.layoutOf = func(e gguf.Entry) (l ggufLayout) {
-		if strings.HasSuffix(e.Name, "_norm.weight") {
-			l.value = zeroCentered
-		}
-		return l
-	}
-	c.only("final_logit_softcapping", 0.0)
-	c.only("attn_logit_softcapping", 0.0)
-	c.set(map[string]any{
-		"rope_theta":            gguf.Get(c.Fields, "rope.freq_base", 1e6),
-		"rope_local_base_freq":  gguf.Get(c.Fields, "rope.freq_base_swa", 1e4),
-		"sliding_window":        c.size("attention.sliding_window"),
-		"query_pre_attn_scalar": gemma3Scalar(c.blocks, c.width, c.heads, c.headDim),
-	})
-	const pattern = "attention.sliding_window_pattern"
-	if _, perBlock := c.Metadata[c.Prefix+pattern].([]bool); !perBlock {
-		c.values["sliding_window_pattern"] = c.sizeOr(pattern, gemma3Period)
-		return
-	}
-	var types []string
-	for _, sliding := range gguf.Need[[]bool](c.Fields, pattern) {
-		if sliding {
-			types = append(types, slidingAttention)
-		} else {
-			types = append(types, fullAttention)
-		}
-	}
-	c.values["layer_types"] = types
-}
-
-func (c *ggufConfig) gpt2() {
-	c.set(map[string]any{
-		"model_type": "gpt2", "n_layer": c.blocks, "n_embd": c.width, "n_head": c.heads, "n_inner": c.size("feed_forward_length"),
-		"n_positions": c.size("context_length"), "layer_norm_epsilon": gguf.Need[float64](c.Fields, "attention.layer_norm_epsilon"),
-	})
-}
 
 // UnpackGGUF writes the settings of a GGUF file as a model directory without weights.
 func UnpackGGUF(dir, path string) error {

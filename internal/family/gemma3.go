@@ -127,3 +127,68 @@ func (a *architecture) slideWindows(types []string, window int, wavelength float
 	a.require(slices.Equal(types, periodicTypes(slidingAttention, len(types), period-1, period)), "layer_types that repeat")
 	a.warnings = append(a.warnings, "warning: Ollama assumes full attention in every sixth block, unlike this model (run it with llama.cpp)")
 }
+
+// gemma3 derives the settings of a GGUF file.
+func (c *ggufConfig) gemma3() {
+	c.gemma3OfOllama()
+	c.rotaryDecoder("gemma3_text")
+	c.file.layoutOf = func(e gguf.Entry) (l ggufLayout) {
+		if strings.HasSuffix(e.Name, "_norm.weight") {
+			l.value = zeroCentered
+		}
+		return l
+	}
+	c.only("final_logit_softcapping", 0.0)
+	c.only("attn_logit_softcapping", 0.0)
+	c.set(map[string]any{
+		"rope_theta":            gguf.Get(c.Fields, "rope.freq_base", 1e6),
+		"rope_local_base_freq":  gguf.Get(c.Fields, "rope.freq_base_swa", 1e4),
+		"sliding_window":        c.size("attention.sliding_window"),
+		"query_pre_attn_scalar": gemma3Scalar(c.blocks, c.width, c.heads, c.headDim),
+	})
+	const pattern = "attention.sliding_window_pattern"
+	if _, perBlock := c.Metadata[c.Prefix+pattern].([]bool); !perBlock {
+		c.values["sliding_window_pattern"] = c.sizeOr(pattern, gemma3Period)
+		return
+	}
+	var types []string
+	for _, sliding := range gguf.Need[[]bool](c.Fields, pattern) {
+		if sliding {
+			types = append(types, slidingAttention)
+		} else {
+			types = append(types, fullAttention)
+		}
+	}
+	c.values["layer_types"] = types
+}
+
+// gemmaTemplate writes chats in the format of Gemma 3, which has no role for a system prompt, but puts it before the first message.
+const gemmaTemplate = `{{- bos_token }}
+{%- set has_system = messages[0].role == "system" %}
+{%- for message in (messages[1:] if has_system else messages) %}
+	{%- if message.role not in ["user", "assistant"] %}{{ raise_exception("Gemma 3 has no role " + message.role) }}{% endif %}
+	{{- "<start_of_turn>" + ("user" if message.role == "user" else "model") + "\n" }}
+	{%- if loop.first and has_system %}{{ messages[0].content + "\n\n" }}{% endif %}
+	{{- message.content | trim }}{{ "<end_of_turn>\n" }}
+{%- endfor %}
+{%- if add_generation_prompt %}{{ "<start_of_turn>model\n" }}{% endif %}`
+
+// gemma3OfOllama rewrites a header from Ollama's own converter as llama.cpp would have written it, with what Ollama has built in.
+func (c *ggufConfig) gemma3OfOllama() {
+	vision := c.Has("vision.block_count")
+	if !vision && !c.Has("rope.local.freq_base") {
+		return
+	}
+	if c.Has("rope.global.freq_base") { // the first converter wrote the soft cap of Gemma 2, which Gemma 3 does not have
+		delete(c.Metadata, c.Prefix+"final_logit_softcapping")
+	}
+	if c.Metadata[templateKey] == nil && !c.Has("rope.freq_base_swa") {
+		c.Metadata[templateKey] = gemmaTemplate
+	}
+	c.rename("rope.global.freq_base", "rope.freq_base")
+	c.rename("rope.local.freq_base", "rope.freq_base_swa")
+	c.supply("attention.layer_norm_rms_epsilon", 1e-6)
+	if vision && !c.Has("rope.scaling.type") {
+		c.supply("rope.scaling.factor", 8.0)
+	}
+}

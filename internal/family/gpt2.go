@@ -83,3 +83,11 @@ func adjustGPT2(t *gguf.Tensor) {
 		rewrite(t, func(dst, src []float32) { transpose(dst, src, shape, linearAxes) })
 	}
 }
+
+// gpt2 derives the settings of a GGUF file.
+func (c *ggufConfig) gpt2() {
+	c.set(map[string]any{
+		"model_type": "gpt2", "n_layer": c.blocks, "n_embd": c.width, "n_head": c.heads, "n_inner": c.size("feed_forward_length"),
+		"n_positions": c.size("context_length"), "layer_norm_epsilon": gguf.Need[float64](c.Fields, "attention.layer_norm_epsilon"),
+	})
+}

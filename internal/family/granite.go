@@ -1,11 +1,13 @@
 package family
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -77,4 +79,16 @@ func (n *network) graniteBackbone(d *directory, gate, up, down string) {
 	a.adjust = a.interleaveHeads
 	a.settings["embedding_scale"], a.settings["attention.scale"] = embeddings, scores
 	a.settings["residual_scale"], a.settings["logit_scale"] = branches, logits
+}
+
+// granite derives the settings of a GGUF file.
+func (c *ggufConfig) granite() {
+	c.rotaryDecoder("granite")
+	c.file.layoutOf = c.interleavedHeads
+	c.only("rope.scaling.finetuned", true) // false turns the rotary embeddings off
+	factor := func(key string, fallback float64) float64 { return cmp.Or(gguf.Get(c.Fields, key, 0.0), fallback) }
+	c.set(map[string]any{
+		"embedding_multiplier": factor("embedding_scale", 1), "attention_multiplier": factor("attention.scale", 1/math.Sqrt(float64(c.headDim))),
+		"residual_multiplier": factor("residual_scale", 1), "logits_scaling": factor("logit_scale", 1), "attention_bias": c.file.has("blk.0.attn_q.bias"),
+	})
 }

@@ -2,9 +2,13 @@ package family
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/gguf"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -139,3 +143,42 @@ func isRotated(name string) bool {
 
 // uninterleaved returns the published place of row i of a head in a GGUF file.
 func uninterleaved(i, dim int) int { return i%2*dim/2 + i/2 }
+
+// llama derives the settings of a GGUF file of Llama or Mistral.
+func (c *ggufConfig) llama() {
+	c.rotaryDecoder("llama")
+	c.file.layoutOf = c.interleavedHeads
+	bias := c.file.has("blk.0.attn_q.bias")
+	c.set(map[string]any{"attention_bias": bias, "mlp_bias": bias})
+	if e, ok := c.file.entry(divisorsName); ok {
+		c.Err = errors.Join(c.Err, c.llama3Scaling(e))
+	}
+}
+
+// llama3Scaling finds the settings from which frequencyDivisors computes a tensor.
+func (c *ggufConfig) llama3Scaling(e gguf.Entry) error {
+	const low, high, tolerance = 1, 4, 1e-4 // all published models have these two factors
+	if !slices.Equal(e.Shape, []int{c.headDim / 2}) || c.values["rope_scaling"] != nil {
+		return fmt.Errorf("%s of shape %v does not fit the other settings of the rotary embeddings", e.Name, e.Shape)
+	}
+	v := floats.Make(e.Type, e.Shape[0])
+	if err := v.Read(e.Part(0, 1)); err != nil {
+		return err
+	}
+	stored := v.As(floats.F32).Float32
+	b := nn.TransformerBlock{KeyDim: c.headDim, Rotary: c.values["rope_theta"].(float64)}
+	for length := 1; length <= maxSize; length *= 2 {
+		b.RotaryScaling = nn.RotaryScaling{Factor: float64(slices.Max(stored)), LowFrequencyFactor: low, HighFrequencyFactor: high, OriginalLength: length}
+		computed, err := frequencyDivisors(b).Data()
+		if err != nil {
+			return err
+		}
+		if slices.EqualFunc(stored, computed, func(x, y float32) bool { return math.Abs(float64(x/y)-1) < tolerance }) {
+			c.values["rope_scaling"] = map[string]any{
+				"rope_type": "llama3", "factor": b.RotaryScaling.Factor, "low_freq_factor": low, "high_freq_factor": high, "original_max_position_embeddings": length,
+			}
+			return nil
+		}
+	}
+	return fmt.Errorf("%s holds another scaling of the rotary embeddings than that of Llama 3, which is not supported", e.Name)
+}

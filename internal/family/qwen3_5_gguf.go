@@ -155,3 +155,23 @@ func (net deltaNet) layoutOf(e gguf.Entry) (l ggufLayout) {
 	}
 	return l
 }
+
+// qwen35OfOllama rewrites a header from Ollama's own converter as llama.cpp would have written it. It removes the keys about images, and
+// the zeros that stand for blocks with linear attention.
+func (c *ggufConfig) qwen35OfOllama() {
+	for _, key := range []string{"mrope_sections", "rope.mrope_section", "rope.mrope_interleaved", "image_token_id", "vision_start_token_id", "vision_end_token_id"} {
+		delete(c.Metadata, c.Prefix+key)
+	}
+	const keyHeads = "attention.head_count_kv"
+	if each, ok := c.Metadata[c.Prefix+keyHeads].([]int32); ok {
+		c.supply("full_attention_interval", 1+slices.IndexFunc(each, func(n int32) bool { return n != 0 }))
+		c.Metadata[c.Prefix+keyHeads] = slices.DeleteFunc(each, func(n int32) bool { return n == 0 })
+	}
+	c.only("ssm.v_head_reordered", true)
+	for i, e := range c.file.Reader.Tensors {
+		if strings.HasSuffix(e.Name, ".ssm_dt") {
+			c.file.Reader.Tensors[i].Name += ".bias"
+		}
+	}
+	c.file.drop(func(e gguf.Entry) bool { return strings.HasPrefix(e.Name, "mtp.") })
+}
