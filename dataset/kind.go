@@ -11,7 +11,7 @@ import (
 )
 
 // kinds has a constructor for each kind of data, which sets its defaults. A kind is a [Spec] with the method descriptor, in the file
-// kind_NAME.go. contract_test.go has the rules that all kinds obey.
+// kind_NAME.go. internal/testutil/contract has the rules that all kinds obey.
 var kinds = []func() Spec{
 	func() Spec { return &MNIST{} },
 	func() Spec { return &FashionMNIST{} },

@@ -1,4 +1,4 @@
-package dataset_test
+package contract
 
 import (
 	"cmp"
@@ -104,7 +104,7 @@ func (c *contract) init(dir string) (text, notes string, err error) {
 		Opened: func(train dataset.Dataset) { notes = fmt.Sprint(dataset.Notes(train)) },
 	}
 	if model := c.get("from"); model != "" {
-		r.From, err = filepath.Abs(filepath.Join("..", "internal", "family", "testdata", model))
+		r.From, err = filepath.Abs(filepath.Join("..", "..", "family", "testdata", model))
 		check(c.T, err)
 	}
 	text, err = r.ForFiles(c.Context(), filepath.Join(dir, c.get("path")))

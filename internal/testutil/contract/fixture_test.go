@@ -1,4 +1,4 @@
-package dataset_test
+package contract
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/charset"
 )
 
-// A fixture says how to write records in one format. testdata/kinds/KIND.txt has the fixtures of a kind. Each begins with "== NAME", and
+// A fixture says how to write records in one format. testdata/KIND.txt has the fixtures of a kind. Each begins with "== NAME", and
 // has these lines, in which TEXT may contain Go escapes and the variables of [expand]:
 //
 //	path PATH             the argument of dlnode init
@@ -36,7 +36,7 @@ type fixture struct {
 type fixtureLine struct{ directive, rest string }
 
 func readFixtures(t *testing.T, kind string) (all []fixture) {
-	text, err := os.ReadFile(filepath.Join("testdata", "kinds", kind+".txt"))
+	text, err := os.ReadFile(filepath.Join("testdata", kind+".txt"))
 	if err != nil {
 		t.Fatalf("every kind needs a fixture: %v", err)
 	}
