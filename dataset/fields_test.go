@@ -85,6 +85,19 @@ func TestAFieldThatLooksLikeAVerdictMustBeSettled(t *testing.T) {
 	}
 }
 
+func TestOnlyAFieldOfWholeSentencesIsAVerdictOnWords(t *testing.T) {
+	t.Parallel()
+	for rows, want := range map[string]string{
+		"$n,the,O,$2\n$n,soup,B-X,$2": "error: dataset: ok has values",
+		"$n,the,O,$2\n$n,soup,B-X,":   "error: dataset: ok has values",
+		"$n,the,O,$2\n$n,soup,B-X,1":  "60 samples",
+	} {
+		if got := guessed(t, tableOfPairs(t, "t.csv", "sentence_id,word,tag,ok\n", rows), Hints{}, 0); !strings.HasPrefix(got, want) {
+			t.Errorf("%q: got %s, want %q", rows, got, want)
+		}
+	}
+}
+
 func TestAJobFileWithAVerdictStillTrains(t *testing.T) {
 	t.Parallel()
 	env, p := Env{CacheDir: t.TempDir(), Fitted: tinyEncoder(t, "bert")}, newPairs()
@@ -140,6 +153,26 @@ func TestExportsOfAnnotationTools(t *testing.T) {
 		for version, want := range map[int]string{7: c.want, 6: c.before} {
 			if got := guessed(t, dir, Hints{}, version); !strings.Contains(got, want) {
 				t.Errorf("%s, numerics %d: got %s, want %q", name, version, got, want)
+			}
+		}
+	}
+}
+
+func TestTheErrorForOneNestedObjectShowsItsKeysAndTheRecordOfTheTask(t *testing.T) {
+	t.Parallel()
+	const export = `{"version": 2, "data": [{"title": "a", "qas": [{"id": 1}, {"id": 2}, {"id": 3}], "tags": ["x"]}, {"title": "b"}]}`
+	const found = "it has {data: [2 × {qas: [3 × {id}], tags: [1 × value], title}], version}"
+	for record, known := range map[string]Hints{
+		`"prompt": "…"`: {Input: languageInput},
+		`{"text": "…"`:  {Input: "text"},
+		`{"query": "…"`: {Input: "text", Task: "retrieval"},
+		`{"size": 1.5`:  {},
+	} {
+		for _, content := range []string{export, strings.ReplaceAll(export, "{", "{\n  ")} {
+			path := filepath.Join(writeTree(t, map[string][]byte{"a.json": []byte(content)}), "a.json")
+			_, err := GuessSpec(t.Context(), path, known, Env{CacheDir: t.TempDir()})
+			if got := fmt.Sprint(err); !strings.Contains(got, found) || !strings.Contains(got, record) {
+				t.Errorf("%+v: got %s", known, got)
 			}
 		}
 	}

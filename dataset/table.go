@@ -6,8 +6,9 @@ import (
 
 	reader "github.com/dlnode/dlnode/dataset/table"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/account"
+	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -47,20 +48,32 @@ func (t *Table) check() error {
 }
 
 func checkFilter(where string) error {
-	_, err := account.ParseFilter(where)
+	_, err := schema.ParseFilter(where)
 	return field.Check(err == nil, "where", where, "COLUMN=VALUE, such as label=1 or rating=4,5")
 }
 
-// traits returns the traits of a kind that embeds t.
-func (t *Table) traits() traits {
+// describe returns the part of a descriptor that follows from embedding t.
+func (t *Table) describe() descriptor {
 	d := Description{Path: t.Path, Table: true, Where: t.Where}
-	return traits{Description: d, mayHoldOut: true, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding}
+	return descriptor{Description: d, testSplit: &t.TestSplit, onBroken: &t.OnBroken, encoding: &t.Encoding, mayHoldOut: true}
+}
+
+// fields returns the fields that begin the data section of a first job.
+func (t *Table) fields() trait.Fields {
+	f := trait.Path(t.Path)
+	if !t.Header {
+		f.Add("header", false, "there is no header row; columns are named 1, 2, 3, …")
+	}
+	f.Add("delimiter", unless(t.Delimiter, "auto"), "the field separator")
+	f.Add("encoding", t.Encoding, "")
+	f.Add("where", t.Where, "selects the rows")
+	return f
 }
 
 // source returns the source of the rows.
 func (t *Table) source(env Env) (*source.Table, error) {
 	tmp, err := env.decodedDir()
-	filter, invalid := account.ParseFilter(t.Where)
+	filter, invalid := schema.ParseFilter(t.Where)
 	src := &source.Table{
 		Path: env.at(t.Path), Test: env.at(t.Test), Format: t.options(env.Numerics), Shuffle: t.Shuffle, TestSplit: t.TestSplit, Skip: t.OnBroken == "skip", TempDir: tmp,
 		Filter: filter,

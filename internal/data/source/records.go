@@ -19,11 +19,11 @@ import (
 	"sort"
 
 	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/internal/data/account"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/record"
+	"github.com/dlnode/dlnode/internal/data/schema"
 )
 
 // Source is a set of files that hold records.
@@ -41,12 +41,12 @@ type Source interface {
 // the order of their files: first those of the training files, then the validation files, then the test files.
 type Records struct {
 	Header       []string
-	Train, Test  []int           // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
-	ValidationID uint64          // ID of the first row of the validation files; 0 if there are none
-	Failures     *diag.Failures  // rows that cannot be parsed or encoded
-	Notes        diag.Log        // how the files were chosen and parsed
-	Unused       []diag.Unused   // files of a folder, or rows, that are not records
-	Census       *account.Census // what the columns of a table are used as; nil for a folder
+	Train, Test  []int          // rows in sample order; Train ends with the rows of the validation files; Test is nil if there is no test set
+	ValidationID uint64         // ID of the first row of the validation files; 0 if there are none
+	Failures     *diag.Failures // rows that cannot be parsed or encoded
+	Notes        diag.Log       // how the files were chosen and parsed
+	Unused       []diag.Unused  // files of a folder, or rows, that are not records
+	Usage        *schema.Usage  // what the columns of a table are used as; nil for a folder
 
 	Commas  bool     // the fields of a table are separated by commas, which suggests decimal points
 	Path    string   // of a folder
@@ -66,10 +66,13 @@ type Records struct {
 
 	// Clean, if set, changes the fields of each row before they are returned. It must be safe for concurrent use.
 	Clean func(fields [][]byte)
+	// Dereference, if set, returns the text by which [Records.IdentifyBy] finds copies of a field that names a file, and any other
+	// field as it is. It must be safe for concurrent use.
+	Dereference func(row, column int, field []byte) []byte
 
 	parts   []part
 	ids     []uint64 // by row, if a column has changed them
-	filter  account.Filter
+	filter  schema.Filter
 	omitted []bool       // by row; nil if all are records
 	groups  []record.Key // by ID; see Group
 	inputs  []int        // the columns from which Keys were computed
@@ -148,6 +151,21 @@ func (r *Records) Fields(row int, dst [][]byte) ([][]byte, error) {
 		r.Clean(all)
 	}
 	return all, err
+}
+
+// Nested returns an error if the table is one nested JSON object. The parser itself rejects such a file only for plain fields.
+func (r *Records) Nested() error {
+	if r.Failures.Total != 1 || r.Len() != 1 {
+		return nil
+	}
+	fields, err := r.Fields(0, nil)
+	if err != nil {
+		return err
+	}
+	if err := diag.Nested(r.Header, fields); err != nil {
+		return r.Errorf(0, "%w", err)
+	}
+	return nil
 }
 
 // Each calls use with the fields of each row, which are valid only during the call. It stops at the first error.

@@ -1,10 +1,15 @@
 package tabular
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
 )
 
@@ -35,7 +40,8 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 	if names == nil {
 		names = r.likelyFeatures()
 	}
-	if err := r.IdentifyBy(ctx, names, r.likeness(names)); err != nil {
+	r.compareImagesByContent()
+	if err := r.IdentifyBy(ctx, names, r.matchRule(names)); err != nil {
 		return err
 	}
 	r.Order.Grouped = r.Order.Grouped && r.Grouping.Time == "" && r.Grouping.Group == ""
@@ -43,14 +49,34 @@ func (r *Fitted) splitByRecord(ctx context.Context) error {
 	return nil
 }
 
-// likeness says when rows with some features are the same input.
-func (r *Fitted) likeness(features []string) record.Likeness {
+// compareImagesByContent makes rows duplicates of each other if they differ only in the names of their image files.
+func (r *Fitted) compareImagesByContent() {
+	isImage := map[int]bool{}
+	for _, name := range r.Pictures {
+		isImage[match.Column(r.Header, name)] = true
+	}
+	for _, c := range cmp.Or(r.Given.Features, &Transform{}).Pictures {
+		isImage[match.Column(r.Header, c.Name)] = true
+	}
+	if len(isImage) == 0 || numerics.ImagesByPath.In(r.Numerics) {
+		return
+	}
+	r.Dereference = func(row, at int, field []byte) []byte {
+		if !isImage[at] {
+			return field
+		}
+		return fmt.Appendf(nil, "image %x", imagefile.Digest(r.ImageDir(r.Directory, row), field))
+	}
+}
+
+// matchRule says when rows with some features are the same input.
+func (r *Fitted) matchRule(features []string) record.MatchRule {
 	texts := r.Texts
 	if r.Given.Features != nil {
 		texts = r.Given.Features.Texts
 	}
 	switch {
-	case len(texts)+len(r.Pictures) == 0:
+	case len(texts)+len(r.Pictures) == 0 && r.Dereference == nil:
 		return record.Unrelated
 	case len(texts) == 2 && len(slices.Compact(slices.Sorted(slices.Values(features)))) == 2:
 		return record.SamePair
@@ -68,7 +94,7 @@ func (r *Fitted) confirmFeatures(ctx context.Context, plans []featurePlan) error
 	for _, p := range plans {
 		r.features = append(r.features, r.Header[p.at])
 	}
-	if err := r.IdentifyBy(ctx, r.features, r.likeness(r.features)); err != nil {
+	if err := r.IdentifyBy(ctx, r.features, r.matchRule(r.features)); err != nil {
 		return err
 	}
 	if first && r.Order.Seed != 0 && !slices.Equal(assumed, r.Keys) {

@@ -1,0 +1,190 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/guess"
+	"github.com/dlnode/dlnode/internal/data/pairs"
+	"github.com/dlnode/dlnode/internal/data/schema"
+	"github.com/dlnode/dlnode/internal/data/trait"
+)
+
+// Guess is the result of detecting the format of a file or folder.
+type Guess struct {
+	Spec    Spec     // reads the data
+	Notes   []string // assumptions for the user to check
+	Columns []string // for a table, the name and inferred type of each column
+	// Photos is the number of images, if they are large enough to be downscaled, and 0 otherwise. Spec then has a default size; a
+	// smaller one trains faster, and a larger one may be more accurate.
+	Photos int
+	// ChatLengths holds the numbers of tokens in a sample of the chats, in ascending order. It requires [Hints.Model].
+	ChatLengths []int
+
+	records int               // of chats or documents, valid or not
+	loss    string            // Env.Target of a job for the data, if the target would otherwise be read differently
+	losses  map[string]string // likewise, Env.Targets
+}
+
+// Hints tell [GuessSpec] what is already known about the data.
+type Hints struct {
+	Target   string // name of the target array or column, or of several columns separated by commas; guessed if empty
+	Encoding string // of texts and tables that are not Unicode; detected if empty
+	Input    string // what a published model takes: "text", "pair" (of texts) or "image", so that the other features of a table are not used, or "language" for chats and documents
+	Prompt   string // for chats, the column of the user's message, or several columns separated by commas; guessed if empty
+	Where    string // selects the rows of a table, as in [Table]
+	Task     string // as in dlnode init --task, for data that can be read in several ways; guessed if empty
+
+	Embeds bool     // the model was published as an embedding model
+	Model  *Windows // the preprocessing of a published language model, or nil
+}
+
+// GuessSpec detects the format of a folder, archive, table, text or set of NumPy arrays, and returns a spec that reads it. A table
+// may consist of several files, which path may select by a pattern. For a kind of data that is recognized but not supported, such as
+// audio, the error names the kind.
+func GuessSpec(ctx context.Context, path string, known Hints, env Env) (*Guess, error) {
+	if _, err := schema.ParseFilter(known.Where); err != nil {
+		return nil, fmt.Errorf("dataset: where: %w", err)
+	}
+	p := newProbe(ctx, path, known, env)
+	g, err := p.detect(ctx)
+	if err == nil {
+		err = p.applyHints(g)
+	}
+	if err == nil {
+		return g, nil
+	}
+	err = fmt.Errorf("dataset: %w%s", err, p.alsoFailed)
+	if errors.Is(err, diag.ErrNested) {
+		err = fmt.Errorf("%w, such as %s", err, cmp.Or(exampleRecords[known.Task], exampleRecords[known.Input]))
+	}
+	if p.hasChatsWithoutModel(err) {
+		err = guess.ChatsError{Err: err}
+	}
+	return nil, err
+}
+
+// exampleRecords holds a record that suits each [Hints.Task] with columns of its own, and each [Hints.Input].
+var exampleRecords = map[string]string{
+	pairs.Retrieval:  `{"query": "…", "document": "…"}`,
+	pairs.Similarity: `{"text1": "…", "text2": "…", "score": 0.8}`,
+	languageInput:    `{"prompt": "…", "completion": "…"} or {"messages": [{"role": "user", "content": "…"}, …]}`,
+	"text":           `{"text": "…", "label": "…"}`,
+	"pair":           `{"query": "…", "passage": "…", "label": 1}`,
+	"image":          `{"image": "photos/1.jpg", "label": "…"}`,
+	"":               `{"size": 1.5, "color": "red", "label": "…"}`,
+}
+
+// A rank is the precedence of a kind in detection. The first kind that recognizes the files reads them.
+type rank int
+
+const (
+	ownFormat     rank = iota // the extension or the syntax tells the kind: tagged texts, arrays
+	pairedTexts               // two text columns, if no other column is a likely target
+	unlabeledText             // a text file that has no columns, texts in one folder, documents
+	labeledData               // chats, class folders and all other tables, which exclude each other
+	ranks
+)
+
+// detect asks the kinds by their ranks. Only the kinds with their own format come before the path is listed.
+func (p *probe) detect(ctx context.Context) (*Guess, error) {
+	for rank := range ranks {
+		if rank == ownFormat+1 {
+			if err := p.list(ctx); err != nil {
+				return nil, err
+			}
+		}
+		for _, newSpec := range kinds {
+			if d := descriptorOf(newSpec()); d.detect != nil && d.rank == rank {
+				if g, err := d.detect(ctx, p); g != nil || err != nil {
+					return g, err
+				}
+			}
+		}
+	}
+	return nil, fmt.Errorf("%s is of no known kind", p.path)
+}
+
+// applyHints completes a guess. It fails for a hint that the kind cannot follow.
+func (p *probe) applyHints(g *Guess) error {
+	g.Notes = append(g.Notes, p.notes...)
+	switch d := descriptorOf(g.Spec); {
+	case p.Encoding != "" && d.encoding == nil:
+		return fmt.Errorf("encoding: %s contains no text", p.path)
+	case d.Where != p.Where:
+		return fmt.Errorf("where selects labeled rows or chats, but %s is read as %s", p.path, g.Spec.Kind())
+	case p.Prompt != "" && d.Samples != trait.Chats && d.Samples != trait.Pairs:
+		return fmt.Errorf("prompt: %s is not read as chats for a published language model", p.path)
+	case p.Encoding != "":
+		*d.encoding = p.Encoding
+	}
+	return nil
+}
+
+// hasChatsWithoutModel reports whether the detection has failed with err because no language model is to read the records.
+func (p *probe) hasChatsWithoutModel(err error) bool {
+	if p.Input != "" || p.rows == nil || p.isTextFile() || (p.Prompt == "" && !errors.Is(err, guess.ErrUnsupported)) {
+		return false
+	}
+	found, err := p.records()
+	return err == nil && found.text == "" && (found.notes == nil || p.Prompt != "") // with a note, any two columns pass for chats
+}
+
+// Open opens the guessed dataset. On failure it retries without a test split, since the data may have its own test set, and then
+// with invalid samples skipped. It updates g.Spec accordingly. It fails for pairs and tagged texts with an unused field whose values look
+// like a verdict, unless [Hints.Where] names that field.
+func (g *Guess) Open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	train, test, err = g.open(ctx, env)
+	if err != nil || TraitsOf(g.Spec).Samples == trait.Chats { // chats often have such fields for other purposes, so they only get a warning
+		return train, test, err
+	}
+	if err := manifestOf(train).checkVerdicts(); err != nil {
+		return nil, nil, errors.Join(err, Close(train, test))
+	}
+	return train, test, nil
+}
+
+func (g *Guess) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	t := descriptorOf(g.Spec)
+	if t.testSplit == nil || t.PathOptional {
+		return Open(ctx, g.Spec, env)
+	}
+	env.Target = cmp.Or(g.loss, env.Target)
+	if len(g.losses) > 0 {
+		env.Targets = g.losses
+	}
+	if train, test, err = Open(ctx, g.Spec, env); err == nil || ctx.Err() != nil {
+		return train, test, err
+	}
+	split, was := t.testSplit, *t.testSplit
+	*split = 0
+	if was > 0 {
+		if train, test, retryErr := Open(ctx, g.Spec, env); retryErr == nil {
+			return train, test, nil
+		}
+	}
+	*t.onBroken = "skip"
+	for _, *split = range slices.Compact([]float64{was, 0}) {
+		if train, test, retryErr := Open(ctx, g.Spec, env); retryErr == nil {
+			return train, test, nil
+		}
+	}
+	return nil, nil, err
+}
+
+// LeftOut returns the number of records that gave no sample in the results of [Guess.Open], and the number of all records.
+func (g *Guess) LeftOut(train, test Dataset) (n, total int) {
+	samples := train.Len()
+	if test != nil {
+		samples += test.Len()
+	}
+	if TraitsOf(g.Spec).Samples == trait.Chats { // a valid chat may lack an answer to train on
+		return g.records - samples, g.records
+	}
+	n = manifestOf(train).SkippedCount
+	return n, cmp.Or(g.records, samples+n)
+}

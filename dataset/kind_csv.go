@@ -1,0 +1,321 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash"
+	"os"
+	"slices"
+
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tabular"
+	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// CSV reads a table of numeric and categorical columns. It normalizes numeric columns using statistics computed on the training
+// set, one-hot encodes categorical columns, and converts boolean columns to 1 or 0. By default, every column is a feature, except
+// for the target and the columns listed in Ignore. The type of each feature is inferred from the training rows. To select the
+// features explicitly, set Numeric or Categorical. Uninformative columns, such as row IDs, are dropped with a warning.
+//
+// The values in a numeric column may include thousands separators, a currency symbol or a unit. A numeric column may also contain a
+// small number of non-numeric values. Missing-value markers (such as an empty field, ?, -, NA, NaN, NULL and #DIV/0!) are handled
+// according to the Missing field. Any other non-numeric value makes the row invalid.
+//
+// The columns listed in Pictures contain image file paths, and the columns listed in Texts contain free text. Each of these columns
+// is a separate model input, and the remaining columns together form an input named "table". To connect a layer to one of these
+// inputs, list the input's name in the layer's "inputs" field.
+type CSV struct {
+	Table           `yaml:",inline"`
+	RowOrder        `yaml:",inline"`
+	RowRoles        `yaml:",inline"`
+	Target          string   `yaml:"target" json:"target"`                                              // name of the target column
+	Targets         []string `yaml:"targets,later" json:"targets,omitempty"`                            // names of multiple target columns, used instead of Target; numeric targets form a single output, and categorical targets require the "outputs" field
+	TargetType      string   `yaml:"target_type,omitempty=class" json:"target_type"`                    // "class" for classification or "number" for regression; with a regression loss, such as mean_squared_error, a numeric target is always treated as a regression target
+	Numeric         []string `yaml:"numeric" json:"numeric"`                                            // numeric feature columns; if this or categorical is set, only the listed columns are used
+	Categorical     []string `yaml:"categorical" json:"categorical"`                                    // categorical feature columns; if this or numeric is set, only the listed columns are used
+	Names           []string `yaml:"names,later" json:"names,omitempty"`                                // columns to treat as categorical regardless of their content, such as postal codes; the types of the other columns are still inferred
+	Ignore          []string `yaml:"ignore" json:"ignore"`                                              // columns to exclude from the features
+	Normalize       string   `yaml:"normalize" json:"normalize"`                                        // normalization of numeric columns: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1) or "none"
+	NormalizeTarget string   `yaml:"normalize_target,later=standard" json:"normalize_target,omitempty"` // normalization of regression targets, with the same options as Normalize; predictions and mean errors are reported in the original units, but the loss is not
+	Missing         string   `yaml:"missing,later=error" json:"missing,omitempty"`                      // how to handle a missing feature: "error" (the row is invalid), "drop" (skip the row), or impute the "mean" or "median" of the training rows, in which case missing categorical values are treated as a separate category
+	NAValues        NAValues `yaml:"na_values,later" json:"na_values,omitempty"`                        // additional missing-value markers, for all columns ([-999, unknown]) or per column ({age: [99], income: [-1, declined]})
+	Decimal         string   `yaml:"decimal,later=auto" json:"decimal,omitempty"`                       // decimal separator: "point", "comma", or "auto" to detect it
+	Indicator       bool     `yaml:"indicator,later" json:"indicator,omitempty"`                        // whether to add a missing-value indicator feature for each numeric column that has missing values
+	Dates           string   `yaml:"dates,later=ignore" json:"dates,omitempty"`                         // how to encode date columns: "ignore" (drop them), "days" (days since 1970) or "parts" (year, month, day, weekday and hour)
+	DateOrder       string   `yaml:"date_order,later=auto" json:"date_order,omitempty"`                 // which comes first in dates such as 1/2/2024: "day", "month", or "auto" to detect it
+
+	Pictures  []string `yaml:"pictures,later" json:"pictures,omitempty"`      // columns that contain paths of image files; each becomes a model input named after the column, and the other columns form the input "table"
+	Directory string   `yaml:"directory,later" json:"-"`                      // base directory of the image paths; by default the directory of the table
+	Size      []int    `yaml:"size,later=[256 256]" json:"size,omitempty"`    // height and width to resize the images to, in pixels
+	Filter    string   `yaml:"filter,later=bilinear" json:"filter,omitempty"` // resampling filter for resizing the images, as in image_folder
+	Color     string   `yaml:"color,later=rgb" json:"color,omitempty"`        // color mode of the images: "rgb" or "gray"
+	Resizing  `yaml:",inline"`
+
+	Texts       []string      `yaml:"texts,later,omitempty" json:"texts,omitempty"`               // columns that contain free text; each becomes a model input named after the column, and all share one vocabulary
+	TextOptions *text.Options `yaml:"text_options,later,omitempty" json:"text_options,omitempty"` // how the texts are tokenized, with the fields and defaults of text_csv, such as num_words and maxlen
+}
+
+// Kind returns "csv".
+func (*CSV) Kind() string { return "csv" }
+
+func (c *CSV) descriptor() descriptor {
+	d := c.describe()
+	d.Set = trait.Set{Samples: trait.Rows, Text: c.TextOptions, Resize: c.resize(&c.Size, &c.Filter, &c.Color), Fields: c.jobFields}
+	d.ByTime, d.followsLoss = c.SplitByTime != "", func(int) bool { return true }
+	d.open, d.adopts, d.rows = c.open, allIf(c.accepts), c.tableSource
+	d.forPath, d.openFor, d.detect, d.rank = c.forPath, c.openFor, detectCSV, labeledData
+	return d
+}
+
+func detectCSV(_ context.Context, p *probe) (*Guess, error) {
+	t, err := p.labeled()
+	if t == nil || t.OnlyText {
+		return nil, err
+	}
+	spec := newCSV()
+	spec.Table, spec.RowRoles, spec.Targets, spec.Ignore, spec.Pictures = t.rows, t.roles(), t.Targets, t.Ignore, t.Images
+	if len(t.Targets) == 1 {
+		spec.Target, spec.Targets = t.Targets[0], nil
+	}
+	if t.Texts != nil {
+		spec.Texts, spec.TextOptions = t.Texts, &t.TextOptions
+	}
+	if t.Impute {
+		spec.Missing = "median"
+	}
+	if t.Dates {
+		spec.Dates = "parts"
+	}
+	if t.Images != nil {
+		spec.Size, spec.Color = []int{t.Size.Side, t.Size.Side}, t.Size.Color
+	}
+	g := t.guess(spec)
+	g.losses = t.Losses
+	return g, nil
+}
+
+func (c *CSV) jobFields(published bool) trait.Fields {
+	f := c.fields()
+	f.Add("targets", c.Targets, "the columns to predict")
+	f.Add("target", c.Target, "the column to predict")
+	if len(c.Pictures) > 0 {
+		f.Add("images", c.Pictures[0], "the column of images or image file names")
+		addImageSize(&f, c.Size, c.Color, published)
+	}
+	if len(c.Texts) > 0 {
+		var options trait.Fields
+		addTextOptions(&options, c.TextOptions, published)
+		f.Add("texts", c.Texts, "columns of free text, each of which is an input of the model")
+		f.Add("text_options", options, "")
+	}
+	f.Add("missing", unless(c.Missing, "error"), "how missing values are imputed; drop skips the row")
+	f.Add("dates", unless(c.Dates, "ignore"), "the year, month, day, weekday and hour are features")
+	if len(c.Ignore) > 0 {
+		f.Add("ignore", c.Ignore, "columns to exclude from the features")
+	} else {
+		f.Suggest("ignore: [NAME] # columns to exclude from the features")
+	}
+	c.RowRoles.addTo(&f)
+	addSplit(&f, c.TestSplit, c.OnBroken)
+	return f
+}
+
+func newCSV() *CSV {
+	return &CSV{Table: tableDefaults(), TargetType: "class", Normalize: "standard", NormalizeTarget: "standard", Missing: "error", Decimal: "auto", Dates: "ignore", DateOrder: "auto",
+		Size: []int{256, 256}, Filter: "bilinear", Color: "rgb"}
+}
+
+// Validate implements [Spec].
+func (c *CSV) Validate() error {
+	o := c.options(Env{})
+	errs := []error{
+		c.check(), c.RowRoles.validate(o.TargetNames()), field.Within("text_options", o.TextOptions.Validate()),
+		field.OneOf("target_type", c.TargetType, "class", "number"),
+		field.OneOf("normalize", c.Normalize, "standard", "minmax", "none"),
+		field.OneOf("normalize_target", o.NormalizeTarget, "standard", "minmax", "none"),
+		field.OneOf("missing", o.Missing, "error", "drop", "mean", "median"),
+		field.OneOf("decimal", o.Decimal, "auto", "point", "comma"),
+		field.OneOf("dates", o.Dates, "ignore", "days", "parts"),
+		field.OneOf("date_order", o.DateOrder, "auto", "day", "month"),
+	}
+	if len(c.Pictures) > 0 {
+		errs = append(errs, field.Check(len(c.Size) == 2, "size", c.Size, "height and width, such as [150, 150]"))
+		if len(c.Size) == 2 {
+			errs = append(errs, o.ImageSteps.Validate())
+		}
+	}
+	if len(c.Targets) == 0 {
+		errs = append(errs, field.Given("target", c.Target, "the name of a column"))
+	} else {
+		errs = append(errs, field.Check(c.Target == "", "targets", c.Targets, "either target or targets"))
+	}
+	seen := map[string]bool{c.Target: true}
+	for _, list := range o.Lists() {
+		for i, name := range list.Columns {
+			errs = append(errs, field.Check(!seen[name], fmt.Sprintf("%s[%d]", list.Field, i), name, "each column once, and not the target"))
+			seen[name] = true
+		}
+	}
+	inputs := append(mapped(c.Pictures, tabular.InputName), tabular.InputTable)
+	for i, name := range mapped(c.Texts, tabular.InputName) {
+		errs = append(errs, field.Check(!slices.Contains(inputs, name), fmt.Sprintf("texts[%d]", i), name, "a name that no other input has (rename the column)"))
+		inputs = append(inputs, name)
+	}
+	errs = append(errs, field.Check(c.TextOptions == nil || len(c.Texts) > 0, "texts", c.Texts, "the text columns, since text_options is set"))
+	if c.Numeric != nil || c.Categorical != nil {
+		errs = append(errs, field.Check(len(c.Names) == 0, "names", c.Names, "an empty list when numeric or categorical is set, since they list all features"))
+	}
+	return errors.Join(errs...)
+}
+
+// options returns the settings for fitting the preprocessing. It fills in defaults, which a spec built in Go may omit.
+func (c *CSV) options(env Env) tabular.Options {
+	o := tabular.Options{
+		Target: c.Target, Targets: c.Targets, TargetType: c.TargetType, Loss: env.Target, Losses: env.Targets,
+		Numeric: c.Numeric, Categorical: c.Categorical, Names: c.Names, Pictures: c.Pictures, Ignore: c.Ignore,
+		Normalize: c.Normalize, NormalizeTarget: cmp.Or(c.NormalizeTarget, "standard"), Decimal: cmp.Or(c.Decimal, "auto"),
+		Missing: cmp.Or(c.Missing, "error"), Indicator: c.Indicator, NAValues: c.NAValues,
+		Dates: cmp.Or(c.Dates, "ignore"), DateOrder: cmp.Or(c.DateOrder, "auto"),
+		Directory: env.at(c.Directory), ImageSteps: picture.Steps{Color: c.Color, Filter: c.Filter, CropPct: c.CropPct, Rounding: c.Rounding, Numerics: numerics.NewestReading},
+		Texts: c.Texts, TextOptions: text.Default(), MultiLabel: c.MultiLabel, SampleWeight: c.SampleWeight,
+		Grouping: tabular.Grouping{Time: c.SplitByTime, Group: c.SplitByGroup, Shuffle: c.orderKey(c.Shuffle), TestSplit: c.TestSplit},
+		Numerics: numerics.Of(env.Numerics),
+	}
+	if c.TextOptions != nil {
+		o.TextOptions = *c.TextOptions
+	}
+	o.TextOptions.Unicode = text.NFC
+	if len(c.Size) == 2 {
+		o.ImageSteps.Height, o.ImageSteps.Width = c.Size[0], c.Size[1]
+	}
+	return o
+}
+
+// ToPredict returns the names of the target columns.
+func (c *CSV) ToPredict() []string {
+	o := c.options(Env{})
+	return slices.Clone(o.TargetNames())
+}
+
+func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
+		return nil, nil, err
+	}
+	if numerics.PlainColumns.In(env.Numerics) {
+		if len(c.Pictures) > 0 {
+			return nil, nil, fmt.Errorf("pictures: image columns are not supported by runs with numerics: %d (start a new run)", env.Numerics)
+		}
+		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
+	}
+	own := *c
+	if c.TextOptions != nil {
+		options, err := withTokenizer(env, *c.TextOptions)
+		if err != nil {
+			return nil, nil, err
+		}
+		own.TextOptions = &options
+	}
+	o, images := own.options(env), c.Pictures
+	if m := env.Fitted; m != nil {
+		o.Given = tabular.Given{Features: m.Preprocess.Table, Targets: givenTargets(m.labels())}
+		images = pictureNames(m.Preprocess.Table)
+	}
+	return decodeRecords(ctx, env, &own, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, t *source.Records) error {
+		return fillTable(ctx, env, w, t, o, tableInfo)
+	})
+}
+
+func (c *CSV) tableSource(env Env, other *Other) (*source.Table, error) {
+	columns := slices.Concat(c.ToPredict(), c.Categorical, c.Names)
+	return c.sourceFor(tableUse{order: c.RowOrder, roles: c.RowRoles, columns: columns}, env, other)
+}
+
+func (*CSV) accepts(steps *Preprocess) bool { return steps.Table != nil }
+
+// forPath needs the spec of the job, which names the targets.
+func (c *CSV) forPath(o *Other, path string, job Spec) Spec {
+	if o.Like.samples() != trait.Rows || job != c {
+		return nil
+	}
+	o.time = c.SplitByTime
+	spec := newCSV()
+	spec.Table, spec.Target, spec.Targets, spec.SampleWeight = c.at(path), c.Target, c.Targets, c.SampleWeight
+	return spec
+}
+
+// openFor reads a table of features. Images that are not next to the table are looked for in o.Directory.
+func (c *CSV) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if !c.accepts(o.steps()) {
+		return nil, nil, o.wrongKind("a table")
+	}
+	options, images := c.options(env), pictureNames(o.Like.Preprocess.Table)
+	options.Given = tabular.Given{Features: o.Like.Preprocess.Table, Targets: givenTargets(o.Like)}
+	if len(o.Like.Labels) > 0 {
+		options.Targets = mapped(o.Like.Labels, func(l Label) string { return l.Name })
+	}
+	if options.Given.Targets == nil { // numerics version 2 does not normalize its target
+		options.Given.Targets = []tabular.GivenTarget{{Column: Column{Scale: 1}}}
+	}
+	return decodeRecords(ctx, env, o, c.hashImages(ctx, env, images), func(ctx context.Context, w *setWriter, g *source.Records) error {
+		places, err := match.Columns(g.Header, false, append(images, options.TargetNames()...)...)
+		if err != nil {
+			return err
+		}
+		if len(images) > 0 && options.Directory == "" && !(tabular.Table{Records: g}).HasImage("", g.Rows(o.Part)[0], places[0]) {
+			options.Directory = env.at(o.Directory)
+		}
+		return o.fillTable(ctx, env, w, g, options)
+	})
+}
+
+// hashImages returns a function that adds the images in the given columns to a hash, or nil if there are no such columns.
+func (c *CSV) hashImages(ctx context.Context, env Env, columns []string) func(*source.Table, hash.Hash) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	return func(src *source.Table, h hash.Hash) error {
+		if err := os.MkdirAll(src.TempDir, 0o777); err != nil { // a large workbook needs it, and the cache may still be empty
+			return err
+		}
+		return src.With(ctx, func(r *source.Records) error {
+			return tabular.Table{Records: r}.HashImages(ctx, env.at(c.Directory), columns, h)
+		})
+	}
+}
+
+// tableInfo describes the samples of a table.
+func tableInfo(r *tabular.Fitted) Info {
+	info := Info{Name: "csv", Preprocess: &Preprocess{Table: r.Transform}}
+	info.Input, info.Inputs = tableInputs(r.Transform)
+	info.setLabels(r.ClassNames())
+	return info
+}
+
+// NAValues lists missing-value markers in addition to the default ones.
+type NAValues []NAValue
+
+// Strings returns the markers that apply to all columns, and those that apply to each named column. In a job file, only one of the
+// two can be set.
+func (all NAValues) Strings() (list []string, byColumn map[string][]string) {
+	for _, v := range all {
+		if v.Column == "" {
+			list = append(list, v.Value)
+			continue
+		}
+		if byColumn == nil {
+			byColumn = map[string][]string{}
+		}
+		byColumn[v.Column] = append(byColumn[v.Column], v.Value)
+	}
+	return list, byColumn
+}
+
+// NAValue is a missing-value marker: a Value, and the Column that it applies to, which is empty for every column.
+type NAValue = tabular.NAValue

@@ -1,0 +1,211 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/dlnode/dlnode/dataset/archive"
+	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/field"
+)
+
+// ImageFolder reads images (JPEG, PNG, WebP, GIF, BMP and TIFF) from a directory tree with one folder per class. Each image is
+// oriented according to its EXIF metadata and then resized. A sample has the shape height × width × channels, and its values range
+// from 0 to 1.
+type ImageFolder struct {
+	Folder `yaml:",inline"`
+	Size   []int  `yaml:"size" json:"size"`     // height and width to resize the images to, in pixels
+	Filter string `yaml:"filter" json:"filter"` // resampling filter, as in Pillow: "nearest", "box", "bilinear" or "bicubic"
+	Color  string `yaml:"color" json:"color"`   // color mode: "rgb" or "gray"
+
+	Resizing `yaml:",inline"`
+}
+
+// Resizing holds the fields that make images be resized as a pretrained model expects.
+type Resizing struct {
+	CropPct  float64 `yaml:"crop_pct,later,omitempty" json:"crop_pct,omitempty"` // if set, the aspect ratio is preserved: the shorter side of an image is resized to size/crop_pct, and the center is cropped to size; 1 keeps the whole shorter side
+	Rounding string  `yaml:"rounding,later,omitempty" json:"rounding,omitempty"` // "transformers" to resize and crop with the arithmetic of that library; by default the pixels are those of Pillow and timm
+}
+
+// resize returns the trait of a spec that has r and the other fields.
+func (r *Resizing) resize(size *[]int, filter, color *string) *trait.Resize {
+	return &trait.Resize{Size: size, Filter: filter, Color: color, Rounding: &r.Rounding, CropPct: &r.CropPct}
+}
+
+// Kind returns "image_folder".
+func (*ImageFolder) Kind() string { return "image_folder" }
+
+func (f *ImageFolder) descriptor() descriptor {
+	d := f.describe(folder.Images)
+	d.Set = trait.Set{Samples: trait.Images, Resize: f.resize(&f.Size, &f.Filter, &f.Color), Fields: f.jobFields}
+	d.open, d.adopts, d.forPath, d.openFor, d.detect = f.open, f.acceptedPart, f.forPath, f.openFor, detectImageFolder
+	return d
+}
+
+func detectImageFolder(_ context.Context, p *probe) (*Guess, error) {
+	if p.images == nil {
+		return nil, nil
+	}
+	spec := newImageFolder(p.images.Side, p.images.Side)
+	spec.Path, spec.Color, spec.TestSplit = p.path, p.images.Color, guessedTestSplit
+	return &Guess{Spec: &spec, Photos: p.images.Downscaled}, nil
+}
+
+func (f *ImageFolder) jobFields(published bool) trait.Fields {
+	fields := trait.Path(f.Path)
+	addImageSize(&fields, f.Size, f.Color, published)
+	addSplit(&fields, f.TestSplit, f.OnBroken)
+	return fields
+}
+
+// addImageSize appends the size and the color mode to the data section of a first job, unless a published model sets them.
+func addImageSize(f *trait.Fields, size []int, color string, published bool) {
+	if !published {
+		f.Add("size", size, "images are resized to this height and width")
+		f.Add("color", unless(color, "rgb"), "")
+	}
+}
+
+func newImageFolder(h, w int) ImageFolder {
+	return ImageFolder{Folder: folderDefaults(), Size: []int{h, w}, Filter: "bilinear", Color: "rgb"}
+}
+
+// Validate implements [Spec].
+func (f *ImageFolder) Validate() error {
+	return errors.Join(field.Given("path", f.Path, folderPath), f.check())
+}
+
+func (f *ImageFolder) check() error {
+	if len(f.Size) != 2 {
+		return errors.Join(f.Folder.check(), field.Check(false, "size", f.Size, "height and width, such as [150, 150]"))
+	}
+	return errors.Join(f.Folder.check(), f.steps().Validate())
+}
+
+func (f *ImageFolder) steps() picture.Steps {
+	return picture.Steps{Height: f.Size[0], Width: f.Size[1], Color: f.Color, Filter: f.Filter, CropPct: f.CropPct, Rounding: f.Rounding}
+}
+
+func (f *ImageFolder) open(ctx context.Context, env Env) (train, test Dataset, err error) {
+	return decodeRecords(ctx, env, f, nil, f.fill)
+}
+
+// acceptedPart returns the classes and the levels of m. The spec sets all other steps.
+func (*ImageFolder) acceptedPart(m *Preprocessing) *Preprocessing {
+	if levels := cmp.Or(m.steps().Image, &picture.Steps{}).Levels; levels != 0 || m.ClassNames != nil {
+		return &Preprocessing{ClassNames: m.ClassNames, Preprocess: &Preprocess{Image: &picture.Steps{Levels: levels}}}
+	}
+	return nil
+}
+
+func (*ImageFolder) forPath(o *Other, path string, _ Spec) Spec {
+	if o.Like.samples() != trait.Images || source.IsTable(path) {
+		return nil
+	}
+	spec := newImageFolder(o.steps().Image.Height, o.steps().Image.Width)
+	spec.Path, spec.OnBroken = path, "skip"
+	return &spec
+}
+
+func (*ImageFolder) openFor(ctx context.Context, env Env, o *Other) (train, test Dataset, err error) {
+	if o.steps().Image == nil {
+		return nil, nil, o.wrongKind(folder.Images.Noun)
+	}
+	return o.openFiles(ctx, env)
+}
+
+// fill decodes all images.
+func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records) (err error) {
+	if err := arrangeFiles(ctx, r, nil); err != nil {
+		return err
+	}
+	if err := w.fitted.adoptClasses(r); err != nil {
+		return err
+	}
+	s := f.steps()
+	if !numerics.PlainImages.In(w.numerics) {
+		s.Numerics = numerics.Reading(w.numerics)
+		s.Levels, err = w.budget.Levels(ctx, w.Log, len(r.Deep), func(i int) ([]byte, error) {
+			fields, _ := r.Fields(r.Deep[i], nil) // an error recurs when the sample is decoded
+			return fields[source.ContentField], nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if w.fitted != nil {
+		s.Levels = cmp.Or(w.fitted.Preprocess.Image.Levels, s.Levels)
+	}
+	return w.writeFiles(ctx, r, Info{
+		Name: "image_folder", Input: []int{s.Height, s.Width, s.Channels()}, Target: 1,
+		Classes: len(r.Classes), ClassNames: r.Classes, Preprocess: &Preprocess{Image: &s},
+	})
+}
+
+// PredictionFile classifies a file in a directory of inputs for an image model. image reports whether it is an image to run
+// inference on. For an image in an unsupported format, what describes the problem; for any other file it is empty. head holds the
+// first [PictureHead] bytes of the file, or all of a shorter one.
+func (m *Preprocessing) PredictionFile(name string, head []byte) (image bool, what string) {
+	if m.imageSteps().Numerics == 0 {
+		return slices.Contains(folder.Images.Extensions2, strings.ToLower(path.Ext(name))), ""
+	}
+	l := folder.ClassifyImage(name, head)
+	return l.Sample, l.What
+}
+
+// PictureHead is the number of bytes needed to detect the format of an image.
+const PictureHead = picture.HeadBytes
+
+// IsPicture reports whether a file starts like an image, in a supported format or not.
+func IsPicture(head []byte) bool { return picture.Look("", head).Name != "" }
+
+// PictureExtensions returns the extensions of the supported image formats, in lower case.
+func PictureExtensions() []string { return picture.Extensions() }
+
+// Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics version
+// 2 skips only hidden files.
+func Ignored(name string, version int) bool {
+	return strings.HasPrefix(name, ".") || !numerics.PlainFolders.In(version) && archive.LeftBehind(name)
+}
+
+// WithImageSteps returns a copy of a spec that resizes images as a pretrained model expects. It fails if the spec reads no image files,
+// or if one of its fields has neither its default value nor the model's. Packed data is returned as it is, since it is already resized.
+func WithImageSteps(spec Spec, model picture.Steps) (Spec, error) {
+	if _, packed := spec.(*Packed); packed {
+		return spec, nil
+	}
+	if TraitsOf(spec).Resize == nil {
+		return nil, fmt.Errorf("the pretrained model takes image files, which %s does not read (use image_folder, or csv with pictures)", spec.Kind())
+	}
+	unset, _ := NewSpec(spec.Kind())
+	spec = clone(spec)
+	err := adoptSteps(TraitsOf(spec).Resize, TraitsOf(unset).Resize, model)
+	if c, ok := spec.(*CSV); ok && len(c.Pictures) != 1 {
+		err = errors.Join(err, field.Check(false, "pictures", c.Pictures, "one column with the paths of the images for the pretrained model"))
+	}
+	return spec, err
+}
+
+// adoptSteps sets the fields in f to the steps of a model. It returns an error for each field that was set to something else.
+func adoptSteps(f, unset *trait.Resize, model picture.Steps) error {
+	const want = "%v, as the pretrained model expects; remove the field"
+	size := []int{model.Height, model.Width}
+	err := errors.Join(
+		field.Check(slices.Equal(*f.Size, size) || slices.Equal(*f.Size, *unset.Size), "size", *f.Size, want, fmt.Sprintf("[%d, %d]", size[0], size[1])),
+		field.Check(*f.Filter == model.Filter || *f.Filter == *unset.Filter, "filter", *f.Filter, want, model.Filter),
+		field.Check(*f.Color == model.Color || *f.Color == *unset.Color, "color", *f.Color, want, model.Color),
+		field.Check(*f.CropPct == model.CropPct || *f.CropPct == 0, "crop_pct", *f.CropPct, want, model.CropPct),
+		field.Check(*f.Rounding == model.Rounding || *f.Rounding == "", "rounding", *f.Rounding, want, "that of Pillow"),
+	)
+	*f.Size, *f.Filter, *f.Color, *f.CropPct, *f.Rounding = size, model.Filter, model.Color, model.CropPct, model.Rounding
+	return err
+}
