@@ -7,6 +7,21 @@ a new one for another build.
 
 A setting is a list such as samples=2048,batch=16,rate=0.0016, of the fields of Setting. Each run has a schedule that ends with its samples,
 and all runs of a task have the same validation chats.
+
+Results. These are final validation losses of SmolLM2-135M-Instruct with one seed, which are the same on every machine. The reference has a
+batch of 8 and a rate of 0.0004. All other settings have 0.65 of its samples, and are given as batch and rate. The rule of dlnode init has 8
+and 0.0012, or 0.00093 for the 360M model.
+
+    task                                samples   reference   the rule   other settings
+    math (lines of GSM8K's solutions)   4,096     1.346       1.347      8, 0.0016: 1.344   16, 0.0016: 1.355
+    bash (NL2Bash)                      1,248     1.691       1.664      8, 0.002: 1.630    4, 0.0012: 1.623
+    paraphrase (STS benchmark)          2,592     1.869       1.895      8, 0.002: 1.910
+    bash with SmolLM2-360M-Instruct     1,248     1.171       1.184
+
+A higher rate helps one task and harms another, so the rule has the lower rate. On math, beta_2=0.95,clip=1 gains nothing, quantized steps
+cost 0.003, and a batch of 16 reaches 1.349 at a rate of 0.0028 with beta_1=0.7. In 30 steps of SmolLM2-1.7B-Instruct on bash, at its rate of
+0.00064, the training loss stayed between 0.5 and 1.9: it neither diverged nor fell. The rule has not been measured on longer runs, and
+lowers the rate for them.
 """
 import argparse
 import csv

@@ -9,6 +9,30 @@ A setting is BATCH,FACTOR for one machine, or BATCH,FACTOR,LOCAL_STEPS[,VIRTUAL_
 setting of eight is compared with the best one of one machine.
 
 The samples are short, so that a run of some minutes has hundreds of steps. The jobs on a BERT of two layers are cheap enough for sweeps.
+
+Results. Each entry has the batch size, the factor of the learning rate (for LoRA, of 0.0004) and the final validation loss. In parentheses is
+the share of the samples that the best single machine needs. * marks the rule of dlnode init for runs with rounds, which LoRA has only on
+slow links.
+
+    job, seed                one machine                                 eight machines
+    lora (NL2Bash), 1        4,1: 1.620   8,2: 1.599   4,2: 1.564        *16,1: 1.631 (0.80)   16,1.4: 1.600 (0.84)   8,1: 1.590 (0.86)
+    lora-math (GSM8K), 3     4,1: 1.509   4,2: 1.483                     *16,1: 1.545 (0.69)   16,1.4: 1.528 (0.75)
+    lora-long (GSM8K), 4     4,1: 1.331   4,2: 1.307                     *16,1: 1.344 (0.72)   16,1.4: 1.335 (0.75)
+    tiny-lora (IMDb), 2      8,1: 0.529                                  *16,1: 0.534 (0.86)   16,1.4: 0.545 (0.63)
+    tiny-lora (IMDb), 3      8,1: 0.528                                  *16,1: 0.529 (0.98)   16,1.4: 0.576 (0.42)
+    encoder (GSM8K), 2       8,1: 0.933   16,1: 0.939   16,2: 0.933      *64,1: 0.945 (0.77)   64,2: 0.947 (0.62)   32,1: 0.938 (0.82)
+    tiny-encoder (IMDb), 2   16,2: 0.484                                 64,2,10: 0.492 (0.77)   64,2,25: 0.494 (0.70)   64,2,70: 0.495 (0.68)
+
+A higher rate gains a little in short runs. The tiny jobs train for longer (--samples 47104), and there it is unstable, so runs with rounds
+keep the rate of one machine. Smaller batches save eight machines few samples, and their microbatches are slower.
+
+The shares are uncertain in both directions. In the other rows, eight machines ran at most 256 steps, and longer runs usually make better use
+of a large batch. One machine might need fewer samples with a still smaller batch, or with a schedule that ends where it reaches the loss.
+
+Virtual workers. With one virtual worker for each of eight machines, seven machines are no faster than four. With three for each, they would
+lose only a quarter of the speed. But each virtual worker then has a third of the samples for its local steps, and the model learns less.
+"tiny-encoder 16,2 72,1,10 72,1,10,24 --seed 2" ends with losses of 0.525 for one machine, 0.600 for 8 virtual workers and 0.643 for 24. In
+this single short run, 8 virtual workers pass the final loss of 24 after 0.54 of their samples. dlnode init therefore keeps one for each machine.
 """
 import argparse
 import csv

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,13 +18,24 @@ import (
 // checkout is the root of the repository.
 const checkout = "../.."
 
+// A reader pastes the sh blocks of some pages in order, into one fresh clone.
+type reader struct {
+	name  string
+	pages []string
+	ssh   bool // whether the reader has hosts; otherwise commands with --hosts are skipped
+}
+
 // TestTheCommandsOfTheFirstPagesWork runs the sh blocks of the pages that a new user pastes from, in a directory that has only the
 // examples. Downloads have small stand-ins, and machines are processes on the loopback interface.
 func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	for _, page := range []string{"README.md", "docs/guides/getting-started.md"} {
-		writeFile(t, dir, filepath.Base(page)+".txtar", scriptOfPage(t, page))
+	for _, r := range []reader{
+		{name: "with-ssh", pages: []string{"README.md", "docs/guides/hosts.md"}, ssh: true},
+		{name: "without-ssh", pages: []string{"README.md", "docs/guides/three-machines.md"}},
+		{name: "getting-started", pages: []string{"docs/guides/getting-started.md"}},
+	} {
+		writeFile(t, dir, r.name+".txtar", r.script(t))
 	}
 	testscript.Run(t, testscript.Params{Dir: dir, Setup: isolate, Cmds: map[string]func(*testscript.TestScript, bool, []string){
 		"clone": func(ts *testscript.TestScript, _ bool, _ []string) { cloneWithStandIns(ts) },
@@ -34,33 +46,41 @@ func TestTheCommandsOfTheFirstPagesWork(t *testing.T) {
 
 var (
 	shellBlock      = regexp.MustCompile("(?s)```sh\n(.*?)```")
-	indentedCommand = regexp.MustCompile(`(?m)^ {4,}(\$ )?(dlnode|make) .*`)
+	indentedCommand = regexp.MustCompile(`(?m)^ {4,}(\$ )?(dlnode|make|ollama) .*`)
 	expectFlag      = regexp.MustCompile(`--expect (\d+)`)
 )
 
-// scriptOfPage translates the commands of a page to a test script.
-func scriptOfPage(t *testing.T, page string) string {
-	const loopback = " --threads 1 --bind 127.0.0.1:0 --grpc 127.0.0.1:"
-	script, machines := []string{"clone", "port PORT"}, 0
-	for _, command := range commandsOfPage(t, page) {
+// script translates the commands of the reader's pages to a test script.
+func (r reader) script(t *testing.T) string {
+	const loopback = " --threads 1 --bind 127.0.0.1:0"
+	var commands []string
+	for _, page := range r.pages {
+		commands = append(commands, commandsOfPage(t, page)...)
+	}
+	script, machines := []string{"clone", "[unix] ssh"}, 0
+	for n, command := range commands {
 		switch words := strings.Fields(command); {
 		case command == "export PATH=$PWD/bin:$PATH": // scripts have dlnode on their PATH
 		case words[0] == "make":
 			if !strings.Contains(readCheckout(t, "Makefile"), "\n"+words[1]+":") {
-				t.Errorf("%s: %s: no such target", page, command)
+				t.Errorf("%s: no such target", command)
 			}
-		case strings.Contains(command, " --hosts "):
-			script = append(script, "[unix] ssh", "[unix] exec "+command+" --threads 1 --bind 127.0.0.1:0", "[unix] stderr 'Scores on'")
-			script = append(script, "[!unix] exec "+strings.Replace(command, "--hosts a,b,c", "", 1))
-		case expectFlag.MatchString(command):
-			var err error
-			machines, err = strconv.Atoi(expectFlag.FindStringSubmatch(command)[1])
-			check(t, err)
-			script = append(script, "exec "+command+loopback+"$PORT --expect-for 2m &")
-		case strings.HasPrefix(command, "dlnode join "):
-			command = strings.Replace(command, "10.0.0.1", "127.0.0.1:$PORT", 1)
+		case words[0] == "ollama": // is not installed, so only its input file is checked
+			if _, file, ok := strings.Cut(command, " -f "); ok {
+				script = append(script, "exists "+file)
+			}
+		case slices.Contains(words, "--hosts"):
+			if r.ssh {
+				script = append(script, "[unix] exec "+command+loopback, "[unix] stderr 'Scores on'")
+			}
+		case slices.Contains(words, "--listen"):
+			machines = expectedMachines(t, command)
+			listen := fmt.Sprintf("exec %s%s --grpc 127.0.0.1:$PORT --expect %d --expect-for 2m &", command, loopback, machines)
+			script = append(script, "port PORT", listen)
+		case words[1] == "join":
+			join := "exec " + strings.Replace(command, "10.0.0.1", "127.0.0.1:$PORT", 1) + loopback + " --grpc 127.0.0.1:0"
 			for i := 1; i < machines; i++ {
-				script = append(script, fmt.Sprintf("exec %s%s0 --name machine-%d --dir machine-%[3]d &", command, loopback, i))
+				script = append(script, fmt.Sprintf("%s --name machine-%d --dir machine-%[2]d-%d &", join, i, n))
 			}
 			script = append(script, "wait", fmt.Sprintf("stderr '%d nodes .* start with step 0'", machines))
 		default:
@@ -68,6 +88,18 @@ func scriptOfPage(t *testing.T, page string) string {
 		}
 	}
 	return strings.Join(script, "\n") + "\n"
+}
+
+// expectedMachines returns the value of --expect in a command, or 2 without that flag: a run on stand-ins would end before a
+// second machine has joined.
+func expectedMachines(t *testing.T, command string) int {
+	flag := expectFlag.FindStringSubmatch(command)
+	if flag == nil {
+		return 2
+	}
+	machines, err := strconv.Atoi(flag[1])
+	check(t, err)
+	return machines
 }
 
 // commandsOfPage returns the commands in the sh blocks of a page, with the quotes of test scripts.
@@ -111,12 +143,15 @@ func cloneWithStandIns(ts *testscript.TestScript) {
 	config := base + "/config.json"
 	replace(ts, []string{config, `"max_position_embeddings": 48`, `"max_position_embeddings": 192`, config}) // its tokens are letters
 
-	const mlp = "examples/mnist-mlp.yaml"
 	f, err := digits.Write(ts.MkAbs("."), 300, 20)
 	ts.Check(err)
 	data := fmt.Sprintf("data: {idx: {train_images: %q, train_labels: %q, test_images: %q, test_labels: %q, classes: %d}}",
 		f.TrainImages, f.TrainLabels, f.TestImages, f.TestLabels, f.Classes)
-	replace(ts, []string{mlp, "data: mnist", data, mlp})
+	for _, job := range []string{"examples/mnist-mlp.yaml", "examples/cluster/mnist-cnn.yaml"} {
+		replace(ts, []string{job, "data: mnist", data, job})
+	}
+	const cnn = "examples/cluster/mnist-cnn.yaml"
+	replace(ts, []string{cnn, "epochs: 12", "epochs: 1", cnn})
 }
 
 // standInSSH makes ssh run its command on this machine, with one home directory for all hosts, as on NFS.

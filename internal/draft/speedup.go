@@ -11,7 +11,7 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// The constants of the forecast are rough fits to bench/pretrained/long_runs.py and machines.py.
+// The constants of the forecast are rough fits to the scale model (bench/cluster) and to bench/pretrained/machines.py.
 const (
 	joinSeconds    = 5    // to form a cluster and load the model, apart from copying it
 	weightBits     = 32   // in that copy
