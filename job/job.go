@@ -146,12 +146,12 @@ type Maths struct {
 	// The label smoothing factor for cross-entropy losses, in [0, 1): the fraction of each label that is spread uniformly over all
 	// classes.
 	LabelSmoothing float64 `yaml:"label_smoothing,later"`
-	// Per-class weights. The loss of each training sample is multiplied by the weight of its class. By default, all weights are 1.
+	// The factor of each class, by which the loss of its training samples is multiplied; 1 by default.
 	ClassWeight []float64 `yaml:"class_weight,later"`
-	// Class weights by class name. Unlisted classes have a weight of 1. This is equivalent to setting class_weight to a map.
+	// Class weights by class name. Unlisted classes have a weight of 1. A map in class_weight does the same.
 	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
-	// Whether to use class weights that are inversely proportional to the class frequencies, like class_weight="balanced" in
-	// scikit-learn. This is equivalent to setting class_weight to "balanced".
+	// Whether to use class weights that are inversely proportional to the class frequencies, like
+	// class_weight="balanced" in scikit-learn. The value "balanced" of class_weight does the same.
 	BalanceClasses bool `yaml:"balance_classes,later"`
 	// The metrics to report in addition to the loss; see [Registry.Metrics].
 	Metrics []string `yaml:"metrics"`
@@ -215,8 +215,8 @@ type Validation struct {
 	Split float64 `yaml:"split"`
 }
 
-// EarlyStopping ends training when a monitored metric stops improving. All nodes stop at the same step. The fields correspond to
-// the arguments of Keras' EarlyStopping callback.
+// EarlyStopping ends training when a monitored metric stops improving. All nodes stop at the same step. The fields are
+// those of the callback in Keras.
 type EarlyStopping struct {
 	// The quantity to monitor: "loss", a metric, or the validation value of either, such as "val_loss".
 	Monitor string `yaml:"monitor"`
@@ -242,8 +242,8 @@ func maximizes(mode, monitor string) bool {
 	return mode == "max" || mode == "auto" && Increases(monitor)
 }
 
-// ReduceOnPlateau reduces the learning rate when a monitored metric stops improving. The fields correspond to the arguments of
-// Keras' ReduceLROnPlateau callback.
+// ReduceOnPlateau reduces the learning rate when a monitored metric stops improving. The fields are those of Keras'
+// ReduceLROnPlateau.
 type ReduceOnPlateau struct {
 	// The quantity to monitor, as in [EarlyStopping].
 	Monitor string `yaml:"monitor"`

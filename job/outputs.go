@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/nn"
 )
 
-// Output configures a multi-output model, with one entry for each output. The names of each output's loss and metrics are prefixed
-// with the name of the output layer. For example, a layer named "price" produces price_loss and val_price_mean_absolute_error.
+// Output configures a multi-output model, with one entry for each output. The name of its layer is the prefix of its
+// loss and metrics, as in price_loss and val_price_mean_absolute_error.
 type Output struct {
 	// The name of the output layer.
 	Layer string `yaml:"layer"`
@@ -25,9 +25,9 @@ type Output struct {
 	Metrics []string `yaml:"metrics"`
 	// The label smoothing factor for cross-entropy losses, in [0, 1).
 	LabelSmoothing float64 `yaml:"label_smoothing,later,omitempty"`
-	// Per-class weights. The loss of each training sample is multiplied by the weight of its class. By default, all weights are 1.
+	// The class weights of this output, as in a job with one output.
 	ClassWeight []float64 `yaml:"class_weight,later,omitempty"`
-	// Class weights by class name. Unlisted classes have a weight of 1. This is equivalent to setting class_weight to a map.
+	// The same weights by class name.
 	ClassWeightByName map[string]float64 `yaml:"class_weight_by_name,later,omitempty"`
 	// The name of the positive class of a binary classifier. Defaults to the second class.
 	PositiveClass string `yaml:"positive_class,later,omitempty"`

@@ -5,9 +5,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Sync enables low-communication training. Each batch is split into a fixed number of parts, which are called virtual workers. Each
-// virtual worker's contribution is quantized to 4 bits before the contributions are summed. Any virtual worker can run on any node,
-// so the trained model depends on the "sync" settings but not on the number of nodes.
+// Sync enables low-communication training. Each batch is split into a fixed number of virtual workers, whose
+// contributions are quantized to 4 bits and summed. Any node can compute any virtual worker, so the model depends on
+// these settings but not on the number of nodes.
 type Sync struct {
 	// The number of virtual workers, which must divide the number of microbatches in a step. At most VirtualWorkers nodes receive
 	// work. The load is balanced if VirtualWorkers is a multiple of the number of nodes. It may be left out if local_steps is 1. Each

@@ -8,8 +8,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Residual is a residual block (He et al. 2016). It adds the output of Layers to the block's input. If Shortcut is set, the block
-// adds the output of Layers to the output of Shortcut instead.
+// Residual is a residual block (He et al. 2016). It adds the output of Layers to the block's input, or to the output of
+// Shortcut if that is set.
 type Residual struct {
 	Layers   []LayerSpec `yaml:"layers" json:"layers"`               // the layers of the main branch
 	Shortcut []LayerSpec `yaml:"shortcut,omitempty" json:"shortcut"` // the layers of the skip connection; by default the identity

@@ -8,13 +8,13 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2D applies a 2D convolution to images of shape height × width × channels. Each output value is activation(Σ x·kernel +
-// bias), where the sum is over a window of size KernelSize. A layer named NAME has the tensors NAME/kernel [height, width,
-// channels/groups, filters] and NAME/bias [filters].
+// Conv2D applies a 2D convolution to images of shape height × width × channels. Each output value is activation(Σ
+// x·kernel + bias), where the sum is over a window of size KernelSize. Its tensors are "kernel" [height, width,
+// channels/groups, filters] and "bias" [filters].
 //
-// If Padding is "valid", the image is not padded. If Padding is "same", the image is padded with zeros so that the output size is
-// ceil(height/stride) × ceil(width/stride). If the total padding is odd, the extra row is added at the bottom and the extra column
-// is added on the right, as in TensorFlow.
+// If Padding is "valid", the image is not padded. With "same", it is padded with zeros for an output size of
+// ceil(height/stride) × ceil(width/stride). An odd row is added at the bottom and an odd column on the right, as in
+// TensorFlow.
 type Conv2D struct {
 	Filters           int    `yaml:"filters" json:"filters"`                       // number of filters (output channels)
 	KernelSize        Pair   `yaml:"kernel_size" json:"kernel_size"`               // height and width of the convolution window

@@ -4,9 +4,9 @@ import (
 	"errors"
 )
 
-// Conv1D applies a 1D convolution to sequences of shape timesteps × channels. It is equivalent to [Conv2D] on images of height 1.
-// As in Keras, the layer ignores the padding mask. A layer named NAME has the tensors NAME/kernel [kernel_size, channels/groups,
-// filters] and NAME/bias [filters].
+// Conv1D applies a 1D convolution to sequences of shape timesteps × channels. It is equivalent to [Conv2D] on images of
+// height 1. As in Keras, the layer ignores the padding mask. Its tensors are "kernel" [kernel_size, channels/groups,
+// filters] and "bias" [filters].
 type Conv1D struct {
 	Filters           int         `yaml:"filters" json:"filters"`                                                // number of filters (output channels)
 	KernelSize        int         `yaml:"kernel_size" json:"kernel_size"`                                        // length of the convolution window
@@ -22,9 +22,9 @@ type Conv1D struct {
 	Common            `yaml:",inline"`
 }
 
-// SeparableConv1D is the 1D version of [SeparableConv2D], for sequences of shape timesteps × channels. A layer named NAME has the
-// tensors NAME/depthwise_kernel [kernel_size, channels, depth_multiplier], NAME/pointwise_kernel [1, channels · depth_multiplier,
-// filters] and NAME/bias [filters].
+// SeparableConv1D is the 1D version of [SeparableConv2D], for sequences of shape timesteps × channels. Its tensors are
+// "depthwise_kernel" [kernel_size, channels, depth_multiplier], "pointwise_kernel" [1, channels · depth_multiplier,
+// filters] and "bias" [filters].
 type SeparableConv1D struct {
 	Filters              int         `yaml:"filters" json:"filters"`                                                      // number of output channels
 	KernelSize           int         `yaml:"kernel_size" json:"kernel_size"`                                              // length of the convolution window

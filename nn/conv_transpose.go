@@ -7,11 +7,11 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Conv2DTranspose applies a transposed 2D convolution, which upsamples images. The operation is the gradient of [Conv2D] with
-// respect to its input. A layer named NAME has the tensors NAME/kernel [height, width, filters, channels] and NAME/bias [filters].
+// Conv2DTranspose applies a transposed 2D convolution, which upsamples images. The operation is the gradient of
+// [Conv2D] with respect to its input. Its tensors are "kernel" [height, width, filters, channels] and "bias" [filters].
 //
-// The output size of a transposed convolution depends on Padding. With "same" padding, the output height is height · stride. With
-// "valid" padding, it is height · stride + max(kernel height - stride, 0). The output width is computed in the same way.
+// With "same" padding, the output height is height · stride. With "valid" padding, it is height · stride + max(kernel
+// height - stride, 0).
 //
 // If OutputPadding is set, the output size is computed as in Keras. Let n = (height - 1) · stride + output_padding. With "valid"
 // padding, the output height is n + kernel height. With "same" padding, it is n + 1 if the kernel height is odd, and n otherwise.

@@ -7,9 +7,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// Dense is a fully connected layer that computes y = activation(x·W + b) over the last axis. If the input is a sequence, the layer
-// applies the same weights to each timestep. A layer named NAME has the tensor NAME/kernel [inputs, units]. If UseBias is true,
-// the layer also has the tensor NAME/bias [units].
+// Dense is a fully connected layer that computes y = activation(x·W + b) over the last axis. All timesteps of a
+// sequence share the weights. Its tensors are "kernel" [inputs, units] and, with UseBias, "bias" [units].
 type Dense struct {
 	Units             int    `yaml:"units" json:"units"`                           // number of output units
 	Activation        string `yaml:"activation" json:"activation"`                 // activation function, one of [Activations]

@@ -6,9 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// DepthwiseConv2D applies a depthwise 2D convolution, in which each input channel is convolved with its own filters. The Strides
-// and Padding fields have the same meaning as in [Conv2D]. A layer named NAME has the tensors NAME/kernel [height, width,
-// channels, depth_multiplier] and NAME/bias [channels · depth_multiplier].
+// DepthwiseConv2D applies a depthwise 2D convolution, in which each input channel is convolved with its own filters.
+// Its tensors are "kernel" [height, width, channels, depth_multiplier] and "bias" [channels · depth_multiplier].
 type DepthwiseConv2D struct {
 	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of the convolution window
 	Strides              Pair        `yaml:"strides" json:"strides"`                                                      // strides along height and width
@@ -23,10 +22,9 @@ type DepthwiseConv2D struct {
 	Common               `yaml:",inline"`
 }
 
-// SeparableConv2D applies a depthwise separable convolution (Chollet 2017). This operation consists of a depthwise convolution
-// followed by a pointwise (1×1) [Conv2D] that mixes the channels. A layer named NAME has the tensors NAME/depthwise_kernel
-// [height, width, channels, depth_multiplier], NAME/pointwise_kernel [1, 1, channels · depth_multiplier, filters] and NAME/bias
-// [filters].
+// SeparableConv2D applies a depthwise separable convolution (Chollet 2017): a depthwise convolution followed by a
+// pointwise (1×1) [Conv2D] that mixes the channels. Its tensors are "depthwise_kernel" [height, width, channels,
+// depth_multiplier], "pointwise_kernel" [1, 1, channels · depth_multiplier, filters] and "bias" [filters].
 type SeparableConv2D struct {
 	Filters              int         `yaml:"filters" json:"filters"`                                                      // number of output channels
 	KernelSize           Pair        `yaml:"kernel_size" json:"kernel_size"`                                              // height and width of the convolution window

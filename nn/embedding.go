@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Embedding maps integer indices, such as token IDs, to dense vectors. It must be the first layer of the model. A layer named NAME
-// has the tensor NAME/embeddings [input_dim, output_dim].
+// Embedding maps integer indices, such as token IDs, to dense vectors. It must be the first layer of the model. Its
+// tensor is "embeddings" [input_dim, output_dim].
 type Embedding struct {
 	InputDim              int    `yaml:"input_dim" json:"input_dim"`                           // vocabulary size: the largest index + 1
 	OutputDim             int    `yaml:"output_dim" json:"output_dim"`                         // dimension of the embedding vectors

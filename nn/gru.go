@@ -6,15 +6,16 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// GRU is a gated recurrent unit layer (Cho et al. 2014) for sequences of shape timesteps × features. It applies the reset gate
-// after the matrix multiplication, as PyTorch does and as Keras does with reset_after=True. Let a = x_t·kernel + bias[0] and b =
-// h_(t-1)·recurrent_kernel + bias[1]. The layer splits both a and b into three parts (z, r and h) and computes:
+// GRU is a gated recurrent unit layer (Cho et al. 2014) for sequences of shape timesteps × features. It applies the
+// reset gate after the matrix multiplication, like PyTorch, and Keras with reset_after=True. Let a = x_t·kernel +
+// bias[0] and b = h_(t-1)·recurrent_kernel + bias[1]. The layer splits both a and b into three parts (z, r and h) and
+// computes:
 //
 //	z = σ(a_z + b_z)    r = σ(a_r + b_r)    g = tanh(a_h + r·b_h)
 //	h_t = z·h_(t-1) + (1-z)·g
 //
-// A GRU layer named NAME has the tensors NAME/kernel [features, 3 · units], NAME/recurrent_kernel [units, 3 · units] and NAME/bias
-// [2, 3 · units]. Outputs, masking and dropout are handled in the same way as in [LSTM].
+// Its tensors are "kernel" [features, 3 · units], "recurrent_kernel" [units, 3 · units] and "bias" [2, 3 · units].
+// Outputs, masking and dropout are as in [LSTM].
 type GRU struct {
 	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
 	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector

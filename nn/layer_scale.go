@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
-// LayerScale multiplies each feature of the last axis by a learned factor (Touvron et al. 2021), as DINOv2 and ConvNeXt do at the end
-// of each residual branch. A layer named NAME has the tensor NAME/gamma.
+// LayerScale multiplies each feature of the last axis by a learned factor (Touvron et al. 2021), as DINOv2 and ConvNeXt
+// do at the end of each residual branch. Its tensor is "gamma".
 type LayerScale struct {
 	GammaInitializer string `yaml:"gamma_initializer" json:"gamma_initializer"`               // initializer of the factors, one of [Initializers]
 	Logarithmic      bool   `yaml:"logarithmic,later,omitempty" json:"logarithmic,omitempty"` // whether gamma holds the logarithms of the factors

@@ -18,8 +18,7 @@ import (
 //
 //	y = x·W + b + alpha/rank · (x·A)·B     A [inputs, rank], B [rank, units]
 //
-// The matrix B of each adapter is initialized to zeros, so the adapters initially have no effect. The matrices A and B are stored
-// in tensors named lora_kernel_a and lora_kernel_b.
+// B starts as zeros, so the adapters initially have no effect. A and B are the tensors lora_kernel_a and lora_kernel_b.
 type Lora struct {
 	// The rank of the adapters, at least 1.
 	Rank int `yaml:"rank" json:"rank"`

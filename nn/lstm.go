@@ -14,12 +14,11 @@ import (
 //	c_t = f·c_(t-1) + i·g
 //	h_t = o·tanh(c_t)
 //
-// By default, an LSTM layer returns the last hidden state h. Masked timesteps leave the hidden state h and the cell state c
-// unchanged. The same dropout mask is used at every timestep of a sample. During backpropagation through time, gradients smaller
-// than 2^-100 are flushed to 0.
+// By default, it returns the last hidden state h. Masked timesteps leave h and the cell state c unchanged. The same
+// dropout mask is used at every timestep of a sample. During backpropagation through time, gradients smaller than
+// 2^-100 are flushed to 0.
 //
-// An LSTM layer named NAME has the tensors NAME/kernel [features, 4 · units], NAME/recurrent_kernel [units, 4 · units] and
-// NAME/bias [4 · units].
+// Its tensors are "kernel" [features, 4 · units], "recurrent_kernel" [units, 4 · units] and "bias" [4 · units].
 type LSTM struct {
 	Units                int     `yaml:"units" json:"units"`                                 // size of the hidden state, and of the output
 	UseBias              bool    `yaml:"use_bias" json:"use_bias"`                           // whether the layer uses a bias vector

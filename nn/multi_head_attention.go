@@ -15,13 +15,13 @@ import (
 //	inputs: a, b        queries from a, keys and values from b: cross-attention
 //	inputs: a, b, c     queries from a, values from b, keys from c, in Keras' order
 //
-// The output of the attention layer has the same shape as its first input. If there are fewer key-value heads than query heads,
-// consecutive query heads share a key-value head (grouped-query attention, Ainslie et al. 2023). Timesteps that an embedding layer
-// has masked as padding receive an attention weight of zero.
+// The output has the shape of the first input. If there are fewer key-value heads than query heads, consecutive query
+// heads share a key-value head (grouped-query attention, Ainslie et al. 2023). Masked timesteps receive an attention
+// weight of zero.
 //
-// An attention layer named NAME stores its query projection in the tensors NAME/query/kernel [features, heads, key_dim] and
-// NAME/query/bias [heads, key_dim]. The tensors of the key and value projections follow the same pattern. The output projection is
-// stored under NAME/attention_output, in the tensors "kernel" [heads, value_dim, features] and "bias" [features].
+// The projections "query", "key" and "value" each have the tensors "kernel" [features, heads, dim] and "bias" [heads,
+// dim], where dim is key_dim or value_dim. The projection "attention_output" has "kernel" [heads, value_dim, features]
+// and "bias" [features].
 type MultiHeadAttention struct {
 	NumHeads          int     `yaml:"num_heads" json:"num_heads"`                     // number of attention (query) heads
 	KeyDim            int     `yaml:"key_dim" json:"key_dim"`                         // size of each head for queries and keys

@@ -10,9 +10,8 @@ import (
 )
 
 // BatchNormalization normalizes each feature along the last axis (Ioffe and Szegedy 2015). It computes y = gamma·(x -
-// mean)/sqrt(variance + Epsilon) + beta. During training, the layer uses the mean and variance of the current microbatch. During
-// evaluation and inference, it uses the moving averages of the mean and variance. A layer named NAME has the trainable tensors
-// NAME/gamma and NAME/beta, and the non-trainable tensors NAME/moving_mean and NAME/moving_variance.
+// mean)/sqrt(variance + Epsilon) + beta. Training uses the mean and variance of the current microbatch, and inference
+// their moving averages. Its tensors are "gamma", "beta" and the non-trainable "moving_mean" and "moving_variance".
 type BatchNormalization struct {
 	Momentum float64 `yaml:"momentum" json:"momentum"` // momentum of the moving mean and variance, in [0, 1)
 	Epsilon  float64 `yaml:"epsilon" json:"epsilon"`   // small constant added to the variance to avoid division by zero
@@ -22,7 +21,7 @@ type BatchNormalization struct {
 }
 
 // LayerNormalization normalizes each sample along its last axis (Ba, Kiros and Hinton 2016). It computes y = gamma·(x -
-// mean)/sqrt(variance + Epsilon) + beta. A layer named NAME has the tensors NAME/gamma and NAME/beta.
+// mean)/sqrt(variance + Epsilon) + beta. Its tensors are "gamma" and "beta".
 type LayerNormalization struct {
 	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the variance to avoid division by zero
 	Center  bool    `yaml:"center" json:"center"`   // whether to add the learned offset beta

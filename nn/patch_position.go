@@ -12,9 +12,9 @@ import (
 // al. 2021). Its input has the shape height × width × features, and usually comes from a [Conv2D] layer whose strides equal its
 // kernel size. The layer puts a learned class token before the patches, and adds a learned position embedding to each timestep.
 //
-// If the input has another size than GridSize, the position embeddings of the patches are resized with bicubic interpolation, as in
-// DINOv2. A layer named NAME has the tensors NAME/class_token [features] and NAME/position_embedding [1 + patches in the grid,
-// features].
+// If the input has another size than GridSize, the position embeddings of the patches are resized with bicubic
+// interpolation, as in DINOv2. Its tensors are "class_token" [features] and "position_embedding" [1 + patches in the
+// grid, features].
 type PatchPositionEmbedding struct {
 	GridSize    Pair   `yaml:"grid_size,omitempty" json:"grid_size,omitzero"` // height and width, in patches, of the grid that has position embeddings; by default those of the input
 	Initializer string `yaml:"initializer" json:"initializer"`                // initializer of the class token and the position embeddings, one of [Initializers]

@@ -14,14 +14,13 @@ type Pooling struct {
 	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the image
 }
 
-// MaxPooling2D downsamples images by computing the maximum of each channel over each pooling window.
+// MaxPooling2D downsamples images to the maximum of each channel in each window.
 type MaxPooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`
 }
 
-// AveragePooling2D downsamples images by computing the average of each channel over each pooling window. Padded positions are
-// excluded from the average.
+// AveragePooling2D downsamples images to the average of each channel in each window, without padded positions.
 type AveragePooling2D struct {
 	Pooling `yaml:",inline"`
 	Place   `yaml:",inline"`

@@ -13,15 +13,15 @@ type Pooling1D struct {
 	Padding  string `yaml:"padding" json:"padding"`           // "valid" for no padding, or "same" to let windows extend beyond the sequence
 }
 
-// MaxPooling1D downsamples sequences by computing the maximum of each feature over each pooling window. As in Keras, the layer
-// ignores the padding mask.
+// MaxPooling1D downsamples sequences to the maximum of each feature in each window. As in Keras, the layer ignores the
+// padding mask.
 type MaxPooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`
 }
 
-// AveragePooling1D downsamples sequences by computing the average of each feature over each pooling window. As in Keras, the layer
-// ignores the padding mask.
+// AveragePooling1D downsamples sequences to the average of each feature in each window. As in Keras, the layer ignores
+// the padding mask.
 type AveragePooling1D struct {
 	Pooling1D `yaml:",inline"`
 	Place     `yaml:",inline"`

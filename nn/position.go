@@ -8,9 +8,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// PositionEmbedding adds a learned position embedding to each timestep of a sequence. Note that this layer returns the sum of the
-// input and the embeddings, whereas the corresponding Keras Hub layer returns only the embeddings. A layer named NAME has the
-// tensor NAME/embeddings [sequence_length, features].
+// PositionEmbedding adds a learned position embedding to each timestep of a sequence. Keras Hub's layer returns only
+// the embeddings, not the sum. Its tensor is "embeddings" [sequence_length, features].
 type PositionEmbedding struct {
 	SequenceLength int    `yaml:"sequence_length" json:"sequence_length"` // maximum sequence length
 	Initializer    string `yaml:"initializer" json:"initializer"`         // initializer of the embeddings, one of [Initializers]
@@ -19,16 +18,15 @@ type PositionEmbedding struct {
 	offset int // see TokenAndPositionEmbedding.PositionOffset
 }
 
-// SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence (Vaswani et al. 2017). The wavelengths
-// range from 2π to MaxWavelength·2π. Note that this layer returns the sum of the input and the encoding, whereas the corresponding
-// Keras Hub layer returns only the encoding.
+// SinePositionEncoding adds a sinusoidal position encoding to each timestep of a sequence (Vaswani et al. 2017). The
+// wavelengths range from 2π to MaxWavelength·2π. Keras Hub's layer returns only the encoding, not the sum.
 type SinePositionEncoding struct {
 	MaxWavelength float64 `yaml:"max_wavelength" json:"max_wavelength"` // maximum angular wavelength of the sines and cosines, in timesteps per radian
 	Place         `yaml:",inline"`
 }
 
-// TokenAndPositionEmbedding combines an [Embedding] layer and a [PositionEmbedding] layer. A layer named NAME has two tensors
-// called "embeddings", one under NAME/token_embedding and one under NAME/position_embedding.
+// TokenAndPositionEmbedding combines an [Embedding] layer and a [PositionEmbedding] layer. Its sublayers
+// "token_embedding" and "position_embedding" each have the tensor "embeddings".
 type TokenAndPositionEmbedding struct {
 	VocabularySize        int    `yaml:"vocabulary_size" json:"vocabulary_size"`               // vocabulary size: the largest token ID + 1
 	SequenceLength        int    `yaml:"sequence_length" json:"sequence_length"`               // maximum sequence length

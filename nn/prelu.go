@@ -9,15 +9,15 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// LeakyReLU returns x if x > 0, and NegativeSlope·x otherwise. Note that the activation function leaky_relu, unlike this layer,
+// LeakyReLU returns x if x > 0, and NegativeSlope·x otherwise. The activation function leaky_relu, unlike this layer,
 // has a fixed slope of 0.2.
 type LeakyReLU struct {
 	NegativeSlope float64 `yaml:"negative_slope" json:"negative_slope"` // slope for negative inputs, at least 0
 	Place         `yaml:",inline"`
 }
 
-// PReLU is a leaky ReLU with learned slopes (He et al. 2015). It returns x if x > 0, and alpha·x otherwise. A layer named NAME
-// stores the slopes in the tensor NAME/alpha, which by default has the same shape as the input.
+// PReLU is a leaky ReLU with learned slopes (He et al. 2015). It returns x if x > 0, and alpha·x otherwise. By default,
+// its tensor "alpha" has the shape of the input.
 type PReLU struct {
 	AlphaInitializer string      `yaml:"alpha_initializer" json:"alpha_initializer"`                    // initializer of the slopes, one of [Initializers]
 	AlphaRegularizer Regularizer `yaml:"alpha_regularizer,omitempty" json:"alpha_regularizer,omitzero"` // regularizer of the slopes, see [Regularizer]

@@ -7,9 +7,9 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Projection computes y = x·W + b for each timestep, like EinsumDense in Keras. Unlike [Dense], it reads all axes of a timestep and can
-// output several, so it splits features into attention heads, or merges heads into features. A layer named NAME has the tensor NAME/kernel,
-// whose shape is that of an input timestep followed by OutputShape. If UseBias is true, the layer also has the tensor NAME/bias.
+// Projection computes y = x·W + b for each timestep, like EinsumDense in Keras. Unlike [Dense], it reads all axes of a
+// timestep and can output several, so it splits features into attention heads, or merges heads into features. Its
+// tensor "kernel" has the shape of an input timestep followed by OutputShape. With UseBias, it also has "bias".
 type Projection struct {
 	OutputShape       []int  `yaml:"output_shape" json:"output_shape"`             // the shape of an output timestep, such as [heads, dim] or [features]
 	UseBias           bool   `yaml:"use_bias" json:"use_bias"`                     // whether the layer uses a bias vector

@@ -9,10 +9,10 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// RelativePositionBias is a learned bias of attention scores that depends on the head and on the distance from the query to the key, as in
-// T5 (Raffel et al. 2020) and MPNet. It uses only the length of its input sequence. Its output [num_heads, 2·timesteps - 1] holds the
-// distances in ascending order, and is the fourth input of any number of [DotProductAttention] layers. A layer named NAME has the tensor
-// NAME/embeddings [num_buckets, num_heads].
+// RelativePositionBias is a learned bias of attention scores that depends on the head and on the distance from the
+// query to the key, as in T5 (Raffel et al. 2020) and MPNet. It uses only the length of its input sequence. Its output
+// [num_heads, 2·timesteps - 1] holds the distances in ascending order, and is the fourth input of any number of
+// [DotProductAttention] layers. Its tensor is "embeddings" [num_buckets, num_heads].
 type RelativePositionBias struct {
 	NumHeads    int `yaml:"num_heads" json:"num_heads"`       // number of attention heads
 	NumBuckets  int `yaml:"num_buckets" json:"num_buckets"`   // number of biases of a head; each direction has a quarter for the shortest distances, and a quarter for ranges of growing width

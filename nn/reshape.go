@@ -11,8 +11,8 @@ type Flatten struct {
 	Place `yaml:",inline"`
 }
 
-// Reshape changes the shape of each sample without changing its values. One dimension of TargetShape may be -1, in which case the
-// size of that dimension is inferred.
+// Reshape changes the shape of each sample without changing its values. One dimension of TargetShape may be -1, and is
+// then inferred.
 type Reshape struct {
 	TargetShape []int `yaml:"target_shape" json:"target_shape"` // the new shape, without the batch axis, such as [28, 28, 1]
 	Place       `yaml:",inline"`

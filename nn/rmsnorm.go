@@ -2,8 +2,8 @@ package nn
 
 import "errors"
 
-// RMSNormalization normalizes its input by the root mean square over the last axis (Zhang and Sennrich 2019). It computes y =
-// scale·x/sqrt(mean(x²) + Epsilon). A layer named NAME has the tensor NAME/scale.
+// RMSNormalization normalizes its input by the root mean square over the last axis (Zhang and Sennrich 2019). It
+// computes y = scale·x/sqrt(mean(x²) + Epsilon). Its tensor is "scale".
 type RMSNormalization struct {
 	Epsilon float64 `yaml:"epsilon" json:"epsilon"` // small constant added to the mean square to avoid division by zero
 	// Whether the factor is 1 + scale, with a scale that starts at zero, as in Gemma.

@@ -8,12 +8,10 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017). The block consists of a self-attention sublayer followed
-// by a two-layer feed-forward network. Each sublayer uses dropout, a residual connection and normalization. The block takes a
-// sequence as input and returns a sequence.
+// TransformerEncoder is a transformer encoder block (Vaswani et al. 2017): a self-attention sublayer followed by a
+// two-layer feed-forward network. Each sublayer uses dropout, a residual connection and normalization.
 //
-// The field names, defaults and tensor names of the encoder block follow Keras Hub. For example, a block named NAME has the
-// following tensors:
+// Its fields, defaults and tensor names follow Keras Hub. A block named NAME has tensors such as:
 //
 //	NAME/self_attention_layer/query/kernel
 //	NAME/self_attention_layer_norm/gamma
@@ -24,9 +22,9 @@ type TransformerEncoder struct {
 	TransformerBlock `yaml:",inline"`
 }
 
-// TransformerDecoder is a transformer decoder block. It has the same structure as [TransformerEncoder], but its self-attention is
-// causal. If the block receives the output of an encoder as a second input, it also applies cross-attention to that input. In a
-// block named NAME, the two attention sublayers are named NAME/self_attention and NAME/cross_attention.
+// TransformerDecoder is a transformer decoder block. It is like [TransformerEncoder], but its self-attention is causal.
+// It also applies cross-attention to a second input, such as the output of an encoder. The two attention sublayers are
+// named "self_attention" and "cross_attention".
 type TransformerDecoder struct {
 	TransformerBlock `yaml:",inline"`
 }

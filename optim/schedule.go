@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// Schedule specifies a learning rate schedule. In a job file, its value is either a number, which sets a constant learning rate, or
-// a map with the fields listed below.
+// Schedule specifies a learning rate schedule. In a job file, it is a number for a constant rate, or a map with the
+// fields below.
 //
 //	       warm-up     decay
 //	initial   ╭─────────╮
@@ -20,9 +20,9 @@ import (
 //	       ╱
 //	step 0 ╱  W       W+D
 //
-// A schedule starts with a warm-up of W steps, during which the learning rate increases linearly from Initial/(W+1) to Initial. The
-// learning rate then decays over D steps. If D is not set, the decay lasts until the last step of the run. In the schedule formulas
-// below, s is the number of steps since the end of the warm-up.
+// A schedule starts with a warm-up of W steps, during which the learning rate increases linearly from Initial/(W+1) to
+// Initial. The learning rate then decays over D steps. If D is not set, the decay lasts until the last step of the run.
+// In the formulas, s is the number of steps since the end of the warm-up.
 type Schedule struct {
 	Name         string  `yaml:"schedule" json:"schedule"`                                   // type of the schedule, one of [Schedules]
 	Initial      float64 `yaml:"initial" json:"initial"`                                     // learning rate at the end of the warm-up, above 0

@@ -37,7 +37,7 @@ import (
 // A panic or hang of the test binary does not count: a check must report what is wrong.
 
 var (
-	allMutants   = flag.Bool("mutants", false, "test that every bug of mutants.md is found; takes minutes, so add -timeout 0")
+	allMutants   = flag.Bool("mutants", false, "test that every injected bug is found; takes minutes, so add -timeout 0")
 	oneMutant    = flag.String("mutant", "", "test only the bug of this name")
 	mutantsTable = flag.String("mutants-out", "", "write the results to this file")
 )
@@ -90,23 +90,6 @@ func (m mutant) source() ([]byte, error) {
 	return []byte(src), nil
 }
 
-// mutantRow is a row of mutants.md.
-var mutantRow = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|")
-
-func TestEveryMutantIsDocumented(t *testing.T) {
-	b := readFile(t, "mutants.md")
-	var listed, planted []string
-	for _, row := range mutantRow.FindAllStringSubmatch(b, -1) {
-		listed = append(listed, row[1])
-	}
-	for _, m := range mutants {
-		planted = append(planted, m.name)
-	}
-	if !slices.Equal(listed, planted) {
-		t.Errorf("mutants.md has\n\t%s\nmutants_table_test.go has\n\t%s", strings.Join(listed, "\n\t"), strings.Join(planted, "\n\t"))
-	}
-}
-
 func TestMutantsAreFound(t *testing.T) {
 	seeds := readMutantSeeds(t)
 	table := "| mutant | seed | check | failure |\n|---|---:|---|---|\n"
@@ -142,7 +125,7 @@ func chooseMutants(t *testing.T) []mutant {
 	if *oneMutant != "" {
 		i := slices.IndexFunc(mutants, func(m mutant) bool { return m.name == *oneMutant })
 		if i < 0 {
-			t.Fatalf("-mutant %s: mutants.md has no such name", *oneMutant)
+			t.Fatalf("-mutant %s: mutants_table_test.go has no such name", *oneMutant)
 		}
 		return mutants[i : i+1]
 	}
