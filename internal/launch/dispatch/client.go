@@ -19,41 +19,42 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// A client is the work of one command on the machines of a record. One goroutine owns it. The watchers of the machines send it updates.
+// A client carries out one command on the machines of a run. One goroutine owns it; a watcher goroutine for each
+// machine sends it updates.
 type client struct {
 	dir      rundir.Dir
 	rec      *record
 	platform platform
-	local    *local // nil unless the command trains
+	local    *local // the run on this machine; nil for status and stop
 	settings host.Settings
 	attempt  string
 	unsaved  bool // the record has changed
 	savedAt  time.Time
 	readOnly bool            // another command owns the record
-	stopped  <-chan struct{} // Options.Stop
+	stopped  <-chan struct{} // closed when the run is to stop: see Options.Stop
 
 	machines []*machine
 	updates  chan func()
 	watch    func(*machine) // starts a watcher; nil before watchAll
-	began    time.Time      // of watchAll
+	began    time.Time      // when watchAll was called
 
 	*display
 	steering
 }
 
-// A machine is what a client knows of one.
+// A machine is the client's current knowledge of a host or pod.
 type machine struct {
 	*Machine
-	orders atomic.Pointer[host.Orders] // nil leaves those that it has
+	orders atomic.Pointer[host.Orders] // nil keeps the machine's current orders
 	wake   notify.Signal               // the orders have changed
 
 	link    *link       // nil without a connection
-	report  host.Report // the last on that connection, without its lines
+	report  host.Report // the last report on the connection, without its Lines
 	tried   bool        // a connection has been made, or has failed
 	trouble error       // why there is no connection
-	named   string      // the last trouble that was shown
-	dropped error       // why the run continues without it
-	seeking time.Time   // since when its node has been looking for the others; zero if it is not
+	named   string      // the last trouble that was logged
+	dropped error       // why the run continues without this machine; nil if it takes part
+	seeking time.Time   // since when its node has been looking for other nodes; zero if it is not looking
 }
 
 // usable reports whether a machine can take part in the run now.
@@ -98,7 +99,7 @@ func (c *client) save() error {
 	return c.rec.write(c.dir)
 }
 
-// add adds the machines that are new.
+// add adds the named machines to the client and its record, unless they are known.
 func (c *client) add(names []string) {
 	for _, name := range names {
 		if added := c.rec.add(name); added != nil {
@@ -122,19 +123,19 @@ func (c *client) dirOf(m *Machine) rundir.Dir {
 	return c.dir.Node(fmt.Sprintf("%s%s_%d", rundir.NodePrefix, m.Node, m.Round+1)) // no name of a node has an underscore
 }
 
-// those returns the machines for which a condition holds.
-func (c *client) those(is func(*machine) bool) []*machine {
+// filter returns the machines that satisfy a condition.
+func (c *client) filter(is func(*machine) bool) []*machine {
 	return slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return !is(m) })
 }
 
 // inPhase returns the connected machines whose nodes are in a phase.
 func (c *client) inPhase(p host.Phase) []*machine {
-	return c.those(func(m *machine) bool { return m.link != nil && m.report.Phase == p })
+	return c.filter(func(m *machine) bool { return m.link != nil && m.report.Phase == p })
 }
 
-// allTried reports whether each machine that may have files is connected, or known to be out of reach.
+// allTried reports whether each machine that may have files of the run is connected, or known to be unreachable.
 func (c *client) allTried() (bool, error) {
-	return len(c.those(func(m *machine) bool { return m.Used && !m.tried })) == 0, nil
+	return len(c.filter(func(m *machine) bool { return m.Used && !m.tried })) == 0, nil
 }
 
 // namesOf lists machines for a message.
@@ -146,7 +147,8 @@ func namesOf(machines []*machine) string {
 	return diag.List(names)
 }
 
-// await handles updates until done, which it also calls at intervals, says so or fails, or until ctx ends.
+// await applies the watchers' updates until done returns true or an error, or ctx ends. It calls done after each
+// update, and periodically.
 func (c *client) await(ctx context.Context, done func() (bool, error)) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -205,7 +207,8 @@ func (c *client) watchAll(ctx context.Context) (stop func()) {
 	}
 }
 
-// poll connects to a machine, and exchanges orders and reports until that fails. offset is that of the next lines, or -1 at first.
+// poll connects to a machine, and exchanges orders and reports until the connection fails. offset is the position of
+// the next unread line in the machine's lines.jsonl, or -1 before the first report.
 func (c *client) poll(ctx context.Context, m *machine, offset *int64) (err error) {
 	l, err := c.connect(ctx, m)
 	if err != nil {
@@ -227,7 +230,7 @@ func (c *client) poll(ctx context.Context, m *machine, offset *int64) (err error
 	}
 }
 
-// reported handles a report. past says that its lines are from before this command.
+// reported handles a machine's report. past is true if its lines were written before this command started.
 func (c *client) reported(m *machine, l *link, r host.Report, past bool) {
 	if m.link == nil && m.named != "" {
 		c.log.Info(m.Name + " answers now")
@@ -248,10 +251,10 @@ func (c *client) reported(m *machine, l *link, r host.Report, past bool) {
 	}
 }
 
-// usualStart is the time after which even the usual start of a machine is worth a line.
+// usualStart is how long a machine may take to start normally before the client logs that it is waiting.
 const usualStart = 20 * time.Second
 
-// disconnected handles the end of a connection, or of an attempt to make one.
+// disconnected handles a lost connection or a failed attempt to connect.
 func (c *client) disconnected(m *machine, err error) {
 	m.link, m.report, m.tried, m.trouble, m.seeking = nil, host.Report{}, true, err, time.Time{}
 	c.forget(m)

@@ -23,8 +23,8 @@ import (
 
 const (
 	stopLimit   = 5 * time.Minute // for the nodes to write their checkpoints
-	reachLimit  = time.Minute     // for a machine that has the run to answer
-	maxAttempts = 5               // to fetch a result
+	reachLimit  = time.Minute     // for a machine that holds the run to answer
+	maxAttempts = 5               // of fetching the result
 )
 
 // stop stops the run and collects it.
@@ -33,13 +33,14 @@ func (c *client) stop(ctx context.Context) (report.Result, error) {
 	return c.conclude(ctx)
 }
 
-// stopForOther stops a run that another command is attached to, and so leaves the record and the result to that.
+// stopForOther stops a run to which another command is attached. That command updates the record and fetches the
+// result.
 func (c *client) stopForOther(ctx context.Context) (report.Result, error) {
 	defer c.watchAll(ctx)()
 	c.rec.Stopping, c.readOnly = true, true
 	var last report.Result
 	err := c.await(ctx, func() (bool, error) {
-		for _, m := range c.those(func(m *machine) bool { return m.report.Result != nil && m.report.Result.Step >= last.Step }) {
+		for _, m := range c.filter(func(m *machine) bool { return m.report.Result != nil && m.report.Result.Step >= last.Step }) {
 			last = *m.report.Result
 		}
 		if !files.Exists(c.dir.Machines()) {
@@ -56,7 +57,7 @@ func (c *client) stopForOther(ctx context.Context) (report.Result, error) {
 // conclude stops the run unless it has ended, fetches its result, and removes it from the machines.
 func (c *client) conclude(ctx context.Context) (result report.Result, err error) {
 	failure := c.fatal()
-	if c.local != nil && len(c.those(func(m *machine) bool { return m.dropped == nil })) == 0 {
+	if c.local != nil && len(c.filter(func(m *machine) bool { return m.dropped == nil })) == 0 {
 		failure = cmp.Or(failure, c.noMachine())
 	}
 	for attempt := 1; ; attempt++ {
@@ -70,8 +71,8 @@ func (c *client) conclude(ctx context.Context) (result report.Result, err error)
 			break
 		}
 		c.log.Warn("the copy is interrupted, and will resume", "error", err)
-		for _, m := range c.those(func(m *machine) bool { return m.link != nil && notify.Closed(m.link.Done()) }) {
-			m.link, m.report = nil, host.Report{} // before its watcher says so
+		for _, m := range c.filter(func(m *machine) bool { return m.link != nil && notify.Closed(m.link.Done()) }) {
+			m.link, m.report = nil, host.Report{} // its watcher has not yet reported the lost connection
 		}
 	}
 	if err != nil {
@@ -80,7 +81,7 @@ func (c *client) conclude(ctx context.Context) (result report.Result, err error)
 	return result, errors.Join(failure, c.removeAll(ctx))
 }
 
-// awaitEnd waits until a node has finished the run, or until all that answer have stopped it.
+// awaitEnd waits until a node has finished the run, or until the nodes of all connected machines have stopped.
 func (c *client) awaitEnd(ctx context.Context) error {
 	began := time.Now()
 	return c.await(ctx, func() (bool, error) {
@@ -90,7 +91,7 @@ func (c *client) awaitEnd(ctx context.Context) error {
 		if len(c.inPhase(host.Finished)) > 0 {
 			return true, nil
 		}
-		used := c.those(func(m *machine) bool { return m.link != nil && m.Used })
+		used := c.filter(func(m *machine) bool { return m.link != nil && m.Used })
 		busy := slices.DeleteFunc(slices.Clone(used), func(m *machine) bool { return m.report.Phase.Ended() })
 		if len(busy) == 0 {
 			ahead := c.ahead()
@@ -113,24 +114,25 @@ func (c *client) awaitEnd(ctx context.Context) error {
 	})
 }
 
-// ahead returns the machines that don't answer, and may have a later checkpoint than all that do.
+// ahead returns the unreachable machines that may have a later checkpoint than any connected machine.
 func (c *client) ahead() []*machine {
 	newest, trained := uint64(0), false
-	for _, m := range c.those(func(m *machine) bool { return m.link != nil }) {
+	for _, m := range c.filter(func(m *machine) bool { return m.link != nil }) {
 		newest, trained = max(newest, m.Newest), trained || m.report.Result != nil && m.report.Ready != nil
 	}
-	return c.those(func(m *machine) bool {
+	return c.filter(func(m *machine) bool {
 		return m.link == nil && m.Used && (m.Newest > newest || c.rec.Seeded && !trained)
 	})
 }
 
-// checkComplete returns an error if removing an unfinished run from its machines might lose steps that are not fetched.
+// checkComplete returns an error if a machine may have steps that were not fetched, which removing the unfinished run
+// would lose.
 func (c *client) checkComplete(fetched report.Result) error {
 	lacks := fmt.Sprintf("%s has the checkpoint of step %d, but ", c.dir, fetched.Step)
 	if ahead := c.ahead(); len(ahead) > 0 {
 		return errors.New(lacks + namesOf(ahead) + " does not answer, and may have a later one")
 	}
-	if later := c.those(func(m *machine) bool { return m.link != nil && m.Newest > fetched.Transition }); len(later) > 0 {
+	if later := c.filter(func(m *machine) bool { return m.link != nil && m.Newest > fetched.Transition }); len(later) > 0 {
 		return errors.New(lacks + "the later one of " + namesOf(later) + " can't be fetched")
 	}
 	for _, m := range c.inPhase(host.Stopped) {
@@ -141,11 +143,12 @@ func (c *client) checkComplete(fetched report.Result) error {
 	return nil
 }
 
-// fetch copies the files of all nodes, and the newest checkpoint. That comes last, since it marks a finished run as fetched.
+// fetch copies the files of all nodes, and then the newest checkpoint. The checkpoint comes last, since it marks a
+// finished run as fetched.
 func (c *client) fetch(ctx context.Context) (result report.Result, err error) {
 	c.flush()
 	c.setTraining(false)
-	sources := c.those(func(m *machine) bool { return m.link != nil && m.Used })
+	sources := c.filter(func(m *machine) bool { return m.link != nil && m.Used })
 	slices.SortStableFunc(sources, func(a, b *machine) int {
 		return cmp.Or(cmp.Compare(b.report.Newest, a.report.Newest), cmp.Compare(rank[b.report.Phase], rank[a.report.Phase]))
 	})
@@ -174,7 +177,7 @@ func (c *client) fetch(ctx context.Context) (result report.Result, err error) {
 	return result, nil
 }
 
-// rank orders the nodes that have the same checkpoint by what else they have.
+// rank breaks ties between nodes with the same checkpoint: a later phase has more results, such as the scores.
 var rank = map[host.Phase]int{host.Finished: 3, host.Scoring: 2, host.Stopped: 1}
 
 // fetchResult copies the scores and the newest checkpoint of a machine.
@@ -203,7 +206,7 @@ func (c *client) fetchResult(ctx context.Context, m *machine) (result report.Res
 	return result, nil
 }
 
-// fetchNode copies the files that describe the work of a node.
+// fetchNode copies the files that describe a node's work, such as its journal.
 func (c *client) fetchNode(ctx context.Context, m *machine) error {
 	dir := c.dirOf(m.Machine)
 	for _, path := range []string{dir.Journal(), dir.About(), dir.Samples()} {
@@ -214,7 +217,7 @@ func (c *client) fetchNode(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// fetchFile replaces a file by the one with its name in the run directory of a machine, if that has one.
+// fetchFile replaces a local file by the file of the same name in a machine's run directory, if that file exists.
 func (c *client) fetchFile(ctx context.Context, m *machine, path string) error {
 	name := host.CallFile + filepath.Base(path)
 	if _, err := m.link.Call(ctx, pipe.Request{Name: name}); err != nil {
@@ -233,9 +236,9 @@ func (c *client) fetchFile(ctx context.Context, m *machine, path string) error {
 	return files.Rename(partial, path)
 }
 
-// removeAll removes the run from the machines, says what is left, and removes the record.
+// removeAll removes the run from the machines, reports what could not be removed, and deletes the record.
 func (c *client) removeAll(ctx context.Context) error {
-	used := c.those(func(m *machine) bool { return m.Used })
+	used := c.filter(func(m *machine) bool { return m.Used })
 	errs := make([]error, len(used))
 	var removing sync.WaitGroup
 	for i, m := range used {
@@ -269,11 +272,11 @@ func (c *client) removeAll(ctx context.Context) error {
 	return files.IgnoreMissing(files.Remove(c.dir.Machines()))
 }
 
-// abandon returns the error of a command that ends before its run is fetched, with what is left. If no machine has anything, it leaves
-// nothing.
+// abandon returns the error for a command that ends before its run is fetched, with instructions for the run that stays
+// on the machines. If no machine has files of the run, it removes the run instead.
 func (c *client) abandon(ctx context.Context, err error) error {
 	var used []*Machine
-	for _, m := range c.those(func(m *machine) bool { return m.Used }) {
+	for _, m := range c.filter(func(m *machine) bool { return m.Used }) {
 		used = append(used, m.Machine)
 	}
 	if used == nil && (ctx.Err() == nil || c.rec.Pods == nil) {

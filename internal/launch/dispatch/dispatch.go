@@ -1,13 +1,14 @@
-// Package dispatch is the client of "dlnode train --hosts" and "--kubernetes". It trains a run on other machines, which it reaches only
-// through the user's ssh or kubectl, and ends with the usual run directory on this one.
+// Package dispatch is the client of "dlnode train --hosts" and "--kubernetes". It trains a run on other machines, which
+// it reaches only through the user's ssh or kubectl, and ends with the usual run directory on this machine.
 //
-//	openLocal   builds the task here, so that a wrong job or changed data is told as without other machines
+//	openLocal   builds the task here, so that an invalid job or changed data fails as in a local run
 //	platform    starts package host on a machine; only this differs between ssh and Kubernetes
 //	watch       keeps a connection to one machine, gives it its orders, and polls its reports
 //	steer       seeds one machine, lets the others join it, and shows the run
 //	collect     fetches the result, and removes what the machines have
 //
-// The machines don't need the client once two of them hold the run. A record in the run directory lets the next command find them.
+// The machines don't need the client once two of them hold the run, that is, its data and its state. A record in the
+// run directory lets the next command find the machines.
 package dispatch
 
 import (
@@ -33,17 +34,19 @@ import (
 // Options describe the machines of a run.
 type Options struct {
 	Hosts      []string    // as ssh takes them
-	Programs   []string    // builds of dlnode for hosts that can't run this one
+	Programs   []string    // builds of dlnode for hosts with another system or processor
 	Kubernetes *Kubernetes // nil if there are Hosts
 
-	// Stop is closed when the whole run is to stop at a checkpoint. The end of the context only leaves the run to its machines.
+	// Stop is closed to stop the whole run at a checkpoint. Canceling the context only detaches the client, and the run
+	// continues.
 	Stop <-chan struct{}
 }
 
 // ErrFinished is the error of [Train] for a run whose final model is on this machine.
 var ErrFinished = errors.New("the run has already finished")
 
-// Train trains the run of a node's options on other machines, or attaches to it. It is like runner.Run otherwise.
+// Train trains the run that node describes on other machines, or attaches to the run if they already have it. Otherwise
+// it is like runner.Run.
 func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporter) (result runner.Result, err error) {
 	defer r.Close() // finish reports its error
 	began, dir := time.Now(), rundir.Dir(node.Dir)
@@ -64,14 +67,14 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 	}
 	defer l.close()
 	result.Built = true
-	if rec, err = settle(ctx, l, rec, node.Version, o, r); err != nil {
+	if rec, err = reconcileRecord(ctx, l, rec, node.Version, o, r); err != nil {
 		return result, err
 	}
 	if err := l.load(loading); err != nil {
 		return result, err
 	}
 	if l.finished {
-		return result, cmp.Or(dismiss(ctx, dir, rec, node.Version, o, r), ErrFinished)
+		return result, cmp.Or(cleanUp(ctx, dir, rec, node.Version, o, r), ErrFinished)
 	}
 	if rec == nil {
 		rec = newRecord(l)
@@ -91,9 +94,10 @@ func Train(ctx context.Context, node runner.Options, o Options, r runner.Reporte
 	return result, finish(result, node, r)
 }
 
-// settle returns the record of the run that the local task is, or nil if no machines have that. A run that it continues is stopped and
-// fetched first.
-func settle(ctx context.Context, l *local, rec *record, release string, o Options, r runner.Reporter) (*record, error) {
+// reconcileRecord compares the recorded run with the local task. It returns rec if the client can attach to that run,
+// and nil if the machines need a new run. If the task only changes epochs or patience, or a stop is pending, it first
+// stops and fetches the recorded run. Any other difference is an *OtherRunError.
+func reconcileRecord(ctx context.Context, l *local, rec *record, release string, o Options, r runner.Reporter) (*record, error) {
 	if rec == nil {
 		return nil, nil
 	}
@@ -101,7 +105,7 @@ func settle(ctx context.Context, l *local, rec *record, release string, o Option
 	switch earlier := l.task.Earlier(rec.Invitation.Run, other.Job); {
 	case earlier == nil:
 		return nil, other
-	case earlier.Job.Epochs > l.task.Job.Epochs: // it may be past the new end
+	case earlier.Job.Epochs > l.task.Job.Epochs: // the recorded run may be past the new last epoch
 		other.End = fmt.Sprintf("epochs is %d now, and was %d", l.task.Job.Epochs, earlier.Job.Epochs)
 		return nil, other
 	case earlier.Trajectory != l.task.Trajectory:
@@ -116,8 +120,8 @@ func settle(ctx context.Context, l *local, rec *record, release string, o Option
 	return nil, err
 }
 
-// dismiss removes what an interrupted command has left on the machines of a run that it had fetched. rec may be nil.
-func dismiss(ctx context.Context, dir rundir.Dir, rec *record, release string, o Options, r runner.Reporter) error {
+// cleanUp removes a fetched run from its machines, if an interrupted command has left it there. rec may be nil.
+func cleanUp(ctx context.Context, dir rundir.Dir, rec *record, release string, o Options, r runner.Reporter) error {
 	if rec == nil {
 		return nil
 	}
@@ -155,13 +159,13 @@ func finish(result runner.Result, node runner.Options, r runner.Reporter) error 
 // OtherRunError reports that the machines of a run directory train another job, or on other data.
 type OtherRunError struct {
 	Dir string
-	Job []byte // theirs, in canonical form
-	End string // how the job ends earlier now; "" if something else differs
+	Job []byte // the job on the machines, in canonical form
+	End string // why the local job ends earlier than that job; "" if something else differs
 }
 
 func (e *OtherRunError) Error() string { return "the machines of " + e.Dir + " train another run" }
 
-// DetachedError reports that the command has ended before its run.
+// DetachedError reports that the command has ended while its run continues on the machines.
 type DetachedError struct{ Remains string }
 
 func (e *DetachedError) Error() string { return e.Remains }
@@ -218,7 +222,7 @@ func Status(ctx context.Context, dir rundir.Dir, release string, r runner.Report
 	return best, nil
 }
 
-// knowsRun reports whether a status is as good as that of any other node.
+// knowsRun reports whether a node's status describes the whole run. A starting or standby node may be out of date.
 func knowsRun(s *report.Status) bool { return s.State != "starting" && s.State != "standby" }
 
 func (c *client) statusOf(ctx context.Context, m *machine) (s *report.Status, err error) {

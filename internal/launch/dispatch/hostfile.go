@@ -11,7 +11,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// ReadHosts returns the hosts of --hosts and then those of --hostfile, which may be "", each once.
+// ReadHosts returns the hosts of --hosts followed by the hosts in the file of --hostfile, without duplicates. file may
+// be "".
 func ReadHosts(listed []string, file string) (all []string, err error) {
 	for _, name := range listed {
 		name = strings.TrimSpace(name)

@@ -25,21 +25,21 @@ type Kubernetes struct {
 	Pods  int    `json:"Pods"`
 	Image string `json:"Image"`
 	CPUs  int    `json:"CPUs"`  // of each pod
-	Patch string `json:"Patch"` // a file with a patch of the StatefulSet; "" is none
+	Patch string `json:"Patch"` // a file with a patch for the StatefulSet, or ""
 }
 
-// Pods says where the pods of a run are. It is the platform of kubectl.
+// Pods locates the pods of a run. It implements platform with kubectl.
 type Pods struct {
 	Context   string      `json:"Context"`   // current when the run started; "" if there was no configuration
 	Namespace string      `json:"Namespace"` // likewise
 	Name      string      `json:"Name"`      // of the StatefulSet and the other objects
-	Created   *Kubernetes `json:"Created"`   // the options with which dlnode has created them; nil if someone has applied the manifests
+	Created   *Kubernetes `json:"Created"`   // the options with which dlnode created the objects; nil if the user applied the manifests
 }
 
 // podDir is the host.Dir of a pod, as in deploy/k8s/command.
 const podDir = "/data/run"
 
-// currentPods returns the place of a new run.
+// currentPods returns the Pods of a new run, in kubectl's current context and namespace.
 func currentPods(ctx context.Context, name string) (*Pods, error) {
 	var config struct {
 		Current  string `json:"current-context"`
@@ -60,7 +60,7 @@ func currentPods(ctx context.Context, name string) (*Pods, error) {
 	return p, nil
 }
 
-// args returns the arguments of a kubectl command for the place of the run.
+// args adds the run's context and namespace to the arguments of a kubectl command.
 func (p *Pods) args(args ...string) []string {
 	if p.Context == "" {
 		return args
@@ -89,7 +89,7 @@ func (p *Pods) kubectl(ctx context.Context, input []byte, args ...string) ([]byt
 	return out, nil
 }
 
-// get decodes the output of a command. It leaves the result as it is if there is none.
+// get runs kubectl, and decodes its output into result. Empty output leaves result unchanged.
 func (p *Pods) get(ctx context.Context, result any, args ...string) error {
 	out, err := p.kubectl(ctx, nil, append(args, "--output=json")...)
 	if err != nil || len(bytes.TrimSpace(out)) == 0 {
@@ -98,7 +98,7 @@ func (p *Pods) get(ctx context.Context, result any, args ...string) error {
 	return json.Unmarshal(out, result)
 }
 
-// replicas returns the number of pods that the StatefulSet asks for, or -1 if there is none.
+// replicas returns the number of pods that the StatefulSet asks for, or -1 if it doesn't exist.
 func (p *Pods) replicas(ctx context.Context) (int, error) {
 	var set struct{ Spec struct{ Replicas int } }
 	set.Spec.Replicas = -1
@@ -106,7 +106,8 @@ func (p *Pods) replicas(ctx context.Context) (int, error) {
 	return set.Spec.Replicas, err
 }
 
-// provide creates the objects if they don't exist, or else adds pods if there are too few. It calls creating before the former.
+// provide creates the Kubernetes objects if they don't exist, and calls creating first. Otherwise it adds pods if there
+// are too few.
 func (p *Pods) provide(ctx context.Context, k Kubernetes, t *step.Task, creating func() error) error {
 	has, err := p.replicas(ctx)
 	if err != nil || has >= k.Pods {
@@ -153,7 +154,7 @@ func (p *Pods) start(ctx context.Context, m Machine) (*process, error) {
 	}
 	text, err := exec.expect(host.Greeting, greetingLimit)
 	if err != nil && !strings.Contains(err.Error(), "Forbidden") {
-		err = pendingError{error: err} // as while its container restarts
+		err = pendingError{error: err} // for example, while its container restarts
 	}
 	if err != nil {
 		return nil, err
@@ -192,8 +193,8 @@ type containerState struct {
 	}
 }
 
-// hopeless lists the reasons for which a container waits until someone changes something.
-var hopeless = []string{"InvalidImageName", "ErrImageNeverPull", "ImagePullBackOff", "CreateContainerConfigError", "CrashLoopBackOff"}
+// permanentReasons lists the reasons for which a container keeps waiting until the user intervenes.
+var permanentReasons = []string{"InvalidImageName", "ErrImageNeverPull", "ImagePullBackOff", "CreateContainerConfigError", "CrashLoopBackOff"}
 
 // obstacle returns Kubernetes' reason why the container of dlnode doesn't run, or nil if it does.
 func (p *pod) obstacle() error {
@@ -212,7 +213,7 @@ func (p *pod) obstacle() error {
 			return nil
 		case waiting != nil && waiting.Reason == "CrashLoopBackOff" && last != nil:
 			return fmt.Errorf("%s: %s with exit code %d: %s", waiting.Reason, last.Reason, last.ExitCode, ui.Clean(strings.TrimSpace(last.Message)))
-		case waiting != nil && slices.Contains(hopeless, waiting.Reason):
+		case waiting != nil && slices.Contains(permanentReasons, waiting.Reason):
 			return errors.New(waiting.Reason + ": " + waiting.Message)
 		case waiting != nil && waiting.Message != "":
 			return pendingError{error: errors.New(waiting.Reason + ": " + waiting.Message)}

@@ -20,22 +20,22 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
-// A platform has the machines of a run. Its methods are safe for concurrent use.
+// A platform gives access to the machines of a run, through ssh or kubectl. Its methods are safe for concurrent use.
 type platform interface {
-	// machines returns the names of the machines that there are now.
+	// machines returns the names of the machines that currently exist.
 	machines(ctx context.Context) ([]string, error)
-	// start starts host.Serve on a machine, and returns once that has greeted.
+	// start starts host.Serve on a machine, and returns once its greeting has arrived.
 	start(ctx context.Context, m Machine) (*process, error)
-	// release removes the machines themselves, and reports whether their files are gone with them.
+	// release deletes the machines themselves, such as pods, and reports whether that also deleted their files.
 	release(ctx context.Context) (bool, error)
 	// removal returns the shell commands that remove the run from some machines.
 	removal(from []*Machine) []string
 }
 
-// pendingError says why a machine is not there yet. Unlike other errors of platform.start, it is worth waiting.
+// pendingError says why a machine is not available yet. Unlike other errors of platform.start, it is worth waiting for.
 type pendingError struct {
 	error
-	usual bool // it is a part of every start
+	usual bool // every machine passes through this state when it starts
 }
 
 // A process is an ssh or a kubectl whose standard streams lead to a machine.
@@ -69,7 +69,8 @@ func startProcess(ctx context.Context, prompts bool, name string, args ...string
 	return p, p.cmd.Start()
 }
 
-// expect skips lines up to one with a prefix, and returns the rest of that. It ends the process if it fails. A limit of 0 is none.
+// expect skips output up to the first line with the prefix, and returns the rest of that line. On failure, it ends the
+// process. A limit of 0 means no timeout.
 func (p *process) expect(prefix string, limit time.Duration) (string, error) {
 	var late atomic.Bool
 	if limit > 0 {
@@ -95,7 +96,8 @@ func (p *process) expect(prefix string, limit time.Duration) (string, error) {
 	}
 }
 
-// greeted reads the rest of a line with host.Greeting. It ends the process unless this client can work with that program.
+// greeted parses the text that follows host.Greeting. It ends the process if the remote program is incompatible with
+// this client.
 func (p *process) greeted(text string) error {
 	err := json.Unmarshal([]byte(text), &p.hello)
 	if err == nil && p.hello.Protocol != host.Protocol {
@@ -107,14 +109,15 @@ func (p *process) greeted(text string) error {
 	return err
 }
 
-// end closes the input of the process, gives it a moment to exit, and returns what it has said if it has failed.
+// end closes the input of the process, and waits briefly for its exit. If the process has failed, end returns its error
+// messages.
 func (p *process) end() error {
 	_ = p.in.Close() // it may have exited
 	defer time.AfterFunc(2*time.Second, p.kill).Stop()
 	return p.failure(p.wait())
 }
 
-// failure replaces an exit status by the messages that came with it.
+// failure replaces an exit status by the process's messages on standard error.
 func (p *process) failure(err error) error {
 	if text := p.stderr.String(); err != nil && text != "" {
 		return errors.New(text)
@@ -141,7 +144,7 @@ func (t *tail) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// String returns the last three as one line.
+// String returns the last three lines, joined into one.
 func (t *tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +166,7 @@ func (c *client) connect(ctx context.Context, m *machine) (*link, error) {
 	return &link{pipe.Open(ctx, p.out, p.in, host.Silence, c.local.answer), p}, nil
 }
 
-// close returns what the process has said if it has failed.
+// close ends the connection, and returns the error messages of the process if it has failed.
 func (l *link) close() error {
 	l.Close()
 	if err := l.process.end(); l.process.stderr.String() != "" {

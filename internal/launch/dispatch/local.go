@@ -29,7 +29,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// local is the run on this machine, which the first of the others copies.
+// local is the run on this machine. The first remote machine is seeded from it.
 type local struct {
 	dir         rundir.Dir
 	jobFile     string
@@ -37,8 +37,8 @@ type local struct {
 	log         *slog.Logger
 	task        *step.Task
 	existing    run.Existing
-	ledger      *ledger.Ledger  // as from run.Loader.Begin
-	warnings    map[string]bool // about the data, which each node repeats
+	ledger      *ledger.Ledger  // the result of run.Loader.Begin
+	warnings    map[string]bool // already logged here, so the nodes' repetitions are not shown
 
 	// These are set by load.
 	version, step uint64 // of the newest state
@@ -47,15 +47,15 @@ type local struct {
 	data          func() (*dataset.Share, error)
 }
 
-// openLocal builds the task of a node's options. rec may be nil. It writes nothing.
+// openLocal builds the task that the options describe, without writing any file. rec may be nil.
 func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Logger) (_ *local, err error) {
 	l := &local{dir: rundir.Dir(o.Dir), jobFile: o.JobFile, log: log, warnings: map[string]bool{}}
 	var bucket string
 	if l.checkpoints, bucket = run.CheckpointDir(o.Job, o.Dir); bucket != "" {
 		return nil, run.Invalid("checkpoint.dir is the bucket %s, which machines that get their job from this one don't open: remove it from %s", bucket, o.JobFile)
 	}
-	o.Job = new(*o.Job) // opening it adds the layers of its base
-	if rec != nil {     // it may have no checkpoint here that says so
+	o.Job = new(*o.Job) // a copy, since opening a job adds the layers of its base
+	if rec != nil {     // keep the run's numerics version, which no local checkpoint may record
 		if version := job.NumericsOf([]byte(rec.Invitation.Job)); o.Job.CanResume(version) {
 			o.Job.Resume(version)
 		}
@@ -83,9 +83,9 @@ func openLocal(ctx context.Context, o runner.Options, rec *record, log *slog.Log
 	return l, nil
 }
 
-func (l *local) close() { _ = dataset.Close(l.task.Train, l.task.Test) } // they were only read
+func (l *local) close() { _ = dataset.Close(l.task.Train, l.task.Test) } // the datasets were only read
 
-// load finds the state to resume from, and writes what a run directory has from its start.
+// load finds the state to resume from, and writes the files that every run directory has from the start.
 func (l *local) load(ctx context.Context) error {
 	store, err := checkpoint.Open(checkpoint.OS(), l.checkpoints)
 	if err != nil {
@@ -108,7 +108,7 @@ func (l *local) load(ctx context.Context) error {
 	if _, err := l.existing.KeepStart(l.task); err != nil {
 		return err
 	}
-	if resumed.Run != "" { // a shorter run, of which the machines know nothing
+	if resumed.Run != "" { // this run extends a shorter run, which the machines don't know
 		if err := l.recordContinuation(resumed); err != nil {
 			return err
 		}
@@ -128,7 +128,8 @@ func (l *local) load(ctx context.Context) error {
 	return errors.Join(run.KeepLedger(ctx, l.checkpoints, l.task, l.ledger), l.dir.RememberJob(l.jobFile))
 }
 
-// recordContinuation writes what a node's journal has if its run continues another, so that both have one history.
+// recordContinuation writes the journal entry that links this run to the run it extends, so that both share one
+// history.
 func (l *local) recordContinuation(e report.Event) error {
 	w, err := journal.Open(string(l.dir))
 	if err != nil {
@@ -145,7 +146,7 @@ func (l *local) recordContinuation(e report.Event) error {
 	return w.Close()
 }
 
-// answer serves a machine that is seeded. l may be nil.
+// answer serves the requests of a machine that is being seeded. l may be nil.
 func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	if l == nil {
 		return nil, errors.New("this command sends no run")
@@ -163,9 +164,9 @@ func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	return pull.AnswerData(ctx, data, r.Name, r.Offset, r.Length)
 }
 
-// send seeds a machine.
+// send seeds a machine: it makes the machine copy the data and the state, and waits for the end.
 func (l *local) send(ctx context.Context, to *link, seed host.Seed) error {
-	if _, err := l.data(); err != nil { // it may take longer than the machine waits for an answer
+	if _, err := l.data(); err != nil { // preparing the data may take longer than the machine waits for an answer
 		return err
 	}
 	body, err := json.Marshal(seed)

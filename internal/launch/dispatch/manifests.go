@@ -131,8 +131,8 @@ func memoryOf(t *step.Task, threads int) int64 {
 	return node + node/8 + serving
 }
 
-// storageOf returns an upper bound of the bytes in a pod's volume: the data as floats, the initial state while it is copied and stored,
-// and the checkpoints. If all of those are kept, it plans for twenty.
+// storageOf returns an upper bound of the bytes in a pod's volume: the data as floats, the initial state while it is
+// copied and stored, and the checkpoints. If the job keeps all checkpoints, it plans for twenty.
 func storageOf(t *step.Task) int64 {
 	const journals = 512 << 20
 	samples, info := t.AllData.Len(), t.Train.Info()

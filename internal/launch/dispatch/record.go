@@ -16,8 +16,9 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/jsonfile"
 )
 
-// A record is what a run directory remembers of the machines, from before the first of them gets anything until they have nothing.
-// Later releases must read machines.json, so the JSON names are fixed.
+// A record is the file in a run directory that lists the run's machines. It exists from before the first machine gets
+// any file until the run is removed from all machines. Later releases must read machines.json, so the JSON names are
+// fixed.
 type record struct {
 	ID          string           `json:"ID"` // names the run on the machines
 	Secret      string           `json:"Secret"`
@@ -29,18 +30,18 @@ type record struct {
 	Programs []string   `json:"Programs,omitempty"` // as in Options, but absolute
 	Pods     *Pods      `json:"Pods,omitempty"`     // nil for hosts
 
-	Seeded   bool `json:"Seeded,omitempty"`   // a machine has got all of the run, and may have trained
-	Stopping bool `json:"Stopping,omitempty"` // the run is to be stopped, and is not yet fetched
+	Seeded   bool `json:"Seeded,omitempty"`   // a machine has received the whole run, and may have trained
+	Stopping bool `json:"Stopping,omitempty"` // a stop was requested, and the result is not yet fetched
 }
 
 // A Machine is a host or a pod of a run.
 type Machine struct {
 	Name   string   `json:"Name"`             // as ssh or kubectl takes it
-	Node   string   `json:"Node"`             // the name of its node, which is also safe as that of a file and in a shell
+	Node   string   `json:"Node"`             // the name of its node, which is safe in file names and shell commands
 	Used   bool     `json:"Used,omitempty"`   // it may have files of the run
-	Addrs  []string `json:"Addrs,omitempty"`  // of its gossip, when it last had any
+	Addrs  []string `json:"Addrs,omitempty"`  // the last known gossip addresses of its node
 	Newest uint64   `json:"Newest,omitempty"` // state version of its newest checkpoint, when it was last seen
-	Round  int      `json:"Round,omitempty"`  // how many earlier runs on it have left their journals in the run directory
+	Round  int      `json:"Round,omitempty"`  // the number of earlier runs on this machine whose journals are in the run directory
 }
 
 func newRecord(l *local) *record {
@@ -67,7 +68,7 @@ func readRecord(dir rundir.Dir) (*record, error) {
 	return r, nil
 }
 
-// write stores the record for its owner only, since it has the secret.
+// write saves the record. Only its owner can read the file, since it contains the secret.
 func (r *record) write(dir rundir.Dir) error {
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
@@ -76,7 +77,7 @@ func (r *record) write(dir rundir.Dir) error {
 	return files.ReplaceAs(dir.Machines(), text, 0o600, -1)
 }
 
-// add adds a machine, and returns nil if that is not new.
+// add adds a machine and returns it, or returns nil if the record already has the name.
 func (r *record) add(name string) *Machine {
 	if slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Name == name }) {
 		return nil
@@ -102,7 +103,7 @@ var (
 	safeName       = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
 )
 
-// nodeName derives the name of a node from that of its machine. It leaves room for a number.
+// nodeName derives a node's name from the name of its machine, short enough for a numeric suffix.
 func nodeName(machine string) string {
 	name := strings.Trim(notInNodeNames.ReplaceAllString(machine, "-"), "-.")
 	return cmp.Or(strings.TrimRight(name[:min(len(name), 56)], "-."), "host")

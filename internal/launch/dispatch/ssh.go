@@ -23,7 +23,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
-// hosts is the platform of ssh. It passes no option that would override the user's configuration of a connection.
+// hosts implements platform with ssh. It passes no option that would override the user's configuration of a connection.
 type hosts struct {
 	id       string
 	names    []string
@@ -35,7 +35,7 @@ type hosts struct {
 	declined sync.Map   // the names of the hosts for which a prompt has failed; the user is not asked again
 }
 
-// home is the directory of dlnode on a host, within that of the user.
+// home is dlnode's directory on a host, relative to the user's home directory.
 const home = ".dlnode"
 
 func (h *hosts) machines(context.Context) ([]string, error) { return h.names, nil }
@@ -49,22 +49,24 @@ func (h *hosts) removal(from []*Machine) (commands []string) {
 	return commands
 }
 
-// dirOf returns the host.Dir of a machine. Several may share a home directory.
+// dirOf returns the host.Dir of a machine. Several machines may share a home directory.
 func (h *hosts) dirOf(m Machine) string { return home + "/runs/" + h.id + "-" + m.Node }
 
-// The scripts pass through the user's login shell, which need not be a POSIX one, so they have no single quote, backslash, line break or
-// exclamation mark. They begin with a line for process.expect. The names in them are safe: see Machine.Node.
+// The scripts pass through the user's login shell, which need not be a POSIX shell, so they have no single quote,
+// backslash, line break or exclamation mark. They begin with a line for process.expect. The names in them are safe: see
+// Machine.Node.
 const (
 	scriptReady = "dlnode-ready "
 	scriptStart = `umask 077; cd || exit; echo; echo "` + scriptReady + `$(uname -sm)"; `
 
-	// serveScript reads the name of the build, which is "installed" if there is none for this host. If that is missing, the script prints
-	// how much of it has arrived.
+	// serveScript reads the name of a build from its input, and runs that build. The name is "installed" if the client
+	// has no build for this host. If the build is missing, the script prints how many of its bytes have been uploaded.
 	serveScript = scriptStart + `read b || exit; d=` + home + `/bin/$b; p=$d/dlnode; if [ $b = installed ]; then p=$(command -v dlnode); fi; ` +
 		`if [ -x "$p" ]; then exec "$p" host serve --bases ` + home + `/bases %[1]s; fi; ` +
 		`echo "` + host.Greeting + `missing $(cat $d/part-%[2]s 2>/dev/null | wc -c)"`
 
-	// uploadScript appends its input to that part, and publishes the program if it then has the right size.
+	// uploadScript appends its input to the partial upload, and renames the file to the program once it has the full
+	// size.
 	uploadScript = scriptStart + `d=` + home + `/bin/%[1]s; p=$d/part-%[2]s; mkdir -p $d && cat >>$p || { rm -f $p; exit 1; }; n=$(wc -c <$p); ` +
 		`if [ $n -eq %[3]d ]; then chmod 700 $p && mv -f $p $d/dlnode; elif [ $n -gt %[3]d ]; then rm $p; fi`
 )
@@ -108,7 +110,7 @@ func (h *hosts) start(ctx context.Context, m Machine) (*process, error) {
 	}
 }
 
-// upload sends a program, except for the bytes that have arrived before.
+// upload sends a program to a host, skipping the bytes that an earlier upload has delivered.
 func (h *hosts) upload(ctx context.Context, m Machine, build *program, arrived string) error {
 	offset, err := strconv.ParseInt(strings.TrimSpace(arrived), 10, 64)
 	if err != nil {
@@ -138,8 +140,8 @@ func (h *hosts) upload(ctx context.Context, m Machine, build *program, arrived s
 // needsPrompt matches the messages of an ssh that may succeed if it can ask the user.
 var needsPrompt = regexp.MustCompile(`Permission denied|Host key verification failed|Connection closed by UNKNOWN`)
 
-// run starts a script on a host, and returns its GOOS/GOARCH. All hosts are tried at once without prompts, and then one after another
-// with them, so that two questions never share the terminal.
+// run starts a script on a host, and returns the host's GOOS/GOARCH. All hosts are tried at once without prompts, and
+// then one at a time with prompts, so that two questions never share the terminal.
 func (h *hosts) run(ctx context.Context, m Machine, script string) (p *process, system string, err error) {
 	try := func(prompts bool, limit time.Duration, options ...string) {
 		args := slices.Concat([]string{"-T"}, options, []string{"--", m.Name, "exec sh -c '" + script + "'"})
@@ -167,11 +169,12 @@ func systemOf(uname string) string {
 // A program is a build of dlnode on this machine.
 type program struct {
 	path string
-	name string // of its directory on a host, which differs for each build
+	name string // the name of its directory on a host, unique to the build
 	size int64
 }
 
-// readPrograms returns this program and some others, by GOOS/GOARCH. The others take precedence.
+// readPrograms returns the running program and the builds at paths, by GOOS/GOARCH. The builds at paths take
+// precedence.
 func readPrograms(paths []string) (map[string]*program, error) {
 	own, err := os.Executable()
 	if err != nil {

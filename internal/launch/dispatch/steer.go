@@ -23,26 +23,26 @@ import (
 
 // steering is what a client remembers between two calls of steer.
 type steering struct {
-	seeding  *machine  // nil unless one is being seeded
+	seeding  *machine  // the machine that is being seeded, or nil
 	heldAt   time.Time // when a machine was last seen to hold the run
-	usableAt time.Time // when a machine could last take part; zero if none has
+	usableAt time.Time // when a machine was last usable; zero if none has been
 	lastStep uint64    // the highest that a node has reported
-	needed   *bool     // what was last said about this machine; nil at first
-	changed  time.Time // since when that is no longer true; zero if it is
-	replaced bool      // the first machine was given up, because no other reaches it
+	needed   *bool     // whether the last message said that this computer is needed; nil before the first
+	changed  time.Time // since when that message has been out of date; zero while it is true
+	replaced bool      // the first machine was dropped because no other machine could reach it
 }
 
 const (
-	preferFirstFor = 2 * time.Second  // a machine is seeded before earlier ones of the list only if these take longer to answer
-	reseedAfter    = 10 * time.Second // without a machine that holds the run
-	cutOffAfter    = 15 * time.Second // for a node to reach the others
-	pendingLimit   = 15 * time.Minute // without a usable machine
-	listInterval   = 5 * time.Second  // between two looks for more machines
+	preferFirstFor = 2 * time.Second  // how long to wait for a machine earlier in the list before seeding a later one
+	reseedAfter    = 10 * time.Second // how long no machine may hold the run before one is seeded again
+	cutOffAfter    = 15 * time.Second // how long a node may seek the others before it counts as cut off
+	pendingLimit   = 15 * time.Minute // how long to wait without a usable machine
+	listInterval   = 5 * time.Second  // between two checks for new machines
 	saveInterval   = 10 * time.Second // between two writes of a record in which only Machine.Newest may have changed
-	retractAfter   = 3 * time.Second  // longer than a change of the view
+	retractAfter   = 3 * time.Second  // delay before saying that this computer is needed again; outlasts a view change
 )
 
-// train brings a run to its machines, follows it to its end, and collects it.
+// train sends a run to its machines, shows its progress until it ends, and fetches the result.
 func (c *client) train(ctx context.Context, node runner.Options, o Options) (report.Result, error) {
 	c.out.Line(report.Line{}) // the data and the model are loaded
 	if err := c.provide(ctx, o); err != nil {
@@ -72,7 +72,7 @@ func (c *client) train(ctx context.Context, node runner.Options, o Options) (rep
 	return c.conclude(ctx)
 }
 
-// provide makes the machines of the options exist, and records them.
+// provide creates the pods or takes the hosts that the options name, and adds them to the record.
 func (c *client) provide(ctx context.Context, o Options) (err error) {
 	if (c.rec.Pods != nil) != (o.Kubernetes != nil) && len(c.machines) > 0 {
 		return run.Invalid("the run in %s is on %s: repeat its command, or first stop it with 'dlnode stop %[1]s'", c.dir, namesOf(c.machines))
@@ -102,7 +102,7 @@ func (c *client) provide(ctx context.Context, o Options) (err error) {
 	return c.save()
 }
 
-// listMachines adds the machines that appear, as by "kubectl scale", until ctx ends.
+// listMachines adds machines as they appear, for example after "kubectl scale", until ctx ends.
 func (c *client) listMachines(ctx context.Context) {
 	for notify.Wait(ctx, nil, listInterval) {
 		if names, err := c.platform.machines(ctx); err == nil { // the watchers report a platform that fails
@@ -111,12 +111,12 @@ func (c *client) listMachines(ctx context.Context) {
 	}
 }
 
-// steer decides what each machine does, and reports whether the run is to be concluded.
+// steer decides what each machine does next. It reports whether the run has ended or must be stopped.
 func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, error) {
 	if notify.Closed(c.stopped) || len(c.inPhase(host.Finished))+len(c.inPhase(host.Stopped)) > 0 || c.fatal() != nil {
 		return true, nil
 	}
-	for _, m := range c.those((*machine).usable) {
+	for _, m := range c.filter((*machine).usable) {
 		c.usableAt = time.Now()
 		if p := m.report.Progress; p != nil {
 			c.lastStep = max(c.lastStep, p.Step)
@@ -129,10 +129,10 @@ func (c *client) steer(ctx context.Context, helpers *sync.WaitGroup) (bool, erro
 		c.sayOnce("scoring the saved model; Ctrl-C skips this")
 		return false, nil
 	}
-	if len(c.those(func(m *machine) bool { return m.dropped == nil })) == 0 {
+	if len(c.filter(func(m *machine) bool { return m.dropped == nil })) == 0 {
 		return true, nil
 	}
-	if err := c.hopeless(); err != nil {
+	if err := c.checkUsable(); err != nil {
 		return false, err
 	}
 	c.handleCutOff()
@@ -159,20 +159,20 @@ func (c *client) drop(m *machine, why error) {
 	c.log.Warn(m.Name + " is left out: " + why.Error())
 }
 
-// hopeless returns an error if no machine can take part, and none is worth waiting for. Those of a run that this command has seen are,
-// since this machine may be the one without a network.
-func (c *client) hopeless() error {
+// checkUsable returns an error if no machine can take part and waiting will not help. If a seeded run has had a usable
+// machine during this command, it waits for pendingLimit, since the client itself may have lost its network.
+func (c *client) checkUsable() error {
 	mayCome := func(m *machine) bool {
 		return m.dropped == nil && (m.link != nil || !m.tried || errors.As(m.trouble, new(pendingError)))
 	}
-	waits := len(c.those(mayCome)) > 0 || c.rec.Seeded && !c.usableAt.IsZero()
+	waits := len(c.filter(mayCome)) > 0 || c.rec.Seeded && !c.usableAt.IsZero()
 	if waits && time.Since(cmp.Or(c.usableAt, c.began)) < pendingLimit {
 		return nil
 	}
 	return c.noMachine()
 }
 
-// noMachine returns the error that no machine can take part.
+// noMachine returns an error that says, for each machine, why it cannot take part.
 func (c *client) noMachine() error {
 	text := "no machine can take part in the run:"
 	for _, m := range c.machines {
@@ -181,21 +181,21 @@ func (c *client) noMachine() error {
 	return errors.New(text)
 }
 
-// toSeed returns the machine that is to get the run from this one now, or nil.
+// toSeed returns the machine to which the client should send the run now, or nil.
 func (c *client) toSeed() *machine {
-	if len(c.those((*machine).holds)) > 0 || c.seeding != nil {
+	if len(c.filter((*machine).holds)) > 0 || c.seeding != nil {
 		c.heldAt = time.Now()
 		return nil
 	}
-	usable := c.those((*machine).usable)
+	usable := c.filter((*machine).usable)
 	if len(usable) == 0 {
-		c.heldAt = time.Now() // this machine may be the one without a network
+		c.heldAt = time.Now() // the client itself may have lost its network
 		return nil
 	}
 	first := usable[0]
 	if c.rec.Seeded { // a machine that has the run may be about to answer, or to load it
 		starts := func(m *machine) bool { return m.Used && !m.tried }
-		if time.Since(cmp.Or(c.heldAt, c.began)) < reseedAfter || len(c.those(starts)) > 0 {
+		if time.Since(cmp.Or(c.heldAt, c.began)) < reseedAfter || len(c.filter(starts)) > 0 {
 			return nil
 		}
 		return slices.MaxFunc(usable, func(a, b *machine) int { return cmp.Compare(a.report.Newest, b.report.Newest) })
@@ -221,7 +221,7 @@ func (c *client) seed(ctx context.Context, m *machine, helpers *sync.WaitGroup) 
 			return m.dropped == nil && (m.trouble == nil || errors.As(m.trouble, new(pendingError)))
 		}
 		inv := &c.rec.Invitation
-		inv.Nodes, inv.Expect, inv.ExpectFor = len(c.machines), len(c.those(mayJoin)), runner.DefaultExpectFor
+		inv.Nodes, inv.Expect, inv.ExpectFor = len(c.machines), len(c.filter(mayJoin)), runner.DefaultExpectFor
 		c.log.Info("sending the run to " + m.Name)
 	}
 	c.seeding = m
@@ -234,26 +234,26 @@ func (c *client) seed(ctx context.Context, m *machine, helpers *sync.WaitGroup) 
 			switch {
 			case err == nil:
 				c.rec.Seeded, m.report.Seeded, c.unsaved = true, true, true
-			case !errors.Is(err, pipe.ErrLost): // the watcher reports that
+			case !errors.Is(err, pipe.ErrLost): // the watcher reports a lost connection
 				c.drop(m, err)
 			}
 		})
 	})
 }
 
-// handleCutOff names the machines that don't reach the others. If there are several, and the run is only at its beginning on a single
-// machine, it gives that one up instead, since they may reach each other.
+// handleCutOff warns of machines that cannot reach the others. If several cannot reach the only machine that holds the
+// run, and less than half of the run is trained, it drops that machine instead, since the others may reach each other.
 func (c *client) handleCutOff() {
 	seekingFor := func(limit time.Duration) []*machine {
-		return c.those(func(m *machine) bool {
+		return c.filter(func(m *machine) bool {
 			return m.usable() && !m.holds() && !m.seeking.IsZero() && time.Since(m.seeking) >= limit
 		})
 	}
-	holders, cutOff := c.those((*machine).holds), seekingFor(cutOffAfter)
+	holders, cutOff := c.filter((*machine).holds), seekingFor(cutOffAfter)
 	if len(holders) == 0 || len(cutOff) == 0 {
 		return
 	}
-	alone := len(c.those(func(m *machine) bool { return m.holds() || m.usable() && m.report.Found })) == 1
+	alone := len(c.filter(func(m *machine) bool { return m.holds() || m.usable() && m.report.Found })) == 1
 	early := c.lastStep < c.local.step+c.local.task.TotalSteps()/2
 	if others := seekingFor(cutOffAfter / 2); len(others) >= 2 && alone && early && !c.replaced {
 		c.replaced, c.heldAt = true, time.Now().Add(-reseedAfter)
@@ -269,14 +269,15 @@ func (c *client) handleCutOff() {
 	}
 }
 
-// giveOrders renews the orders of the machines. The record is saved first, so that no machine has what a later command doesn't know of.
+// giveOrders updates the orders of the machines. It saves the record first, so that a later command knows every machine
+// that has files of the run.
 func (c *client) giveOrders() error {
-	for _, m := range c.those((*machine).usable) {
+	for _, m := range c.filter((*machine).usable) {
 		if addrs := m.report.Addrs; addrs != nil && !slices.Equal(addrs, m.Addrs) {
 			m.Addrs, c.unsaved = addrs, true
 		}
 	}
-	due := c.those(func(m *machine) bool { // a node that starts before the first has an address would only complain
+	due := c.filter(func(m *machine) bool { // a node that starts before the first machine has an address could not join
 		return m.link != nil && (m.Used || m == c.seeding || m.dropped == nil && len(c.rec.seeds()) > 0)
 	})
 	for _, m := range due {
@@ -303,16 +304,16 @@ func (c *client) ordersFor(m *machine) *host.Orders {
 	}
 }
 
-// sayIfNeeded says when the run depends on this machine, and when it no longer does.
+// sayIfNeeded logs when the run depends on this computer, and when it no longer does.
 func (c *client) sayIfNeeded() {
-	holders := c.those(func(m *machine) bool { return m.usable() && m.report.Holds })
+	holders := c.filter(func(m *machine) bool { return m.usable() && m.report.Holds })
 	needed := len(holders) < min(2, len(c.machines))
 	if said := c.needed != nil && *c.needed == needed; said || c.usableAt.IsZero() {
 		c.changed = time.Time{}
 		return
 	}
 	c.changed = cmp.Or(c.changed, time.Now())
-	if mayPass := needed && c.rec.Seeded; mayPass && time.Since(c.changed) < retractAfter { // as while the others are being connected
+	if mayPass := needed && c.rec.Seeded; mayPass && time.Since(c.changed) < retractAfter { // for example, while connections are being reopened
 		return
 	}
 	c.needed, c.changed = &needed, time.Time{}
@@ -326,7 +327,7 @@ func (c *client) sayIfNeeded() {
 	}
 }
 
-// sayOnce logs a text unless it has before.
+// sayOnce logs a text, unless it has logged the same text before.
 func (c *client) sayOnce(text string) {
 	if !c.said[text] {
 		c.said[text] = true
