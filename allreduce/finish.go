@@ -124,7 +124,7 @@ func (r *Reducer) finishTotals(emit Emit) {
 	}
 	t := r.newTask(finishTotals, r.totals[0])
 	t.totals, r.totals = append(t.totals, r.totals...), r.totals[:0]
-	_ = r.perform(t, emit) // only the task of a frame can fail
+	_ = r.perform(t, emit) // only a task for a received frame can fail
 }
 
 // finishSegment finishes a segment whose summands are all added.

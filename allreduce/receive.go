@@ -89,8 +89,9 @@ func (r *Reducer) acceptHeader(from int, f Frame, emit Emit) error {
 	return nil
 }
 
-// acceptSummand adds a summand, or a sum, of a peer to the local summand or, while that is not ready, in use or short, to
-// segment.partial. In an Exchange the local summand is being sent, so the others are always added in partial.
+// acceptSummand adds a peer's summand or partial sum to the local summand. While the local summand is not ready, is in
+// use or has only float32, it adds to segment.partial instead. In an Exchange the local summand is being sent, so it
+// always adds to segment.partial.
 func (r *Reducer) acceptSummand(from int, f Frame, emit Emit) error {
 	exchange := r.plan.Algorithm == Exchange
 	chunk := int(f.Chunk)
@@ -194,7 +195,7 @@ func (r *Reducer) hold(from int, f Frame) error {
 // acceptHeld processes the held frames of the op that was just started. On an error it returns the peer that violated the protocol.
 func (r *Reducer) acceptHeld(emit Emit) (from int, err error) {
 	defer func(was int) { r.deferFrom = was }(r.deferFrom)
-	r.deferFrom = math.MaxInt // their memory is reused at once
+	r.deferFrom = math.MaxInt // the memory of these frames is reused at once
 	for i, e := range r.held {
 		if !r.busy {
 			return e.from, reject(e.frame, "op %d is complete", r.seq)

@@ -84,7 +84,7 @@ type Reducer struct {
 	ownModel       Model   // sent with this rank's next header
 
 	totals    []int // segments whose total is here and not finished
-	deferFrom int   // the elements from which a task is deferred
+	deferFrom int   // a task with at least this many elements is deferred
 	deferred  []*Task
 	freeTasks []*Task
 
@@ -298,7 +298,7 @@ func (r *Reducer) added(i int, emit Emit) {
 		r.totals = append(r.totals, i)
 	case s.partial != nil:
 		s.busy = true
-		_ = r.perform(r.newTask(foldPartial, i), emit) // only the task of a frame can fail
+		_ = r.perform(r.newTask(foldPartial, i), emit) // only a task for a received frame can fail
 	default:
 		r.sendSum(i, emit)
 	}

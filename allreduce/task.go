@@ -13,12 +13,13 @@ import (
 //	        Task.Run
 //	lock    Complete; NextTask                          unlock
 //
-// A task has its part of the vectors to itself. A summand that arrives for a segment meanwhile is added to a buffer of its own.
+// A task has its part of the vectors to itself. A summand that arrives for a segment meanwhile is added to a separate
+// buffer.
 type Task struct {
 	r     *Reducer
 	kind  taskKind
 	index int     // of the segment
-	seg   segment // a copy, with the partial sum that the task has taken; sent is set only if it may use the local summand
+	seg   segment // a copy that holds the task's partial sum; sent is set only if the task may use the local summand
 	from  int
 	frame Frame
 	fresh bool // the contents of seg.partial are undefined
@@ -36,10 +37,10 @@ type taskKind uint8
 
 const (
 	addSummand   taskKind = iota
-	lastSummand           // of a segment that this rank owns, which it then finishes
+	lastSummand           // adds the last summand of a segment that this rank owns, and finishes the segment
 	foldPartial           // adds the partial sum to the local summand, which is then sent
-	storeResult           // of a Gather
-	finishTotals          // of several segments
+	storeResult           // stores the result of a Gather
+	finishTotals          // finishes several segments
 )
 
 // leastDeferred is the number of elements below which a task takes less time than deferring it.

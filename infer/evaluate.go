@@ -32,7 +32,7 @@ func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) 
 	if _, err := m.run.Ledger(); err != nil {
 		return nil, err
 	}
-	model := &run.Run{Path: m.run.Path, Snapshot: m.run.Snapshot} // without its run, about which Score warns
+	model := &run.Run{Path: m.run.Path, Snapshot: m.run.Snapshot} // omits the run, about which only Score warns
 	r, err := evaluate.Run(ctx, evaluate.Request{Model: model, Data: evaluate.Data{Path: path}, Metrics: true})
 	if err != nil {
 		return nil, err

@@ -97,12 +97,12 @@ func (r request) text(ctx context.Context, s Sampling) (string, error) {
 }
 
 func (r request) write(ctx context.Context, w io.Writer, s Sampling) (FinishReason, error) {
-	var notWritten error
+	var writeErr error
 	ended, err := r.complete(ctx, s, func(piece string) bool {
-		_, notWritten = io.WriteString(w, piece)
-		return notWritten == nil
+		_, writeErr = io.WriteString(w, piece)
+		return writeErr == nil
 	})
-	if err := cmp.Or(err, notWritten); err != nil {
+	if err := cmp.Or(err, writeErr); err != nil {
 		return "", err
 	}
 	return finishReason(ended), nil

@@ -59,7 +59,7 @@ type Model struct {
 	options Options
 	plain   *Model // the model without options, if this is a result of With
 
-	scoring chan struct{} // is full during Score, which changes how the store of the run decodes
+	scoring chan struct{} // a semaphore held during Score, which changes how the run's store decodes
 
 	mu       sync.Mutex
 	networks []network // the most recently built ones

@@ -29,8 +29,8 @@ type ScoreOptions struct {
 	// Against (--against) is a model to compare with, in any form that [Load] accepts, or a published text encoder. Both models are scored on the same
 	// records, and on none that either is known to have been trained on, unless Split is "train".
 	Against string
-	// Records is the number of records to score at most. Every model gets the same ones. The default is 200 for a language model or a
-	// custom loss, and otherwise all.
+	// Records is the number of records to score at most. Every model gets the same records. The default is 200 for a
+	// language model or a custom loss, and otherwise all.
 	Records int
 	// Threshold (--threshold) is as in [Options], for both models.
 	Threshold float64
@@ -76,7 +76,7 @@ type Estimate struct{ Value, Low, High float64 }
 type Comparison struct {
 	// Against is the score of the other model, and Difference that of the model minus Against.
 	Against, Difference Estimate
-	// Verdict says whether the model is better than the other one, and than the baseline.
+	// Verdict says whether the model is better than the other model, and than the baseline.
 	Verdict Verdict
 }
 
@@ -90,7 +90,7 @@ const (
 	Same        = Verdict(scorecard.Same)   // both models have the same result for each record
 	MayBeChance = Verdict(scorecard.Chance) // the interval of the difference includes 0
 
-	NoGainOverBaseline = Verdict(scorecard.Trivial)      // the model beats the other one, but not clearly the baseline
+	NoGainOverBaseline = Verdict(scorecard.Trivial)      // the model beats the other model, but not clearly the baseline
 	NotComparable      = Verdict(scorecard.Incomparable) // the models face different tasks, as [Scorecard.Notes] explains
 )
 

@@ -19,10 +19,10 @@ import (
 // connInfo gives a stream access to its connection.
 type connInfo struct {
 	credentials.AuthInfo
-	conn     net.Conn
-	memory   *samehost.Memory // shared by both ends, or nil
-	noMemory error            // why memory is nil
-	trusted  bool             // the other end belongs to a trusted user, and needs no TLS
+	conn      net.Conn
+	memory    *samehost.Memory // shared by both ends, or nil
+	memoryErr error            // why memory is nil
+	trusted   bool             // the other end belongs to a trusted user, and needs no TLS
 }
 
 // transport returns how the connection's frames travel.
@@ -93,11 +93,11 @@ func (c connCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Au
 
 func (c connCredentials) greet(raw net.Conn, greet func(c *net.UnixConn, share bool) (*samehost.Memory, error, error),
 	then func(net.Conn, credentials.TransportCredentials) (net.Conn, credentials.AuthInfo, error)) (net.Conn, credentials.AuthInfo, error) {
-	info := connInfo{conn: raw, noMemory: samehost.ErrNotLocal}
+	info := connInfo{conn: raw, memoryErr: samehost.ErrNotLocal}
 	conn, how := raw, c.TransportCredentials
 	if u, ok := raw.(*net.UnixConn); ok {
 		var err error
-		if info.memory, info.noMemory, err = greet(u, c.share && samehost.IsTrusted(u)); err != nil {
+		if info.memory, info.memoryErr, err = greet(u, c.share && samehost.IsTrusted(u)); err != nil {
 			return nil, nil, err
 		}
 		if info.memory != nil {

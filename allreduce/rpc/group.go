@@ -163,8 +163,9 @@ func (g *Group) Close(ending allreduce.Ending, blame, reason string) {
 // Wait returns when Down has returned.
 func (g *Group) Wait() { <-g.ended }
 
-// move calls do, which may change the machine. It then sends what the machine has emitted, does its arithmetic outside the lock, and
-// delivers results. Tasks of frames are taken before the lock is released, so each is complete when the move that received its frame ends.
+// move calls do, which may change the state machine. It then sends the emitted frames, runs the machine's tasks outside
+// the lock, and delivers results. A frame's task is taken before the lock is released, so it is complete when the move
+// that received the frame returns.
 func (g *Group) move(do func()) {
 	var few [4]*allreduce.Task
 	tasks := g.step(few[:0], do)

@@ -161,7 +161,7 @@ func (l *link) attach(s stream, info connInfo) {
 		l.memory = info.memory
 		l.g.poller.add(l)
 	}
-	l.g.server.cfg.Log.Debug("link is up", "peer", l.name(), "transport", l.transport, "no shared memory", info.noMemory)
+	l.g.server.cfg.Log.Debug("link is up", "peer", l.name(), "transport", l.transport, "no shared memory", info.memoryErr)
 	l.queue.start(s)
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 )
 
-// A large frame gets its form on the wire when its turn comes, on the goroutine of its link. So links encode at the same time, without the
-// group's lock, and a gradient that is computed faster than it is sent needs no encoded copy.
+// A large frame is encoded just before it is sent, on the goroutine of its link. So links encode at the same time,
+// without the group's lock, and a gradient that is computed faster than it is sent needs no encoded copy.
 
 // sharedPacking is a frame that the first of several links packs for all of them.
 type sharedPacking struct {
@@ -20,8 +20,8 @@ type sharedPacking struct {
 
 	once    sync.Once
 	frame   allreduce.Frame
-	payload mem.Buffer   // nil before once
-	links   atomic.Int32 // that have yet to take it
+	payload mem.Buffer   // nil until the frame is packed
+	links   atomic.Int32 // the number of links that have yet to take the payload
 }
 
 // leave is called once by each link, and by the group when all links have the frame. The last call frees the payload.
@@ -41,7 +41,8 @@ func (c *outgoing) pack(l *link) {
 	p.leave()
 }
 
-// shorten replaces sums by float32 if that loses nothing, as for those of quantized gradients. Other sums fail in their first elements.
+// shorten replaces sums by float32 if that loses nothing, as for sums of quantized gradients. For other sums, the check
+// fails within the first elements.
 func (c *outgoing) shorten() {
 	if f := c.large; f.Encoding != allreduce.Raw || f.Kind != allreduce.Reduce && f.Kind != allreduce.Share {
 		return

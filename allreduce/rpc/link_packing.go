@@ -187,8 +187,8 @@ func (p *packer) code(f allreduce.Frame, plain float64, how *sharedPacking, code
 	return coded, true
 }
 
-// codingPays reports whether the Huffman code saves more time than plain packing. One of sampled frames is packed plainly and the next one
-// coded, regardless of earlier measurements.
+// codingPays reports whether the Huffman code saves more time than plain packing. To keep both measurements current, it
+// periodically packs one frame plainly and codes the next.
 func (p *packer) codingPays(how *sharedPacking) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

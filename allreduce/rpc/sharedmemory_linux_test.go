@@ -81,7 +81,7 @@ func openSharing(t *testing.T, n *node) (ringStream, *samehost.Memory) {
 	}
 	m := infoOf(s.Context()).memory
 	if m == nil || !m.Claim() {
-		t.Fatal(infoOf(s.Context()).noMemory)
+		t.Fatal(infoOf(s.Context()).memoryErr)
 	}
 	t.Cleanup(m.Free)
 	return s, m

@@ -18,7 +18,7 @@ const secretFileUsage = "`file` with the cluster secret, which protects gossip a
 
 const advertiseHTTPUsage = "`host:port` at which other machines reach --http, if different"
 
-// credentials returns the secret of a file, or of the environment if the path is "".
+// credentials returns credentials with the secret in a file, or in the environment if secretFile is "".
 func (m *Main) credentials(secretFile string) access.Credentials {
 	return access.Credentials{SecretFile: secretFile, Secret: m.getenv("DLNODE_SECRET")}
 }
@@ -33,7 +33,7 @@ func (m *Main) addAccessFlags(c *cobra.Command, to *access.Credentials) {
 	fl.StringVar(&to.CA, "tls-ca", "", "`file` with the trusted CA certificates")
 }
 
-// secretToJoin is like c.OrUsers, but asks for the secret if there is none. entered reports that it has.
+// secretToJoin is like c.OrUsers, but asks the user for the secret if none is set. entered reports whether it asked.
 func (m *Main) secretToJoin(c access.Credentials, address string) (_ access.Credentials, entered bool, err error) {
 	if c.Insecure {
 		return c, false, nil

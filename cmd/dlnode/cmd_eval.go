@@ -153,14 +153,15 @@ func (cmd *evalCommand) run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// computingFlags ask for more than the scores that a run has stored.
+// computingFlags are the flags that need more than a run's stored scores.
 var computingFlags = []string{"split", "threshold", "worst", "against", "records", "answers", "plots", "json"}
 
-// printStored prints the stored scores of a model whose data is not on this machine, which is what noData says.
-func (cmd *evalCommand) printStored(model *run.Run, noData error) error {
+// printStored prints the stored scores of a model whose data is not on this machine. dataErr is the error of opening
+// the data.
+func (cmd *evalCommand) printStored(model *run.Run, dataErr error) error {
 	card, err := evaluate.StoredFor(model)
 	if card == nil {
-		return errors.Join(noData, err)
+		return errors.Join(dataErr, err)
 	}
 	cmd.notef("the data is not on this machine, so these are the scores from the end of the run; to evaluate on other data, use --on")
 	printStoredCard(cmd.stdout, card)
@@ -222,7 +223,7 @@ func specOn(on string) (specArg, error) {
 	if err == nil {
 		return arg, nil
 	}
-	likePath := !draft.IsJobFile(on) && !strings.Contains(on, ":") // and not like an invalid spec
+	likePath := !draft.IsJobFile(on) && !strings.Contains(on, ":") // as opposed to an invalid data section
 	if e, ok := errors.AsType[*job.Error](err); ok && e.Field == "data" && likePath {
 		return specArg{}, usage("--on: %s is neither a file nor the name of a dataset", on)
 	}

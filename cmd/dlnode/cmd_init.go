@@ -44,7 +44,7 @@ type initCommand struct {
 	prompt   string
 	machines int
 	link     draft.Link     // 0 if it is not given
-	settings draft.Settings // those of draft.SettingNames that are given
+	settings draft.Settings // the values of the flags in draft.SettingNames that were given
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
@@ -116,7 +116,7 @@ func addWhereFlag(c *cobra.Command, conditions *[]string) {
 	c.Flags().Var(funcFlag{"string", add}, "where", "use only the rows that meet this `condition`, such as label=1 or rating=4,5; may be repeated")
 }
 
-// addSetting adds one of draft.SettingNames. kind is int or float.
+// addSetting adds the flag for one of draft.SettingNames. kind is "int" or "float".
 func (cmd *initCommand) addSetting(c *cobra.Command, name, kind, help string) {
 	set := func(text string) error {
 		x, err := strconv.ParseFloat(text, 64)

@@ -263,7 +263,8 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	}, nil
 }
 
-// dataArgs returns the flags of a node for its data. With --data peers, the first node reads the data that the others get from it.
+// dataArgs returns a node's flags for its data. With --data peers, the first node reads the data and serves it to the
+// others.
 func (cmd *launchCommand) dataArgs(node string) (args []string) {
 	if cmd.data.From == runner.Peers && node == rundir.NodeName(1) {
 		return nil

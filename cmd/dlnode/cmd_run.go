@@ -23,17 +23,17 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// nodeFlags are the flags of dlnode run, of which train and join have some. Most set an option of the node.
+// nodeFlags are the flags of dlnode run, some of which train and join share. Most set an option of the node.
 type nodeFlags struct {
 	*Main
-	node               runner.Options // without those of the process: see options
+	node               runner.Options // without the options of the process: see the method options
 	shared, supervised bool
 	joins              bool // the command is dlnode join
 	end                endFlags
 
 	events, logFormatSet bool
 	logFormat, logLevel  string
-	level                slog.Level // of logLevel
+	level                slog.Level // the parsed logLevel
 }
 
 func newRunCommand(m *Main) *cobra.Command {
@@ -142,7 +142,7 @@ func (f *nodeFlags) check() error {
 		checkCount("--expect", f.node.Expect, "the default"), f.end.check(), f.checkLogging())
 }
 
-// options returns the options of the flags, with those of the process.
+// options returns the node's options, from the flags and from the process.
 func (f *nodeFlags) options() (o runner.Options, err error) {
 	o = f.node
 	o.Loader, o.Stay, o.Background, o.Version, o.NoCurves = f.loader(), f.end.after == afterStay, f.background, release(), f.noCurves
@@ -194,7 +194,8 @@ func (f *nodeFlags) followAllocation() {
 	}
 }
 
-// enter enters a shared run directory. From then on, the command prints only while its node leads.
+// enter registers the node in a shared run directory. From then on, the command prints only while its node is the
+// leader.
 func (f *nodeFlags) enter(ctx context.Context, usual rundir.Dir) (err error) {
 	f.node, err = f.node.Enter(ctx, usual, f.Remark)
 	if f.node.Group != nil {

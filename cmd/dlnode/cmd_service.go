@@ -164,7 +164,8 @@ func writeServiceFile(path string, text []byte) error { return files.ReplaceAs(p
 // hasServiceSecret reports whether an earlier call has written the secret of a unit.
 func hasServiceSecret(dir, name string) bool { return files.Exists(filepath.Join(dir, name+".secret")) }
 
-// writeServiceFlags writes the secret of a unit, which is in c.SecretFile or the environment, and its flags and arguments.
+// writeServiceFlags writes the files with a systemd unit's secret, flags and arguments. The secret comes from
+// c.SecretFile or the environment.
 func writeServiceFlags(dir, name string, c access.Credentials, flags *pflag.FlagSet, arguments ...string) (err error) {
 	secret := []byte(c.Secret)
 	if c.SecretFile != "" {

@@ -98,7 +98,7 @@ func (cmd *statusCommand) run(ctx context.Context, args []string) error {
 // asNodeAddress returns the host:port that an argument stands for, unless it is a path or an unknown host name.
 func asNodeAddress(ctx context.Context, arg string) (addr string, ok bool) {
 	addr, err := access.NodeAddress(arg)
-	if _, missing := os.Stat(arg); err != nil || missing == nil {
+	if _, statErr := os.Stat(arg); err != nil || statErr == nil {
 		return "", false
 	}
 	_, err = net.DefaultResolver.LookupHost(ctx, access.HostOf(addr))
@@ -155,7 +155,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	} else {
 		w.printf("%s: %s\n", cmp.Or(s.Job, "no run"), s.State)
 	}
-	if s.GRPC == "" { // its machine has answered for it
+	if s.GRPC == "" { // the host process has answered in place of its node
 		w.printf("asked     %s\n", s.Node)
 	} else {
 		w.printf("asked     %s at %s, process %d, up %s\n", s.Node, s.GRPC, s.PID, ui.Span(now.Sub(s.Since)))

@@ -21,7 +21,7 @@ type trainCommand struct {
 	nodeFlags
 	init      initCommand
 	machines  machineFlags
-	elsewhere *dispatch.Options // nil if this machine trains
+	elsewhere *dispatch.Options // the hosts or pods that train; nil if this machine trains
 }
 
 // The flags that train shares with init and with run.
@@ -75,7 +75,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 		return err
 	}
 	network := cmd.node.Network
-	if cmd.elsewhere != nil { // the addresses are those of the hosts
+	if cmd.elsewhere != nil { // the network flags are meant for the hosts
 		cmd.node.Network, cmd.node.Shared = runner.Network{}, new(false)
 	}
 	if err := cmd.check(); err != nil {
@@ -115,7 +115,7 @@ func (cmd *trainCommand) run(c *cobra.Command, arg string) (err error) {
 	return err
 }
 
-// jobCommand returns what the command says about its job.
+// jobCommand returns the parts of the command line that determine the job.
 func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command {
 	in := &cmd.init
 	job := draft.Command{
@@ -128,7 +128,7 @@ func (cmd *trainCommand) jobCommand(c *cobra.Command, arg string) draft.Command 
 	return job
 }
 
-// openJob returns the job for the command's argument. For data, it writes that job if necessary.
+// openJob returns the job for the command's argument. If the argument is data, it first writes a job file if necessary.
 func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg string) (*draft.File, error) {
 	if reachable := cmd.node.Listen || cmd.node.Bind != ""; cmd.node.Expect > 1 && !reachable {
 		return nil, usage("--expect needs --listen, so that the other machines can join")
@@ -139,7 +139,7 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 	return cmd.jobCommand(c, arg).Open(ctx, func(name, file, override string) (string, error) {
 		ctx, stop := interruptible(ctx)
 		defer stop()
-		var read dataset.Dataset // the run logs its notes, so they are printed here only if there is no run
+		var read dataset.Dataset // the run logs the dataset's notes, so they are printed here only if no run starts
 		in := cmd.init
 		in.Main, in.name, in.output, in.override, in.opened = cmd.Main, name, file, override, func(train dataset.Dataset) { read = train }
 		text, err := in.job(ctx, arg)
@@ -153,7 +153,8 @@ func (cmd *trainCommand) openJob(ctx context.Context, c *cobra.Command, arg stri
 	}, cmd.node.Group.Leads)
 }
 
-// trainJob runs the node. If the run doesn't start, the error says what has changed since it did. The caller closes the result.
+// trainJob calls train for a job file. If the run can't be resumed, the error lists what has changed since its start.
+// The caller closes the result.
 func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File, train func(context.Context) (runner.Result, error)) (result runner.Result, err error) {
 	cmd.node.Draft, cmd.node.Job, cmd.node.JobFile, cmd.node.Dir = file, file.Job, file.JobFile, file.Dir
 	if file.BaseReplaced(ctx) {
@@ -174,7 +175,7 @@ func (cmd *trainCommand) trainJob(ctx context.Context, file *draft.File, train f
 
 // trainHere runs a node on this machine.
 func (cmd *trainCommand) trainHere(ctx context.Context) (runner.Result, error) {
-	if cmd.elsewhere != nil { // the run has finished
+	if cmd.elsewhere != nil { // the hosts have already finished the run
 		cmd.node.Network, cmd.node.Page.Addr = runner.Network{}, "off"
 	}
 	if cmd.node.Page.Addr == "" && cmd.node.Group == nil { // the hosts of a cluster have other users
@@ -185,7 +186,7 @@ func (cmd *trainCommand) trainHere(ctx context.Context) (runner.Result, error) {
 
 var errBaseReplaced = &train.OtherTrajectoryError{Differences: []string{"the base"}}
 
-// failureOf describes the error of a run that did not start.
+// failureOf converts the error of a run that did not start to the form that package draft explains.
 func failureOf(err error, forked bool) draft.Failure {
 	why := draft.Failure{Err: err, Forked: forked, Invalid: is[*train.ConfigError](err)}
 	if other, ok := errors.AsType[*train.OtherTrajectoryError](err); ok {

@@ -71,7 +71,7 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 		field.Check(f.pods.CPUs > 0, "--cpus", f.pods.CPUs, "1 or more"), needsProgram("kubectl", forPods))
 }
 
-// localFlags concern a node on this machine.
+// localFlags are the flags that apply only to a node on this machine.
 const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file http tensorboard background"
 
 func needsProgram(name, flag string) error {
@@ -81,7 +81,8 @@ func needsProgram(name, flag string) error {
 	return nil
 }
 
-// trainElsewhere is like nodeFlags.train, on other machines. Ctrl-C stops the run; a second one, or any other signal, only this command.
+// trainElsewhere is like nodeFlags.train, but trains on hosts or pods. Ctrl-C stops the run. A second Ctrl-C, or any
+// other signal, ends only this command.
 func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Result, err error) {
 	node, err := cmd.options()
 	if err != nil {
@@ -123,7 +124,7 @@ func (cmd *trainCommand) trainElsewhere(ctx context.Context) (result runner.Resu
 	return result, err
 }
 
-// quietReporter returns the reporter of a command that only asks the machines of a run.
+// quietReporter returns the reporter for a command that only queries the machines of a run.
 func (m *Main) quietReporter() runner.Reporter {
 	r := &personReporter{stderr: m.stderr, display: m.stderr.display(), loaded: func() {}}
 	r.log = slog.New(ui.Handler{Func: r.show})

@@ -44,7 +44,7 @@ func (cmd *exportCommand) writeGGUF(ctx context.Context, from, to string) error 
 	return nil
 }
 
-// keepBase fails if an export would replace the file of the model that it is made from, or a part of it.
+// keepBase returns an error if exporting to the path would overwrite the base model's GGUF file, or one of its parts.
 func keepBase(base, to string) error {
 	target, _ := os.Stat(to) // SameFile is false for a file that does not exist
 	for _, part := range gguf.Parts(base) {

@@ -18,7 +18,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/shell"
 )
 
-// addDataFlags adds --data and --data-cache to a command. With peers, --data peers is possible, and peers says what it does.
+// addDataFlags adds --data and --data-cache to a command. If peers is not empty, the command accepts --data peers, and
+// peers is its help text.
 func addDataFlags(c *cobra.Command, to *runner.DataSource, peers string) {
 	if peers != "" {
 		peers = ", or \"peers\": " + peers

@@ -23,7 +23,7 @@ func loadJob(path string) (*job.Job, error) {
 		}
 	}
 	if err != nil && !draft.IsJobFile(path) {
-		if _, missing := os.Stat(path); missing == nil {
+		if _, statErr := os.Stat(path); statErr == nil {
 			err = fmt.Errorf("%w\nIf this is a dataset, create a job file for it with: dlnode init %s", err, path)
 		}
 	}

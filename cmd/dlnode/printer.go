@@ -80,9 +80,9 @@ func (p *printer) write(b []byte) (int, error) {
 	return n, err
 }
 
-// detach keeps a reader that stalls from stalling the process: see package spool. It passes each error of writing to f, which must not print.
-// If f returns nil, the output is dropped without an error. So is the output to a terminal that has closed, which may fail before its signal
-// arrives.
+// detach queues the output, so that a stalled reader cannot stall the process: see package spool. It passes each write
+// error to f, which must not print. If f returns nil, the output is dropped without an error. Output to a closed
+// terminal is dropped too, since writing may fail before SIGHUP arrives.
 func (p *printer) detach(f func(error) error, hurried func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,7 +109,7 @@ func (p *printer) droppedNotice(lines int) []byte {
 // flushAfterStop is how long a process that was asked to stop waits for the reader of its output.
 const flushAfterStop = 2 * time.Second
 
-// flush waits until a detached stream has taken the last output, which has the result.
+// flush waits until a detached stream has written all queued output, which includes the command's result.
 func (p *printer) flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -166,7 +166,7 @@ func (m *Main) notef(format string, args ...any) {
 	m.stderr.messagef("dlnode: %s\n", fmt.Sprintf(format, args...))
 }
 
-// Remark is notef for a text.
+// Remark prints a text with notef.
 func (m *Main) Remark(text string) { m.notef("%s", text) }
 
 // json prints a value as indented JSON.

@@ -61,7 +61,8 @@ func (f *nodeFlags) newLog(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// messages returns standard error or, if that is a log, a printer whose lines become its records.
+// messages returns the printer for messages: standard error or, if standard error is a log, a printer that writes each
+// line as a log record.
 func (f *nodeFlags) messages() *printer {
 	if f.isWatched() {
 		return f.stderr
@@ -188,7 +189,8 @@ func (r eventReporter) Close() error {
 	return nil
 }
 
-// whileLeading returns the process with streams that take plain lines, and drop them unless its node leads a group. Events are never dropped.
+// whileLeading returns a copy of m whose output is plain, and is dropped while its node is not the leader of the group.
+// Events are never dropped.
 func (m Main) whileLeading(g *runner.Group, events bool) *Main {
 	m.meter = &progressMeter{}
 	m.stderr = m.newPrinter(leaderWriter{m.stderr, g})

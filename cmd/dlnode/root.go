@@ -166,9 +166,9 @@ func untilInterrupted(ctx context.Context) (_ context.Context, cancel context.Ca
 	return ctx, func() { end(nil); stop() }
 }
 
-// untilStopped returns a context that ends when the process has to save its work and exit: at a request to stop, when the pipe of its
-// output breaks or, if it is supervised, at the end of its supervisor. From then on, output that can't be written is no error.
-// The process never waits for the reader of its output, until it has ended.
+// untilStopped returns a context that ends when the process has to save its work and exit: on a request to stop, when
+// its output pipe breaks or, if it is supervised, when its supervisor exits. From then on, write errors are ignored.
+// The process waits for the reader of its output only when it exits.
 func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Context, context.CancelFunc) {
 	signaled, stop := untilInterrupted(ctx)
 	ctx, cancel := context.WithCancel(signaled)
@@ -186,8 +186,8 @@ func (m *Main) untilStopped(ctx context.Context, supervised bool) (context.Conte
 	return ctx, stop
 }
 
-// neverWaitForOutput queues the output from now on, and calls cancel if its pipe breaks. Once ctx has ended, output that can't be written
-// is no error. hurried is as in printer.
+// neverWaitForOutput queues the output from now on, and calls cancel if its pipe breaks. Once ctx has ended, write
+// errors are ignored. hurried is as in printer.
 func (m *Main) neverWaitForOutput(ctx context.Context, cancel func(), hurried func() bool) {
 	onError := func(err error) error {
 		if ctx.Err() != nil {

@@ -37,7 +37,8 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"dlnode": mainWithBrake})
 }
 
-// mainWithBrake is main with a brake that scripts can apply, a worker, or a program that uses package infer.
+// mainWithBrake runs the test binary as dlnode with a brake that scripts can apply, as a worker, or as a program that
+// uses package infer.
 func mainWithBrake() {
 	if slices.Equal(os.Args[1:], []string{workerFlag}) {
 		os.Exit(work())

@@ -22,14 +22,14 @@ var (
 	GRPCPort   = strconv.Itoa(cluster.DefaultPort + 1)
 )
 
-// NodeAddress returns the host:port of the ADDRESS that join and status take, in which the port is optional.
+// NodeAddress returns the host:port for the ADDRESS argument of join and status, whose port is optional.
 func NodeAddress(text string) (string, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port = strings.Trim(text, "[]"), GRPCPort
 	}
-	_, notIP := netip.ParseAddr(host)
-	invalidHost := host == "" || notIP != nil && strings.ContainsAny(host, `/\:[] `)
+	_, parseErr := netip.ParseAddr(host)
+	invalidHost := host == "" || parseErr != nil && strings.ContainsAny(host, `/\:[] `)
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || invalidHost {
 		return "", run.Invalid("%q is not an address (want a host or host:port, such as 10.0.0.1 or 10.0.0.1:%s)", text, GRPCPort)
 	}
@@ -48,7 +48,7 @@ func HostOf(addr string) string {
 // Page says where a live page is served, and at which address other machines reach it.
 type Page struct{ Addr, Advertise string }
 
-// ServePage serves the live page of a source. Other machines may read it with the secret's token.
+// ServePage serves the live page described by cfg. Other machines may read it with the token derived from the secret.
 func (c Credentials) ServePage(at Page, cfg web.Config) (*web.Server, error) {
 	var err error
 	if cfg.Secrets, err = c.Secrets(); err != nil {

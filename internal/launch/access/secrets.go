@@ -24,11 +24,12 @@ type Credentials struct {
 	Secret     string // used if there is no SecretFile: the value of DLNODE_SECRET, or what the user has entered
 	Insecure   bool   // addresses other than loopback need no secret
 
-	// Cert, Key and CA name CA-issued certificates, which gRPC uses instead of those derived from the secret.
+	// Cert, Key and CA name CA-issued certificates, which gRPC uses instead of the certificates derived from the
+	// secret.
 	Cert, Key, CA string
 }
 
-// Secrets returns the secrets of the cluster, which may be none. The first is used, and all are accepted from others.
+// Secrets returns the secrets of the cluster, which may be empty. A node sends with the first secret, and accepts all.
 func (c Credentials) Secrets() ([][]byte, error) {
 	file := c.SecretFile
 	where, text := "DLNODE_SECRET", []byte(c.Secret)
@@ -80,7 +81,7 @@ const (
 	minCharacters    = 8 // different ones
 )
 
-// Warn logs a warning about each of the Secrets that can be guessed, and if every user of the machine can read their file.
+// Warn logs a warning for each weak secret, and another if every user of the machine can read the secret file.
 func (c Credentials) Warn(log *slog.Logger, secrets [][]byte) {
 	for _, s := range secrets {
 		different := map[byte]bool{}
@@ -111,7 +112,8 @@ func userSecretFile() (string, error) {
 	return filepath.Join(dir, "dlnode", "secret"), err
 }
 
-// CreateUserSecret writes the user's secret, readable only by the user. It never replaces one.
+// CreateUserSecret writes the user's default secret file, readable only by the user. It never replaces an existing
+// file.
 func CreateUserSecret(secret []byte) (file string, err error) {
 	if file, err = userSecretFile(); err != nil {
 		return "", err
@@ -132,7 +134,8 @@ func CreateUserSecret(secret []byte) (file string, err error) {
 
 func (c Credentials) hasSecret() bool { return c.SecretFile != "" || c.Secret != "" }
 
-// OrUsers returns c, with the user's secret file if c has no secret. found is false if there is no secret at all.
+// OrUsers returns c, falling back to the user's default secret file if c has no secret. found is false if neither
+// exists.
 func (c Credentials) OrUsers() (_ Credentials, found bool) {
 	if c.hasSecret() {
 		return c, true
@@ -145,7 +148,8 @@ func (c Credentials) OrUsers() (_ Credentials, found bool) {
 	return c, true
 }
 
-// ToListen is like OrUsers, but generates the user's secret if there is none. It leaves insecure credentials as they are.
+// ToListen is like OrUsers, but generates the user's default secret if it doesn't exist. Insecure credentials are
+// returned unchanged.
 func (c Credentials) ToListen() (_ Credentials, err error) {
 	if c.Insecure {
 		return c, nil
@@ -160,7 +164,8 @@ func (c Credentials) ToListen() (_ Credentials, err error) {
 	return c, nil
 }
 
-// OrShared returns c, with the secret of a shared run directory unless c has one or is insecure. With an error, it returns c.
+// OrShared returns c, falling back to the secret of a shared run directory if c has no secret and is not insecure. On
+// error, it returns c unchanged.
 func (c Credentials) OrShared(dir string) (_ Credentials, err error) {
 	if !c.hasSecret() && !c.Insecure {
 		c.SecretFile, err = rendezvous.SecretFile(dir)

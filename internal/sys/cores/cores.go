@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// physical is 0 if the system doesn't say.
+// physical returns the number of physical cores, or 0 if the system doesn't say.
 var physical = sync.OnceValue(count)
 
-// groups is 0 if runtime.NumCPU has all CPUs.
+// groups returns the CPUs of all processor groups of Windows, or 0 if runtime.NumCPU already counts all CPUs.
 var groups = sync.OnceValue(allGroups)
 
 // CPUs returns the logical CPUs that this process may use. Unlike runtime.NumCPU, it counts all processor groups of Windows.
@@ -22,8 +22,8 @@ func UseAllGroups() {
 	}
 }
 
-// Among returns how many compute threads suit some CPUs of this process: one for each physical core. The hardware threads of a core share
-// its vector units, which one compute thread keeps busy.
+// Among returns the number of compute threads for the given number of logical CPUs: one for each physical core. The
+// hardware threads of a core share its vector units, which one compute thread keeps busy.
 func Among(cpus int) int {
 	if n := physical(); n > 0 {
 		return min(n, cpus)

@@ -10,7 +10,7 @@ import (
 
 func count() int { return countIn(os.DirFS("/sys/devices/system/cpu"), proc.AllowedCPUs()) }
 
-// countIn returns the number of cores that some CPUs belong to, or 0 if that of one is unknown.
+// countIn returns the number of cores that some CPUs belong to, or 0 if the core of any CPU is unknown.
 func countIn(sys fs.FS, cpus []int) int {
 	cores := map[string]bool{}
 	for _, cpu := range cpus {

@@ -47,7 +47,7 @@ func Rename(from, to string) error {
 		if !isBusy(err) {
 			return err
 		}
-		if info, missing := os.Lstat(to); missing == nil && info.IsDir() {
+		if info, statErr := os.Lstat(to); statErr == nil && info.IsDir() {
 			return &os.LinkError{Op: "rename", Old: from, New: to, Err: fs.ErrExist}
 		}
 		return err

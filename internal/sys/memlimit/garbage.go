@@ -20,7 +20,7 @@ const minGarbage = 32 << 20
 // run all the time and free nothing. It also counts pages that were never written, so that happens well before memory is full.
 func LimitGarbage() { new(collector).follow() }
 
-// collector remembers the memory limit that the program has chosen, and the one that adjust has made of it.
+// collector remembers the memory limit that the program has chosen, and the limit that adjust has set instead.
 type collector struct{ chosen, set int64 }
 
 func (c *collector) follow() {
@@ -50,7 +50,8 @@ func (c *collector) adjust() {
 	}
 }
 
-// leastLimit returns the memory limit under which the collector leaves a heap its garbage. It keeps 3 % of the limit free.
+// leastLimit returns the smallest memory limit that leaves room for a heap and its garbage. The collector keeps 3 % of
+// the limit free.
 func leastLimit(live, overhead int64) int64 { return (live + Garbage(live) + overhead) / 96 * 100 }
 
 // Garbage returns the most garbage that LimitGarbage allows a large heap of vectors.

@@ -1,4 +1,5 @@
-// Package repeat keeps a warning that repeats from flooding a log. The first one is logged, and the others are counted.
+// Package repeat keeps a warning that repeats from flooding a log. The first occurrence is logged, and later
+// occurrences are counted.
 package repeat
 
 import (
@@ -11,7 +12,7 @@ import (
 	"time"
 )
 
-// CountKey is the attribute of a record that stands for further ones, and holds their number.
+// CountKey is the attribute that holds the number of omitted warnings that a record stands for.
 const CountKey = "more_like_this"
 
 // While a warning repeats, its count is logged after FirstInterval, and then after twice as long each time, up to maxInterval.
@@ -22,7 +23,8 @@ const (
 
 // A Counter decides which warnings are logged. The zero value is ready, and is safe for concurrent use.
 type Counter struct {
-	// Limit is the number of new subjects that are logged per FirstInterval; 0 is any number. Further ones add to the next count.
+	// Limit is the number of new subjects that are logged per FirstInterval; 0 means no limit. Further subjects add to
+	// the next count.
 	Limit int
 
 	mu       sync.Mutex
@@ -34,10 +36,10 @@ type Counter struct {
 
 // subject is a warning that was logged.
 type subject struct {
-	next     time.Time // it is not logged before
+	next     time.Time // the earliest time at which it is logged again
 	interval time.Duration
 	omitted  int
-	log      func(omitted int) // writes the last one
+	log      func(omitted int) // logs its latest occurrence
 }
 
 // Add calls log unless the warning is only counted. omitted is the number of warnings that the line stands for besides itself.
@@ -72,7 +74,8 @@ func (c *Counter) due(about string, log func(int), now time.Time) (omitted int, 
 	return omitted, true
 }
 
-// forgetEnded deletes the subjects that no longer repeat. One with a count is kept for longer, in case that can still be logged.
+// forgetEnded deletes the subjects that no longer repeat. A subject with omitted warnings is kept for longer, so that
+// their count can still be logged.
 func (c *Counter) forgetEnded(now time.Time) {
 	if c.subjects == nil {
 		c.subjects = map[string]*subject{}

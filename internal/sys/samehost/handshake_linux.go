@@ -25,15 +25,15 @@ var (
 	errDropped  = errors.New("the peer's file descriptors were not received: this process may have too many open files")
 )
 
-// ClientHandshake sets up shared memory with the server, if share is true. If m is nil, noMemory is the reason. If err is not
+// ClientHandshake sets up shared memory with the server, if share is true. If m is nil, memoryErr is the reason. If err is not
 // nil, the connection is unusable.
-func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err error) {
-	m, theirs, noMemory := newCallerMemory(share)
-	if noMemory != nil {
+func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, memoryErr, err error) {
+	m, theirs, memoryErr := newCallerMemory(share)
+	if memoryErr != nil {
 		if err = writeGreeting(c, false); err == nil {
 			_, _, err = readGreeting(c, 0)
 		}
-		return nil, noMemory, err
+		return nil, memoryErr, err
 	}
 	err = writeGreeting(c, true, theirs...)
 	closeFiles(theirs)
@@ -46,17 +46,17 @@ func ClientHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err erro
 	switch {
 	case err != nil:
 	case !yes:
-		noMemory = errors.New("shared memory is not available on the peer")
+		memoryErr = errors.New("shared memory is not available on the peer")
 	default:
-		noMemory = errDropped
+		memoryErr = errDropped
 		if len(fds) > 0 {
-			m.Other, noMemory = mapRegion(fds[0])
+			m.Other, memoryErr = mapRegion(fds[0])
 		}
-		err = writeGreeting(c, noMemory == nil)
+		err = writeGreeting(c, memoryErr == nil)
 	}
-	if noMemory != nil || err != nil {
+	if memoryErr != nil || err != nil {
 		m.unmap()
-		return nil, noMemory, err
+		return nil, memoryErr, err
 	}
 	return m, nil, nil
 }
@@ -86,7 +86,7 @@ func newCallerMemory(share bool) (m *Memory, theirs []int, err error) {
 }
 
 // ServerHandshake is the server's side of ClientHandshake.
-func ServerHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err error) {
+func ServerHandshake(c *net.UnixConn, share bool) (m *Memory, memoryErr, err error) {
 	yes, fds, err := readGreeting(c, 2)
 	switch {
 	case err != nil:
@@ -96,19 +96,19 @@ func ServerHandshake(c *net.UnixConn, share bool) (m *Memory, noMemory, err erro
 	case len(fds) == 0:
 		return nil, errDropped, writeGreeting(c, false)
 	}
-	m, own, noMemory := newCalleeMemory(fds[0], fds[1], share)
+	m, own, memoryErr := newCalleeMemory(fds[0], fds[1], share)
 	unix.Close(fds[0])
-	if noMemory != nil {
-		return nil, noMemory, writeGreeting(c, false)
+	if memoryErr != nil {
+		return nil, memoryErr, writeGreeting(c, false)
 	}
 	err = writeGreeting(c, true, own)
 	unix.Close(own)
 	if err == nil {
-		noMemory, err = readAccepted(c)
+		memoryErr, err = readAccepted(c)
 	}
-	if noMemory != nil || err != nil {
+	if memoryErr != nil || err != nil {
 		m.unmap()
-		return nil, noMemory, err
+		return nil, memoryErr, err
 	}
 	return m, nil, nil
 }
@@ -165,13 +165,13 @@ func readGreeting(c *net.UnixConn, files int) (yes bool, fds []int, err error) {
 }
 
 // readAccepted reads the caller's last greeting, which says whether it has mapped the callee's region.
-func readAccepted(c *net.UnixConn) (noMemory, err error) {
+func readAccepted(c *net.UnixConn) (memoryErr, err error) {
 	yes, fds, err := readRawGreeting(c)
 	closeFiles(fds)
 	if !yes {
-		noMemory = errors.New("the caller could not map the memory")
+		memoryErr = errors.New("the caller could not map the memory")
 	}
-	return noMemory, err
+	return memoryErr, err
 }
 
 func readRawGreeting(c *net.UnixConn) (yes bool, fds []int, err error) {

@@ -414,7 +414,7 @@ func TestFilesOfARejectedGreetingAreClosed(t *testing.T) {
 // The system drops files if the process has too many open ones. The socket still works then.
 func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 	before := openFiles(t)
-	noMemory := func(g greeted) {
+	memoryErr := func(g greeted) {
 		if g.m != nil || g.why == nil || g.err != nil {
 			t.Errorf("%+v", g)
 		}
@@ -425,7 +425,7 @@ func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, why, err := ServerHandshake(b, true)
-		noMemory(greeted{m, why, err})
+		memoryErr(greeted{m, why, err})
 		if yes, _, err := readGreeting(a, 0); yes || err != nil {
 			t.Errorf("the answer to a caller with %d files is %v, %v", files, yes, err)
 		}
@@ -437,7 +437,7 @@ func TestWithoutFilesNoMemoryIsShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, why, err := ClientHandshake(a, true)
-	noMemory(greeted{m, why, err})
+	memoryErr(greeted{m, why, err})
 	if yes, fds, err := readGreeting(b, 2); !yes || err != nil {
 		t.Errorf("the caller sent %v, %v", yes, err)
 	} else {

@@ -21,12 +21,12 @@ func (m *Memory) unmap() {}
 func Yield() {}
 
 // ClientHandshake shares nothing: there are no unix sockets between nodes here.
-func ClientHandshake(*net.UnixConn, bool) (m *Memory, noMemory, err error) {
+func ClientHandshake(*net.UnixConn, bool) (m *Memory, memoryErr, err error) {
 	return nil, errNoMemory, nil
 }
 
 // ServerHandshake shares nothing either.
-func ServerHandshake(*net.UnixConn, bool) (m *Memory, noMemory, err error) {
+func ServerHandshake(*net.UnixConn, bool) (m *Memory, memoryErr, err error) {
 	return nil, errNoMemory, nil
 }
 

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// patience is how long a Write waits for a stream that has kept up so far. Such a stream gets its output in order with that of
-	// other streams, and before a crash.
+	// patience is how long a Write waits for a stream that has kept up so far. Waiting keeps its output in order with
+	// other streams, and gets it written before a crash.
 	patience = 20 * time.Millisecond
-	// capacity is the number of pending bytes beyond which the oldest writes are dropped. The newest, such as a result, never are.
+	// capacity is the number of pending bytes beyond which the oldest writes are dropped. The newest write, such as a
+	// result, is never dropped.
 	capacity = 1 << 20
 )
 
@@ -28,14 +29,14 @@ type Writer struct {
 	queue   [][]byte
 	bytes   int           // in queue
 	dropped int           // lines before queue[0]
-	err     error         // of the stream, until a call has returned it
-	drained chan struct{} // closed when the queue is written; nil if it is
+	err     error         // the stream's error, until a call has returned it
+	drained chan struct{} // closed when the queue is written; nil while the queue is empty
 }
 
 // New returns a Writer for a stream. notice returns what the stream gets in place of some lines that were dropped.
 func New(to io.Writer, notice func(lines int) []byte) *Writer { return &Writer{to: to, notice: notice} }
 
-// Write implements io.Writer. Its error may be that of an earlier call.
+// Write implements io.Writer. It may return the error of an earlier call.
 func (w *Writer) Write(b []byte) (int, error) {
 	if drained := w.add(bytes.Clone(b)); drained != nil {
 		notify.Wait(context.Background(), drained, patience)
@@ -98,7 +99,8 @@ func (w *Writer) takeError() error {
 	return err
 }
 
-// Flush waits until the queue is written, at most for a timeout; 0 is none. It returns an error of the stream that no Write has returned.
+// Flush waits until the queue is written, or for the timeout unless that is 0. It returns an error of the stream that
+// no Write has returned.
 func (w *Writer) Flush(timeout time.Duration) error {
 	w.mu.Lock()
 	drained := w.drained
